@@ -7,10 +7,10 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, ContentRead,
-    Destination, Engine, EngineConfig, Event, ExchangeSpec, Form, Journal, Lsn, Millis, Output,
-    PageSlot, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, Replica, ReplyTo,
-    Request, Span, SubId, VhostId, WatchEvent, WatchRequest, WatchSpec,
+    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, Destination, Engine,
+    EngineConfig, Event, ExchangeSpec, Form, Lsn, Millis, NullJournal, Output, PublishBatch,
+    PublishItem, PublishResult, QueueEvent, QueueRequest, Replica, ReplyTo, Request, Span, SubId,
+    VhostId, WatchEvent, WatchRequest, WatchSpec,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
@@ -316,33 +316,4 @@ fn headers(case: &Case, n: usize) -> Vec<u8> {
         writer.value(ShortStr::clip("state"), &Value::text("paid"));
     }
     out
-}
-
-/// A journal that discards all records.
-struct NullJournal(Lsn);
-
-impl Journal for NullJournal {
-    fn append(&mut self, record: &[u8]) -> Lsn {
-        let at = self.0;
-        self.0 = Lsn(at.0 + record.len() as u64);
-        at
-    }
-
-    fn end(&self) -> Lsn {
-        self.0
-    }
-
-    fn read_content(&mut self, _at: Lsn, _len: u32, _into: &mut Vec<u8>) -> ContentRead {
-        ContentRead::Unavailable
-    }
-
-    fn write_page(&mut self, _page: &[u8]) -> Option<PageSlot> {
-        None
-    }
-
-    fn read_page(&mut self, _slot: PageSlot, _into: &mut Vec<u8>) -> bool {
-        false
-    }
-
-    fn free_page(&mut self, _slot: PageSlot) {}
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tanda_engine::{
-    ContentRead, Engine, EngineConfig, Inlined, Journal, Lsn, Millis, PageSlot, ReplayError,
-    Replica, inline_contents, named_snapshot, page_bytes,
+    Engine, EngineConfig, Inlined, Lsn, Millis, NullJournal, ReplayError, Replica, inline_contents,
+    named_snapshot, page_bytes,
 };
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
@@ -282,36 +282,4 @@ fn write<D: Disk>(
             return Ok(());
         }
     }
-}
-
-/// Discards the records that starting the engine writes. The snapshot includes their effect.
-#[derive(Debug, Default)]
-struct NullJournal {
-    end: u64,
-}
-
-impl Journal for NullJournal {
-    fn append(&mut self, record: &[u8]) -> Lsn {
-        let at = self.end;
-        self.end += record.len() as u64 + 1;
-        Lsn(at)
-    }
-
-    fn end(&self) -> Lsn {
-        Lsn(self.end)
-    }
-
-    fn read_content(&mut self, _at: Lsn, _len: u32, _into: &mut Vec<u8>) -> ContentRead {
-        ContentRead::Unavailable
-    }
-
-    fn write_page(&mut self, _page: &[u8]) -> Option<PageSlot> {
-        None
-    }
-
-    fn read_page(&mut self, _slot: PageSlot, _into: &mut Vec<u8>) -> bool {
-        false
-    }
-
-    fn free_page(&mut self, _slot: PageSlot) {}
 }

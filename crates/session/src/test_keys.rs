@@ -8,39 +8,12 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AddedPart, AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, ContentRead, Datum,
-    Engine, EngineConfig, Event, Grant, Journal, KvInput, KvOp, KvReply, KvRequest, KvWrite,
-    ListSide, Lsn, Millis, NewApiKey, PageSlot, Permission, Replica, ReplyTo, Request, VhostId,
+    AddedPart, AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, Datum, Engine,
+    EngineConfig, Event, Grant, KvInput, KvOp, KvReply, KvRequest, KvWrite, ListSide, Millis,
+    NewApiKey, NullJournal, Permission, Replica, ReplyTo, Request, VhostId,
 };
 
 const START: Millis = Millis(1_000_000);
-
-/// A journal that discards everything.
-struct NoJournal;
-
-impl Journal for NoJournal {
-    fn append(&mut self, _record: &[u8]) -> Lsn {
-        Lsn::ZERO
-    }
-
-    fn end(&self) -> Lsn {
-        Lsn::ZERO
-    }
-
-    fn read_content(&mut self, _at: Lsn, _len: u32, _into: &mut Vec<u8>) -> ContentRead {
-        ContentRead::Unavailable
-    }
-
-    fn write_page(&mut self, _page: &[u8]) -> Option<PageSlot> {
-        None
-    }
-
-    fn read_page(&mut self, _slot: PageSlot, _into: &mut Vec<u8>) -> bool {
-        false
-    }
-
-    fn free_page(&mut self, _slot: PageSlot) {}
-}
 
 /// An engine used only for its API keys.
 pub(crate) struct Keys {
@@ -49,8 +22,12 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new() -> Self {
-        let engine =
-            Engine::start(Replica::new(EngineConfig::default()), START, &mut NoJournal).unwrap();
+        let engine = Engine::start(
+            Replica::new(EngineConfig::default()),
+            START,
+            &mut NullJournal::default(),
+        )
+        .unwrap();
         Self { engine }
     }
 
@@ -61,7 +38,8 @@ impl Keys {
             token: 1,
         };
         let request = Request::Admin { reply, request };
-        self.engine.handle(START, &mut NoJournal, request, &mut out);
+        self.engine
+            .handle(START, &mut NullJournal::default(), request, &mut out);
         match out.pop().map(|output| output.event) {
             Some(Event::Admin { reply, .. }) => *reply,
             other => panic!("{other:?}"),
@@ -106,8 +84,12 @@ impl Keys {
 
 /// The engine's reply to popping `item`.
 pub(crate) fn taken(item: Datum) -> KvReply {
-    let mut engine =
-        Engine::start(Replica::new(EngineConfig::default()), START, &mut NoJournal).unwrap();
+    let mut engine = Engine::start(
+        Replica::new(EngineConfig::default()),
+        START,
+        &mut NullJournal::default(),
+    )
+    .unwrap();
     let mut out = Vec::new();
     let part = AddedPart::Items {
         values: vec![item],
@@ -133,7 +115,7 @@ pub(crate) fn taken(item: Datum) -> KvReply {
             token: 1,
         };
         let request = Request::Kv(reply, KvInput::Command(request));
-        engine.handle(START, &mut NoJournal, request, &mut out);
+        engine.handle(START, &mut NullJournal::default(), request, &mut out);
     }
     match out.pop().map(|output| output.event) {
         Some(Event::Kv { result, .. }) => result.unwrap(),

@@ -45,7 +45,6 @@ use crate::record::catalog::CatalogRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::snapshot::SnapshotProgress;
-
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::registry::Throttles;

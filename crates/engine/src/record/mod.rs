@@ -175,5 +175,5 @@ pub(crate) struct RecordWriter<'a> {
     pub(crate) record: &'a mut Vec<u8>,
 }
 
-/// A `Failed` record with a due time up to this one marks a dead letter that waits for its exchange.
+/// A `Failed` record that is due by this time marks a dead letter that waits for its exchange.
 pub(crate) const DEAD_LETTER_MARKER_MAX: Millis = Millis(4);

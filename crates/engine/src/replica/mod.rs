@@ -181,10 +181,12 @@ impl Replica {
         record: &[u8],
         read: &mut ReadPage<'_>,
     ) -> Result<(), ReplayError> {
+        use LeaseChange::{Extended, Failed, Leased, Requeued, Returned};
+
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
         self.newest_time = self.newest_time.max(header.time);
-
+        let queue = header.queue;
         match header.kind {
             Kind::Queue
             | Kind::QueueDeleted
@@ -204,34 +206,27 @@ impl Replica {
             }
             Kind::Keys => self.state.keyspaces.apply(reader),
             Kind::Throttle => self.throttles.apply(at.record, header, reader),
-            Kind::Stored => self.messages().stored(at, header.queue, reader),
+            Kind::Stored => self.messages().stored(at, queue, reader),
             Kind::Leased => {
                 let end = reader.millis()?;
-                self.messages()
-                    .leases(header.queue, reader, |_| Ok(LeaseChange::Leased(end)))
+                self.messages().leases(queue, reader, |_| Ok(Leased(end)))
             }
-            Kind::Extended => self.messages().leases(header.queue, reader, |it| {
-                it.millis().map(LeaseChange::Extended)
-            }),
-            Kind::Failed => self.messages().leases(header.queue, reader, |it| {
-                it.millis().map(LeaseChange::Failed)
-            }),
-            Kind::Requeued => self
+            Kind::Extended => self
                 .messages()
-                .leases(header.queue, reader, |_| Ok(LeaseChange::Requeued)),
-            Kind::Returned => self
+                .leases(queue, reader, |it| it.millis().map(Extended)),
+            Kind::Failed => self
                 .messages()
-                .leases(header.queue, reader, |_| Ok(LeaseChange::Returned)),
+                .leases(queue, reader, |it| it.millis().map(Failed)),
+            Kind::Requeued => self.messages().leases(queue, reader, |_| Ok(Requeued)),
+            Kind::Returned => self.messages().leases(queue, reader, |_| Ok(Returned)),
             Kind::Removed => self.replay_removed(header, reader),
-            Kind::Moved => self.messages().moved(header.queue, reader),
-            Kind::Classified => self.messages().classified(at, header.queue, reader),
-            Kind::Image => self.messages().images(at, header.queue, reader),
-            Kind::Remembered => self.messages().remembered(header.queue, reader),
-            Kind::Pages => self.messages().pages(header.queue, reader),
+            Kind::Moved => self.messages().moved(queue, reader),
+            Kind::Classified => self.messages().classified(at, queue, reader),
+            Kind::Image => self.messages().images(at, queue, reader),
+            Kind::Remembered => self.messages().remembered(queue, reader),
+            Kind::Pages => self.messages().pages(queue, reader),
             Kind::PageLoaded => {
-                let freed = self
-                    .messages()
-                    .page_loaded(header.queue, reader.u64()?, read)?;
+                let freed = self.messages().page_loaded(queue, reader.u64()?, read)?;
                 self.freed.extend(freed);
                 Ok(())
             }
@@ -242,14 +237,11 @@ impl Replica {
             }),
             Kind::Atomic => records_in(record).try_for_each(|next| {
                 let (offset, next) = next?;
-                self.replay_at(
-                    Address {
-                        record: at.of(offset),
-                        atomic: Some(at.record),
-                    },
-                    next,
-                    read,
-                )
+                let inner = Address {
+                    record: at.of(offset),
+                    atomic: Some(at.record),
+                };
+                self.replay_at(inner, next, read)
             }),
         }
     }

@@ -28,7 +28,7 @@ pub trait Journal {
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool;
 
     /// Journals deliveries that may be sent before their records are durable, for
-    /// [`Engine::replay_delivery_journal`](crate::Engine::replay_delivery_journal). The
+    /// [`Replica::replay_delivery_journal`](crate::Replica::replay_delivery_journal). The
     /// implementation must store `record` where it survives a process crash before it releases
     /// them. An in-memory journal does nothing.
     fn journal_deliveries(&mut self, _record: &[u8]) {}
@@ -56,4 +56,34 @@ impl ContentRead {
     pub const fn is_read(self) -> bool {
         matches!(self, Self::Cached | Self::FromDisk)
     }
+}
+
+/// A journal that discards records and keeps only its end position.
+#[derive(Debug, Default)]
+pub struct NullJournal(pub Lsn);
+
+impl Journal for NullJournal {
+    fn append(&mut self, record: &[u8]) -> Lsn {
+        let at = self.0;
+        self.0 = Lsn(at.0 + record.len() as u64);
+        at
+    }
+
+    fn end(&self) -> Lsn {
+        self.0
+    }
+
+    fn read_content(&mut self, _at: Lsn, _len: u32, _into: &mut Vec<u8>) -> ContentRead {
+        ContentRead::Unavailable
+    }
+
+    fn write_page(&mut self, _page: &[u8]) -> Option<PageSlot> {
+        None
+    }
+
+    fn read_page(&mut self, _slot: PageSlot, _into: &mut Vec<u8>) -> bool {
+        false
+    }
+
+    fn free_page(&mut self, _slot: PageSlot) {}
 }

@@ -7,9 +7,8 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ConnId, ContentRead, Engine, EngineConfig, Event, Journal,
-    Lsn, Millis, NewUser, PageSlot, PasswordChange, Replica, ReplyTo, Request, User, UserRequest,
-    UserTable,
+    AdminCall, AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Lsn, Millis, NewUser,
+    NullJournal, PasswordChange, Replica, ReplyTo, Request, User, UserRequest, UserTable,
 };
 
 use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
@@ -20,7 +19,7 @@ const NOW: Millis = Millis(0);
 /// An engine whose records are discarded.
 pub(super) struct DryRun {
     engine: Engine,
-    journal: Discard,
+    journal: NullJournal,
     users: Option<Arc<UserTable>>,
     /// Set when the real broker has a data directory, whose objects this engine lacks.
     pub(super) is_incomplete: bool,
@@ -30,7 +29,7 @@ impl DryRun {
     /// # Errors
     /// When the engine does not start, which is a bug.
     pub(super) fn new(config: EngineConfig) -> Result<Self, String> {
-        let mut journal = Discard(Lsn(0));
+        let mut journal = NullJournal(Lsn(0));
         let started = Engine::start(Replica::new(config), NOW, &mut journal);
         let engine = started.map_err(|error| error.problem)?;
         Ok(Self {
@@ -105,33 +104,4 @@ impl Target for DryRun {
     fn is_incomplete(&self) -> bool {
         self.is_incomplete
     }
-}
-
-/// A journal that keeps only its end position.
-struct Discard(Lsn);
-
-impl Journal for Discard {
-    fn append(&mut self, record: &[u8]) -> Lsn {
-        let at = self.0;
-        self.0 = Lsn(at.0 + record.len() as u64);
-        at
-    }
-
-    fn end(&self) -> Lsn {
-        self.0
-    }
-
-    fn read_content(&mut self, _at: Lsn, _len: u32, _into: &mut Vec<u8>) -> ContentRead {
-        ContentRead::Unavailable
-    }
-
-    fn write_page(&mut self, _page: &[u8]) -> Option<PageSlot> {
-        None
-    }
-
-    fn read_page(&mut self, _slot: PageSlot, _into: &mut Vec<u8>) -> bool {
-        false
-    }
-
-    fn free_page(&mut self, _slot: PageSlot) {}
 }

@@ -97,7 +97,7 @@ impl Intake<'_> {
     pub(crate) fn keys_before_script(
         &self,
         new: &Incoming<'_>,
-    ) -> Result<(MessageKeys, Option<NewParked>), PublishError> {
+    ) -> Result<(MessageKeys, NewParked), PublishError> {
         let mut keys = self.unclassified_message_keys(new)?;
         let mut known = Unclassified::default();
         let config = &self.queue.config();
@@ -113,7 +113,7 @@ impl Intake<'_> {
             next: NextTry::Soon,
             error: String::new(),
         };
-        Ok((keys, Some(parked)))
+        Ok((keys, parked))
     }
 
     /// Computes the message's keys; fails if it is too large or lacks a required ordering key.

@@ -159,16 +159,14 @@ impl Engine {
         let incoming = Incoming::new(item, &batch.data);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
-            targets.push(self.check_target(cx, *id, &incoming)?);
+            targets.push(self.check_target(cx, *id, &incoming)?.0);
         }
-        targets.sort_unstable_by_key(|(index, _)| *index);
-        targets.dedup_by_key(|(index, _)| *index);
-        let mut room = self.atomic_budget();
-        room.take_message(&incoming, &self.state.queues, targets.iter().map(|it| it.0))?;
-        // One record keeps the shared content reference valid if recovery relocates it.
-        self.atomically(cx, |engine, cx| {
-            engine.store_in_targets(cx, targets, new, answer)
-        })
+        if targets.is_empty() {
+            return Err(PublishError::QueueNotFound);
+        }
+        targets.sort_unstable();
+        targets.dedup();
+        self.store_in_each(cx, &targets, new, answer)
     }
 
     /// Checks one of several targets. Returns no keys if a script will decide.

@@ -1,7 +1,7 @@
 //! Publishes through exchanges.
 
 use super::BatchItem;
-use super::incoming::{Incoming, MessageKeys};
+use super::incoming::Incoming;
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -87,42 +87,9 @@ impl Engine {
             .notify(cx, &mut self.consumers, content, &keys, seen)
     }
 
-    /// Stores a message in checked targets, skipping those for which it is a duplicate.
-    pub(crate) fn store_in_targets(
-        &mut self,
-        cx: &mut Cx<'_>,
-        targets: Vec<(QueueIndex, Option<MessageKeys>)>,
-        new: BatchItem<'_>,
-        answer: &mut ReplyBuilder,
-    ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
-        let incoming = Incoming::new(item, &batch.data);
-        let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
-        let mut waits = false;
-        for (index, keys) in targets {
-            let Some(keys) = keys else {
-                self.finish_store(cx);
-                self.wait_for_script(index, new, answer);
-                waits = true;
-                continue;
-            };
-            if let Some(id) = self.remembered(cx, index, keys.dedup) {
-                duplicate = duplicate.or(Some(id));
-                continue;
-            }
-            let id = self.store_shared(cx, index, &keys, &incoming, &mut body);
-            stored = stored.or(Some(id));
-        }
-        let stored = stored.map(PublishResult::Stored);
-        stored
-            .or_else(|| duplicate.map(PublishResult::Duplicate))
-            .or_else(|| waits.then_some(UNDECIDED))
-            .ok_or(PublishError::QueueNotFound)
-    }
-
     /// Stores a message with a shared body in every queue that accepts it, and fails if any rejects
     /// it. Queues with scripts decide later and independently, with their own copy.
-    fn store_in_each(
+    pub(super) fn store_in_each(
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],

@@ -49,7 +49,8 @@ impl Engine {
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
         let (keys, parked) = if self.state.queues.at(index).holds_publishes() {
-            self.intake(index).keys_before_script(new)?
+            let (keys, parked) = self.intake(index).keys_before_script(new)?;
+            (keys, Some(parked))
         } else {
             (self.intake(index).message_keys(new)?, None)
         };

@@ -10,15 +10,14 @@ use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::moves::Move;
-use crate::leader::publish::incoming::{Incoming, NewParked};
+use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::{BatchItem, LastTarget, routes_of};
 use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
-use crate::state::queue::unclassified::Unclassified;
 use crate::{
-    CallContent, Classification, Engine, EnqueueCall, KeyKind, MessageId, PublishBatch,
-    PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault,
-    ScriptJob, ScriptTask, Span,
+    CallContent, Classification, Engine, EnqueueCall, MessageId, PublishBatch, PublishError,
+    PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault, ScriptJob,
+    ScriptTask, Span,
 };
 
 /// Memory overhead per waiting message.
@@ -245,32 +244,17 @@ impl Engine {
         version: u64,
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let mut keys = self.intake(index).unclassified_message_keys(&new)?;
-        let mut known = Unclassified {
-            tries: 1,
-            timeouts: u32::from(faulted.timed_out),
-            version,
-            ..Unclassified::default()
-        };
-        let config = &self.state.queues.at(index).config();
-        if config.dedup_needs_script() {
-            known.dedup = keys.dedup.take();
-            let mut parts = config.dedup_key.iter().flatten();
-            if parts.any(|part| part.kind == KeyKind::IdempotencyKey) {
-                known.idempotency_key = new.idempotency_key.into();
-            }
-        }
+        let (keys, mut parked) = self.intake(index).keys_before_script(&new)?;
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
         self.intake(index).check_capacity(&new)?;
-        let timeouts = known.timeouts;
-        let next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
-        new.parked = Some(NewParked {
-            known,
-            next,
-            error: faulted.error,
-        });
+        let timeouts = u32::from(faulted.timed_out);
+        (parked.known.tries, parked.known.timeouts) = (1, timeouts);
+        parked.known.version = version;
+        parked.next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
+        parked.error = faulted.error;
+        new.parked = Some(parked);
         let id = self.store_message(cx, index, &new, &keys, None);
         let queue = self.state.queues.at(index);
         let after = queue.config().park_dead_letter_after;

@@ -10,11 +10,8 @@
 //! ```
 //!
 //! New messages of a queue with `on_enqueue` wait in memory, in order, and are stored once decided.
-//! Failed deliveries are [`Location::Deciding`] and unclassified messages are [`Location::Parked`]. A
-//! queue has at most one job of each kind in flight, so a slow script delays only its own queue.
-//!
-//! [`Location::Deciding`]: crate::queue::entries::Place::Deciding
-//! [`Location::Parked`]: crate::queue::entries::Place::Parked
+//! Failed deliveries and unclassified messages wait outside the lanes. A queue has at most one job
+//! of each kind in flight, so a slow script delays only its own queue.
 
 pub(crate) mod check;
 pub(crate) mod claims;

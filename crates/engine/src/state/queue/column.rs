@@ -104,19 +104,19 @@ mod tests {
     use super::*;
 
     proptest! {
-            #[test]
-            fn a_column_behaves_like_a_map_and_counts_its_memory(
-                steps in prop::collection::vec((0..4_u32, 0..1024_u32, any::<Option<u8>>()), 0..200),
-            ) {
-                let (mut column, mut map) = (Column::new(), BTreeMap::new());
-                for (chunk, offset, value) in steps {
-                    let slot = chunk * 1024 + offset % 3 * 20;
-                    column.set(slot, value);
-                    map.insert(slot, value);
-                    prop_assert!(map.iter().all(|(slot, value)| column.get(*slot) == *value));
-                    prop_assert_eq!(column.count(), map.values().flatten().count());
-    prop_assert_eq!(column.allocated, column.chunks.iter().flatten().count());
-                }
+        #[test]
+        fn a_column_behaves_like_a_map_and_counts_its_memory(
+            steps in prop::collection::vec((0..4_u32, 0..1024_u32, any::<Option<u8>>()), 0..200),
+        ) {
+            let (mut column, mut map) = (Column::new(), BTreeMap::new());
+            for (chunk, offset, value) in steps {
+                let slot = chunk * 1024 + offset % 3 * 20;
+                column.set(slot, value);
+                map.insert(slot, value);
+                prop_assert!(map.iter().all(|(slot, value)| column.get(*slot) == *value));
+                prop_assert_eq!(column.count(), map.values().flatten().count());
+                prop_assert_eq!(column.allocated, column.chunks.iter().flatten().count());
             }
         }
+    }
 }
