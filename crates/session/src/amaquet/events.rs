@@ -66,6 +66,16 @@ impl Link {
                 | QueueEvent::SubscriptionEnded(_),
             ) => {}
         }
+        if self.active.is_empty() {
+            self.return_granted_late();
+        }
+    }
+
+    /// Returns late grants newest first, so that list items regain their original order.
+    fn return_granted_late(&mut self) {
+        while let Some(lot) = self.granted_late.pop() {
+            self.return_after_close(lot);
+        }
     }
 
     /// Answers a command.
@@ -158,6 +168,7 @@ impl Link {
             self.on_event_after_close(event);
         }
         self.deferred_bytes = 0;
+        self.return_granted_late();
         for lot in self.outbound.unwritten_lots() {
             self.return_after_close(lot);
         }

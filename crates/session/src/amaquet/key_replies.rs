@@ -43,7 +43,7 @@ impl Link {
             answer: Box::new(answer),
         };
         if entry.stopped == Some(Stop::Closing) {
-            self.return_after_close(lot(answer));
+            self.granted_late.push(lot(answer));
             return self.reply_stopped(entry);
         }
         let mut written = Ok(());

@@ -18,6 +18,7 @@ use super::config::AmaquetConfig;
 use super::fields::Fields;
 use super::outbound::{Asked, Outbound};
 use super::subs::Subs;
+use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
 use crate::requests::Requests;
 
@@ -44,6 +45,8 @@ pub(super) struct Link {
     pub(super) deferred: VecDeque<Event>,
     /// Approximate size of `deferred`.
     pub(super) deferred_bytes: usize,
+    /// List items and locks that were granted after the connection began to close, oldest first.
+    pub(super) granted_late: Vec<Lot>,
     /// The connection is, or is about to be, registered with the engine.
     pub(super) is_connected: bool,
     /// The value of `is_connected` when the connection closed.

@@ -125,6 +125,7 @@ impl AmaquetSession {
             subs: Subs::default(),
             deferred: VecDeque::new(),
             deferred_bytes: 0,
+            granted_late: Vec::new(),
             is_connected: false,
             was_connected: false,
         };

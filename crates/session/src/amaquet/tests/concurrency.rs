@@ -314,6 +314,29 @@ fn a_blocking_result_is_returned_after_end_of_input() {
 }
 
 #[test]
+fn results_after_end_of_input_are_returned_newest_first() {
+    for last_is_answered in [true, false] {
+        let mut peer = Peer::open();
+        for id in 2..5 {
+            peer.ask(id, POP);
+        }
+        let tokens = tokens(&mut peer);
+        peer.session.on_end(START);
+        assert_eq!(peer.requests().len(), 3);
+        peer.event(keys(tokens[0], Ok(taken("a"))));
+        peer.event(keys(tokens[1], Ok(taken("b"))));
+        if last_is_answered {
+            peer.event(keys(tokens[2], Err(KvError::Cancelled)));
+        } else {
+            peer.session.close();
+        }
+        let back = peer.requests();
+        assert!(back[0].contains("\"b\""), "{back:?}");
+        assert!(back[1].contains("\"a\""), "{back:?}");
+    }
+}
+
+#[test]
 fn a_blocking_command_releases_its_reservation() {
     let config = config();
     let shared = Arc::clone(&config.shared);
