@@ -99,11 +99,14 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     } else {
         may(&args.grant.concat(), granted.is_ok())
     };
+    let expires = expires_at_ms(expiry).map_or_else(
+        || "never expires".to_owned(),
+        |at| format!("expires {}", timestamps::utc(at)),
+    );
     note(format_args!(
-        "created the key {:?} with ID {id}; it {may}, and expires {}. Its secret cannot be \
+        "created the key {:?} with ID {id}; it {may}, and {expires}. Its secret cannot be \
          shown again",
         args.name,
-        shown_expiry(expiry),
     ));
     granted
 }

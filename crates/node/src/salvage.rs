@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tanda_engine::{
-    Engine, EngineConfig, Inlined, Lsn, Millis, NullJournal, ReplayError, Replica, inline_contents,
-    named_snapshot, page_bytes,
+    Engine, EngineConfig, Inlined, Lsn, Millis, NullJournal, PageSlot, ReplayError, Replica,
+    inline_contents, named_snapshot, page_bytes,
 };
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};

@@ -117,7 +117,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::InvalidConfigValue,
         "one of the values is invalid, or the broker has reached its limit for objects of this \
-         kind",
+         kind. A queue declared by AMQP or FireMQ has no script, retry or durability settings",
     ),
     (
         ErrorCode::ImmutableSetting,

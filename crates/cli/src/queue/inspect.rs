@@ -205,7 +205,13 @@ fn facts(details: &Details) -> Vec<(&'static str, String)> {
         ("ordering", ordering(&config.ordering)),
         ("dedup key", config.dedup_key.as_deref().map(key)),
         ("dedup window", duration(config.dedup_window_ms)),
-        ("max attempts", count(config.retry.max_attempts.into())),
+        (
+            "max attempts",
+            match config.retry.max_attempts {
+                u32::MAX => Some("unlimited".to_owned()),
+                attempts => count(attempts.into()),
+            },
+        ),
         ("backoff", Some(backoff(&config.retry))),
         ("durability", Some(config.delivery_durability.to_string())),
         ("reclaim grace", duration(config.reclaim_grace_ms)),
