@@ -69,12 +69,12 @@ impl OpenError {
         match self {
             Self::Corrupt(_) => {
                 "copy the data directory first; `tanda repair verify` shows what is damaged \
-                 and `tanda repair salvage` saves what can be read; see docs/recovery.md"
+                 and `tanda repair salvage` saves what can be read"
             }
             Self::Record { .. } => {
                 "start the build that wrote this log, or a newer one; if that is this build, the \
                  log is damaged: copy the data directory, then `tanda repair salvage` saves what \
-                 can be read; see docs/recovery.md"
+                 can be read"
             }
             Self::Snapshot { .. } | Self::Pages { .. } => {
                 "copy the data directory first; `tanda repair` inspects it and saves what can \

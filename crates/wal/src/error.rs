@@ -98,8 +98,8 @@ pub struct Corruption {
 }
 
 impl Corruption {
-    /// The repair command and guide that error messages refer to.
-    pub const HELP: &'static str = "`tanda repair` and docs/recovery.md";
+    /// The repair command that error messages refer to.
+    pub const HELP: &'static str = "`tanda repair --help`";
 }
 
 /// An error returned by the replay callback.

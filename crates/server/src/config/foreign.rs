@@ -21,7 +21,7 @@ pub(super) fn identify(path: &str, text: &str) -> Option<&'static str> {
     if start.starts_with("[{") || start == "[]." {
         return Some(
             "this is an Erlang term file, like RabbitMQ's advanced.config or rabbitmq.config; \
-             Tanda reads TOML with its own options, see docs/configuration.md",
+             Tanda reads TOML with its own options, which `tanda serve --help` lists",
         );
     }
     if start.starts_with('{') {
@@ -33,8 +33,8 @@ pub(super) fn identify(path: &str, text: &str) -> Option<&'static str> {
     // A rabbitmq.conf has no sections.
     let mut keys = lines.by_ref().take_while(|line| !line.starts_with('['));
     (name == "rabbitmq.conf" || keys.any(is_rabbitmq_setting)).then_some(
-        "this looks like a rabbitmq.conf; Tanda reads TOML with its own options, see \
-         docs/configuration.md (users, queues and exchanges move with `tanda definitions import`)",
+        "this looks like a rabbitmq.conf; Tanda reads TOML with its own options, which `tanda \
+         serve --help` lists (users, queues and exchanges move with `tanda definitions import`)",
     )
 }
 

@@ -311,7 +311,7 @@ fn spec_of(key: &str) -> Option<&'static OptionSpec> {
 fn unknown_key(key: &str) -> String {
     let near = nearest(key, OPTIONS.iter().map(|spec| spec.key));
     let hint = near.map_or_else(
-        || "; see docs/configuration.md for all options".to_owned(),
+        || "; `tanda check-config` without this key lists all options".to_owned(),
         |near| format!("; did you mean `{near}`?"),
     );
     format!("unknown option `{key}`{hint}")

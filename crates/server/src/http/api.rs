@@ -94,7 +94,7 @@ async fn not_found(uri: Uri) -> Problem {
         StatusCode::NOT_FOUND,
         "not_found",
         format!("no endpoint at {}", uri.path()),
-        "docs/http-api.md lists the paths: /api/tanda/..., /api/users, /api/permissions, \
+        "the paths are /healthz, /api/tanda/..., /api/users, /api/permissions, \
          /api/topic-permissions, /api/vhosts, /api/queues, /api/exchanges, /api/bindings, \
          /api/definitions, /api/overview, /api/nodes, /api/health/checks/... and /api/whoami",
     )
@@ -105,6 +105,6 @@ async fn method_not_allowed(method: Method, uri: Uri) -> Problem {
         StatusCode::METHOD_NOT_ALLOWED,
         "method_not_allowed",
         format!("{} does not support {method}", uri.path()),
-        "docs/http-api.md lists the methods of each path",
+        "use one of the methods in the Allow header of this response",
     )
 }

@@ -58,7 +58,7 @@ pub(super) fn text<'a>(field: &'a Field<String>, key: &str) -> Result<&'a str, P
 
 /// A 400 response.
 pub(super) fn bad(message: impl Into<String>) -> Problem {
-    let hint = "docs/http-api.md describes the expected request";
+    let hint = "correct the request as the message says, and send it again";
     Problem::new(StatusCode::BAD_REQUEST, "bad_request", message, hint)
 }
 

@@ -168,7 +168,7 @@ pub(super) fn bad_query(message: String) -> Problem {
         StatusCode::BAD_REQUEST,
         "bad_query",
         message,
-        "docs/http-api.md lists the parameters of each path",
+        "correct or remove the parameter that the message names",
     )
 }
 
