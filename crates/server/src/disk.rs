@@ -10,13 +10,10 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use rustix::{
-    fs::{FallocateFlags, OFlags, fallocate, fstatvfs},
-    io::Errno,
-};
+use rustix::{fs::fstatvfs, io::Errno};
 use tanda_wal::{Disk, DiskFile, write_all_at};
 
-use crate::{open_files, volume::Volume};
+use crate::{open_files, platform, volume::Volume};
 
 /// A directory on a real file system.
 #[derive(Debug)]
@@ -125,15 +122,10 @@ impl RealDisk {
     }
 
     fn with_direct(&self, name: &str, file: File) -> RealFile {
-        let flags = i32::try_from(OFlags::DIRECT.bits()).unwrap_or(0);
-        let direct = OpenOptions::new()
-            .write(true)
-            .custom_flags(flags)
-            .open(self.at(name));
         // Without `O_DIRECT` support, everything goes through the page cache.
         RealFile {
             file,
-            direct: direct.ok(),
+            direct: platform::open_direct(&self.at(name)),
             written_to: AtomicU64::new(0),
         }
     }
@@ -254,8 +246,7 @@ impl DiskFile for RealFile {
     }
 
     fn allocate(&self, len_bytes: u64) -> io::Result<()> {
-        let call = || fallocate(&self.file, FallocateFlags::empty(), 0, len_bytes);
-        self.allocate_with(len_bytes, call)
+        self.allocate_with(len_bytes, || platform::allocate(&self.file, len_bytes))
     }
 
     fn set_len(&self, len_bytes: u64) -> io::Result<()> {
@@ -326,6 +317,22 @@ impl RealFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::platform::portable;
+
+    #[test]
+    fn the_portable_calls_allocate_and_write_a_file() {
+        let path = std::env::temp_dir().join(format!("tanda-portable-{}", std::process::id()));
+        let mut file = RealDisk::open(&path).unwrap().create("a").unwrap();
+        file.direct = portable::open_direct(&path.join("a"));
+        let allocate = || portable::allocate(&file.file, 100_000);
+        file.allocate_with(100_000, allocate).unwrap();
+        file.write_batch_at(4096, &[7; 4096]).unwrap();
+        file.sync_data().unwrap();
+        let mut expected = vec![0; 100_000];
+        expected[4096..8192].fill(7);
+        assert!(fs::read(path.join("a")).unwrap() == expected);
+        fs::remove_dir_all(path).unwrap();
+    }
 
     #[test]
     fn a_file_is_allocated_where_fallocate_is_missing_or_interrupted() {

@@ -12,7 +12,6 @@
 mod admin_handle;
 mod alarms;
 mod audit;
-mod cgroup;
 mod clock;
 pub mod config;
 mod connection_limit;
@@ -28,7 +27,7 @@ mod listing;
 mod logging;
 mod node_key;
 mod open_files;
-mod process;
+mod platform;
 mod protocols;
 mod random;
 mod read_only_disk;

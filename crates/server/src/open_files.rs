@@ -7,6 +7,8 @@ use std::{fs::File, io, os::fd::AsRawFd};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::platform;
+
 /// The lowest limit with which the broker starts.
 const LIMIT_MIN: u64 = 64;
 /// Listeners, the runtime, directories, and the shard's files other than segments.
@@ -58,7 +60,7 @@ pub(crate) fn limit() -> u64 {
 /// Raises the soft limit to the hard limit.
 pub(crate) fn raise_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
-    let current = maximum;
+    let current = platform::open_files_ceiling(maximum);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current, maximum }) {
         tracing::debug!(%error, "cannot raise the limit of open files");
     }

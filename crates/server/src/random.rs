@@ -1,6 +1,6 @@
 //! Randomness from the OS.
 
-use rustix::rand::{GetRandomFlags, getrandom};
+use ring::rand::{SecureRandom, SystemRandom};
 use tanda_session::secret::Entropy;
 
 /// Entropy for secrets, from the OS only, with no fallback.
@@ -10,8 +10,8 @@ pub(crate) struct SystemEntropy;
 impl Entropy for SystemEntropy {
     fn draw(&self) -> Option<[u8; 32]> {
         let mut bits = [0; 32];
-        let count = getrandom(&mut bits, GetRandomFlags::empty()).ok()?;
-        (count == bits.len()).then_some(bits)
+        SystemRandom::new().fill(&mut bits).ok()?;
+        Some(bits)
     }
 }
 
@@ -30,9 +30,8 @@ pub(crate) fn seed() -> [u64; 4] {
 
 fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    // Up to 256 bytes, `getrandom` never returns short and fails only if the kernel lacks it. Fall
-    // back to the hasher's keys, which the standard library gets from the OS.
-    if getrandom(&mut bytes, GetRandomFlags::empty()).is_err() {
+    // These values are not secrets, so the hasher's keys are good enough as a fallback.
+    if SystemRandom::new().fill(&mut bytes).is_err() {
         for chunk in bytes.chunks_mut(8) {
             use std::hash::{BuildHasher, Hasher, RandomState};
             let word = RandomState::new().build_hasher().finish().to_ne_bytes();

@@ -35,7 +35,7 @@ use crate::{
     keys::{self, BootstrapError},
     listen::{self, AcceptLoop, Service},
     node_key::NodeKey,
-    open_files, process, protocols, settings,
+    open_files, platform, protocols, settings,
     shard::{Shard, Threads},
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator},
@@ -95,7 +95,7 @@ impl Server {
         let data_dir = DataDir::open(&config.data_dir).map_err(StartError::DataDir)?;
         let node_key = data_dir.node_key().map_err(StartError::DataDir)?;
         let host = Host {
-            memory_bytes: process::memory_bytes(),
+            memory_bytes: platform::memory_bytes(),
             open_files_max: open_files::limit(),
             layout: data_dir.layout().map_err(StartError::DataDir)?,
         };

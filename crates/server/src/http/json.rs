@@ -15,7 +15,7 @@ use tanda_engine::{
 use tanda_node::NodeStats;
 
 use super::{ApiState, message_state::place};
-use crate::{alarms::Alarms, process, shard::ShardStatus, users::open_listeners_warning};
+use crate::{alarms::Alarms, platform, shard::ShardStatus, users::open_listeners_warning};
 
 pub(super) fn health(state: &ApiState, snapshot: &ShardStatus) -> Health {
     let status = if snapshot.failed.is_some() {
@@ -58,7 +58,7 @@ pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
     node::Metrics {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_ms: state.clock.uptime_ms(),
-        resident_bytes: process::resident_bytes(),
+        resident_bytes: platform::resident_bytes(),
         connections: node::Connections {
             fila: state.fila.now(),
             fila_max: state.fila.max(),

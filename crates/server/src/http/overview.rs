@@ -17,7 +17,7 @@ use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
 use super::{ApiState, Listener, auth::AuthContext, body::Json, problem::Problem, users::no_vhost};
-use crate::{listing, process};
+use crate::{listing, platform};
 
 /// The name of the only node.
 pub(super) const NODE: &str = "tanda";
@@ -127,7 +127,7 @@ async fn node_stats(state: &ApiState) -> Result<Node, Problem> {
         mem_used: snapshot.node.memory_bytes,
         mem_limit: snapshot.node.memory_limit_bytes,
         mem_alarm: alarms.memory,
-        resident_bytes: process::resident_bytes(),
+        resident_bytes: platform::resident_bytes(),
         disk_free: free.ok().flatten(),
         disk_free_limit: state.config.disk_alarm.0,
         disk_free_alarm: alarms.disk_low || alarms.disk_full,

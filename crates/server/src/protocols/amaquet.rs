@@ -7,7 +7,7 @@ use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, Server
 
 use super::protocol::Protocol;
 use crate::{
-    clock::Clock, connection_limit::ConnectionLimit, listen::Stream, node_key::NodeKey, process,
+    clock::Clock, connection_limit::ConnectionLimit, listen::Stream, node_key::NodeKey, platform,
 };
 
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl ServerFacts for Facts {
     }
 
     fn memory_bytes(&self) -> u64 {
-        process::resident_bytes().unwrap_or_default()
+        platform::resident_bytes().unwrap_or_default()
     }
 }
 

@@ -1,0 +1,66 @@
+//! The Linux implementation.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::{fs::OpenOptionsExt, net::SocketAddr},
+    },
+    path::Path,
+};
+
+use rustix::{
+    fs::{FallocateFlags, OFlags, fallocate},
+    io::Errno,
+};
+
+use super::cgroup;
+
+/// Opens a file for writes that bypass the page cache; `None` if the file system cannot.
+pub(crate) fn open_direct(path: &Path) -> Option<File> {
+    let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
+    OpenOptions::new()
+        .write(true)
+        .custom_flags(flags)
+        .open(path)
+        .ok()
+}
+
+/// Reserves the blocks of the first `len_bytes` of a file.
+pub(crate) fn allocate(file: &File, len_bytes: u64) -> Result<(), Errno> {
+    fallocate(file, FallocateFlags::empty(), 0, len_bytes)
+}
+
+/// The address of a Unix socket in the abstract namespace.
+pub(crate) fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
+}
+
+/// The highest soft limit of open files under this hard limit; `None` is unlimited.
+pub(crate) const fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
+    hard_limit
+}
+
+/// The resident memory of this process; `None` if the OS does not report it.
+#[must_use]
+pub(crate) fn resident_bytes() -> Option<u64> {
+    kib_field("/proc/self/status", "VmRSS:")
+}
+
+/// The memory available to this process: the machine's, or its cgroup's limit if lower. `None` if
+/// unknown.
+#[must_use]
+pub(crate) fn memory_bytes() -> Option<u64> {
+    let machine = kib_field("/proc/meminfo", "MemTotal:");
+    let group = cgroup::memory_limit(|path| fs::read_to_string(path).ok());
+    machine.into_iter().chain(group).min()
+}
+
+/// Parses a line like `VmRSS: 1024 kB` into bytes.
+fn kib_field(path: &str, name: &str) -> Option<u64> {
+    let text = fs::read_to_string(path).ok()?;
+    let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+    let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
+    kib.checked_mul(1024)
+}
