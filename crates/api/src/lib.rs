@@ -42,6 +42,7 @@ macro_rules! string_enum {
 pub mod definitions;
 pub mod explain;
 pub mod health;
+pub mod key;
 pub mod node;
 pub mod queue;
 #[cfg(test)]

@@ -4,15 +4,20 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use tanda_api::{
+    Field,
+    key::{CreateKey, CreatedKey, Grant},
+};
 use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
     acl::{Grants, grants, parse_grants},
     failure::Failure,
+    http_client::decode,
     note::note,
     output::{Output, printable},
     table::Table,
-    target::TargetArgs,
+    target::{Target, TargetArgs},
     timestamps,
 };
 
@@ -30,8 +35,17 @@ pub(crate) enum KeyCommand {
 #[command(after_help = "\
 Only the secret is printed on standard output, so it can be redirected to a file:
   tanda key create worker --grant consume:orders > worker.key
-A key without grants can do nothing; `tanda acl set` replaces a key's grants.")]
+A key without grants can do nothing; `tanda acl set` replaces a key's grants.
+With --user, an administrator creates the key over HTTP and needs no key for that.")]
 pub(crate) struct CreateArgs {
+    #[command(flatten)]
+    key: NewKeyArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+struct NewKeyArgs {
     /// Name of the key in listings and logs
     name: String,
     /// Give the key all permissions
@@ -44,8 +58,6 @@ pub(crate) struct CreateArgs {
     /// Expire the key after this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     expires_in: Option<Duration>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -73,13 +85,22 @@ pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), F
 
 async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let expiry = expiry(args.expires_in, timestamps::now_ms())?;
-    let admin = target.connect().await?.admin();
-    let created = admin
-        .create_api_key(&args.name, expiry, args.superadmin)
-        .await
-        .map_err(|error| Failure::request(format!("create the key {:?}", args.name), &error))?;
-    let granted = grant(&admin, &created, &args.grant.concat()).await;
+    let expiry = expiry(args.key.expires_in, timestamps::now_ms())?;
+    // A key in the environment takes precedence over a user there, as for the other key commands.
+    let has_key = !target.login.is_given() && target.api_key()?.is_some();
+    let (created, granted) = if target.is_user() && !has_key {
+        (create_over_http(&target, &args.key, expiry).await?, Ok(()))
+    } else {
+        let admin = target.connect().await?.admin();
+        let created = admin
+            .create_api_key(&args.key.name, expiry, args.key.superadmin)
+            .await;
+        let action = format!("create the key {:?}", args.key.name);
+        let created = created.map_err(|error| Failure::request(action, &error))?;
+        let granted = grant(&admin, &created, &args.key.grant.concat()).await;
+        (created, granted)
+    };
+    let args = args.key;
     let mut out = Output::new();
     let id = &created.key_id;
     if target.json {
@@ -109,6 +130,31 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
         args.name,
     ));
     granted
+}
+
+/// Fila accepts no password, so a user's request goes to the HTTP API.
+async fn create_over_http(
+    target: &Target,
+    args: &NewKeyArgs,
+    expiry: ApiKeyExpiry,
+) -> Result<CreatedApiKey, Failure> {
+    let grants = args.grant.iter().flatten().map(|it| Grant {
+        kind: it.kind.name().to_owned(),
+        pattern: it.pattern.clone(),
+    });
+    let request = CreateKey {
+        name: Field::Valid(args.name.clone()),
+        is_superadmin: Field::Valid(args.superadmin),
+        expires_at_ms: Field::Valid(expires_at_ms(expiry)),
+        grants: Field::Valid(grants.collect()),
+    };
+    let response = target.http()?.ask("/api/tanda/keys", &request).await?;
+    let CreatedKey { key_id, key } = decode(&response)?;
+    Ok(CreatedApiKey {
+        key_id,
+        key,
+        is_superadmin: args.superadmin,
+    })
 }
 
 /// Sets the grants in a separate request. The key exists even if this fails.

@@ -136,7 +136,8 @@ impl Target {
         if self.login.is_given() {
             return Err(Failure::Usage(format!(
                 "a user and password cannot be used: this command uses {protocol}, which \
-                 accepts only API keys; pass one with {HOW_TO_GIVE}"
+                 accepts only API keys; pass one with {HOW_TO_GIVE} (an administrator creates \
+                 one with `tanda key create NAME --user USER`)"
             )));
         }
         let invalid = |problem: &str| {

@@ -68,6 +68,11 @@ admin_calls! {
     Explain { vhost: VhostId, name: String, message: Option<MessageId> }
         => Explained: Result<QueueExplanation, QueueNotFound>;
     Bootstrap { hash: ApiKeyHash } => Bootstrapped: Result<Bootstrapped, CreateApiKeyError>;
+    CreateApiKey { new: crate::NewApiKey } = AdminRequest::CreateApiKey(Box::new(new))
+        => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;
+    SetAcl { id: String, grants: Vec<crate::Grant> }
+        => AclSet: Result<crate::ApiKeyInfo, crate::SetAclError>;
+    RevokeApiKey { id: String } => ApiKeyRevoked: Result<crate::ApiKeyInfo, crate::ApiKeyNotFound>;
 
     OpenVhost { name: String } => Vhost: Result<VhostId, TopologyError>;
     CreateVhost { name: String } => VhostChanged: Result<(), TopologyError>;

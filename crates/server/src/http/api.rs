@@ -24,7 +24,7 @@ use super::{
     body::{Json, fields},
     definitions,
     guard::guard,
-    health_checks, json, overview, permissions,
+    health_checks, json, keys, overview, permissions,
     problem::Problem,
     queues, topology, users, vhosts,
 };
@@ -38,6 +38,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         .route("/api/tanda/backup", get(backup))
         .route("/api/tanda/scripts/check", post(check_scripts))
         .merge(definitions::routes())
+        .merge(keys::routes())
         .merge(users::routes())
         .merge(permissions::routes())
         .merge(vhosts::routes())

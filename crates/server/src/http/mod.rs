@@ -14,6 +14,7 @@ mod fire;
 mod guard;
 mod health_checks;
 mod json;
+mod keys;
 mod message_state;
 mod overview;
 mod pagination;

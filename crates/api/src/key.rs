@@ -1,0 +1,35 @@
+//! API keys.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Field;
+
+/// The request of `POST /api/tanda/keys`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CreateKey {
+    pub name: Field<String>,
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub is_superadmin: Field<bool>,
+    /// Absent or `null`: the key never expires.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub expires_at_ms: Field<Option<u64>>,
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub grants: Field<Vec<Grant>>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Grant {
+    /// `produce`, `consume` or `admin`.
+    pub kind: String,
+    /// A glob over queue names.
+    pub pattern: String,
+}
+
+/// The response of `POST /api/tanda/keys`.
+#[derive(Serialize, Deserialize)]
+pub struct CreatedKey {
+    pub key_id: String,
+    /// The secret, which the broker does not store.
+    pub key: String,
+}
