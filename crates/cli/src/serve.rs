@@ -2,6 +2,8 @@
 
 use std::{process::ExitCode, sync::mpsc, thread, time::Duration};
 
+use tanda_server::config::LogFormat;
+
 use crate::{config_args::ConfigArgs, note::note_lines};
 
 pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
@@ -12,8 +14,11 @@ pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    let format = loaded.config.log_format;
     match tanda_server::run(loaded) {
         Ok(()) => ExitCode::SUCCESS,
+        // The log has the error, and a line of text would break its reader.
+        Err(_) if format == LogFormat::Json => ExitCode::FAILURE,
         Err(error) => {
             report(error.to_string());
             ExitCode::FAILURE

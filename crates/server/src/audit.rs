@@ -60,7 +60,7 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
     let key = by
         .as_ref()
         .map_or_else(|| "-".to_owned(), |key| key.id.to_string());
-    // Names and objects come from peers, so they are escaped.
+    // Names and objects come from peers. Both log formats quote and escape string fields.
     let name = by.as_ref().map_or("", |key| &*key.name);
     let user = user.as_deref().unwrap_or_default();
     let (outcome, reason) = match outcome {
@@ -73,9 +73,9 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
         target: TARGET,
         peer,
         key,
-        name = ?name,
-        user = ?user,
-        object = ?object,
+        name,
+        user,
+        object = &**object,
         outcome,
         reason,
         "audit: {action}"

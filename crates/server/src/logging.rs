@@ -1,6 +1,7 @@
 //! Logging to standard error. A dedicated thread writes the lines, so that a stalled reader never
 //! blocks the broker.
 
+mod json;
 mod queue;
 
 use std::{
@@ -11,9 +12,13 @@ use std::{
 };
 
 use tracing::{Level, Subscriber};
-use tracing_subscriber::{filter::Targets, layer::SubscriberExt};
+use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt};
 
-use crate::{audit, config::LogLevel};
+use crate::{
+    audit,
+    config::{LogFormat, LogLevel},
+};
+use json::JsonLines;
 use queue::LineQueue;
 
 /// The longest wait for standard error in [`flush`].
@@ -25,7 +30,7 @@ static QUEUE: LineQueue = LineQueue::new(1 << 20);
 ///
 /// # Errors
 /// If the writer thread cannot be started.
-pub(crate) fn init(level: LogLevel) -> io::Result<()> {
+pub(crate) fn init(level: LogLevel, format: LogFormat) -> io::Result<()> {
     let level = match level {
         LogLevel::Error => Level::ERROR,
         LogLevel::Warn => Level::WARN,
@@ -33,7 +38,7 @@ pub(crate) fn init(level: LogLevel) -> io::Result<()> {
         LogLevel::Debug => Level::DEBUG,
         LogLevel::Trace => Level::TRACE,
     };
-    if tracing::subscriber::set_global_default(subscriber(level, &QUEUE)).is_err() {
+    if tracing::subscriber::set_global_default(subscriber(level, format, &QUEUE)).is_err() {
         return Ok(());
     }
     let thread = std::thread::Builder::new().name("tanda-log".to_owned());
@@ -52,19 +57,19 @@ pub(crate) fn flush() {
     QUEUE.flush(FLUSH_TIMEOUT);
 }
 
-fn subscriber(level: Level, queue: &'static LineQueue) -> impl Subscriber {
-    tracing_subscriber::fmt()
-        .with_max_level(Level::TRACE)
+fn subscriber(level: Level, format: LogFormat, queue: &'static LineQueue) -> impl Subscriber {
+    let lines = tracing_subscriber::fmt::layer()
         .with_writer(move || queue)
         .with_ansi(false)
-        .with_target(false)
-        .log_internal_errors(false)
-        .finish()
-        .with(
-            Targets::new()
-                .with_default(level)
-                .with_target(audit::TARGET, Level::INFO),
-        )
+        .log_internal_errors(false);
+    let lines = match format {
+        LogFormat::Text => lines.with_target(false).boxed(),
+        LogFormat::Json => lines.event_format(JsonLines).boxed(),
+    };
+    let targets = Targets::new()
+        .with_default(level)
+        .with_target(audit::TARGET, Level::INFO);
+    tracing_subscriber::registry().with(lines).with(targets)
 }
 
 /// Logged at every level, like the audit lines that may be among the dropped ones.

@@ -9,7 +9,7 @@ use std::{
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
-    config::Loaded,
+    config::{Loaded, LogFormat},
     logging, open_files,
     server::{Server, StartError},
 };
@@ -37,13 +37,23 @@ pub enum RunError {
 /// `ready in N ms`.
 ///
 /// # Errors
-/// See [`RunError`].
+/// See [`RunError`]. If the log format is JSON, the error has also been logged.
 pub fn run(loaded: Loaded) -> Result<(), RunError> {
     let began = Instant::now();
-    logging::init(loaded.config.log_level).map_err(io_error("start the logging thread"))?;
+    let (level, format) = (loaded.config.log_level, loaded.config.log_format);
+    logging::init(level, format).map_err(io_error("start the logging thread"))?;
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
+    let outcome = serve_on_runtime(loaded, began);
+    if let (Err(error), LogFormat::Json) = (&outcome, format) {
+        tracing::error!("{error}");
+    }
+    logging::flush();
+    outcome
+}
+
+fn serve_on_runtime(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(io_threads())
         .thread_name("tanda-io")
@@ -54,7 +64,6 @@ pub fn run(loaded: Loaded) -> Result<(), RunError> {
     let outcome = runtime.block_on(serve(loaded, began));
     // Do not wait: a thread may be stuck in a disk call that never returns.
     runtime.shutdown_background();
-    logging::flush();
     outcome
 }
 

@@ -19,7 +19,7 @@ pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
 pub use options::{Config, OPTIONS, OptionSpec};
 pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
-    LogLevel,
+    LogFormat, LogLevel,
 };
 pub use users::{ConfiguredPassword, ConfiguredUser};
 

@@ -10,7 +10,7 @@ use super::{
     load::{ConfigError, Layers},
     setting::{
         Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
-        LogLevel, Setting,
+        LogFormat, LogLevel, Setting,
     },
 };
 
@@ -192,6 +192,8 @@ options! {
     tls_reload_interval: Duration = "tls.reload_interval", "5s", "10ms" ..= "1d";
     /// Verbosity of the log on standard error.
     log_level: LogLevel = "log.level", "info";
+    /// Format of the log on standard error. `json` writes one object per line.
+    log_format: LogFormat = "log.format", "text";
 
     /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";

@@ -102,6 +102,15 @@ pub enum LogLevel {
     Trace,
 }
 
+/// The format of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
 /// Backoff strategy for retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackoffShape {
@@ -320,6 +329,18 @@ impl Setting for LogLevel {
             "debug" => Ok(Self::Debug),
             "trace" => Ok(Self::Trace),
             _ => Err("expected error, warn, info, debug or trace".to_owned()),
+        }
+    }
+}
+
+impl Setting for LogFormat {
+    const KIND: Kind = Kind::Choice(&["text", "json"]);
+
+    fn parse(text: &str) -> Result<Self, String> {
+        match word(text).as_str() {
+            "text" => Ok(Self::Text),
+            "json" => Ok(Self::Json),
+            _ => Err("expected text or json".to_owned()),
         }
     }
 }

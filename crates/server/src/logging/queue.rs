@@ -135,6 +135,7 @@ fn write(out: &mut impl Write, line: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::LogFormat;
 
     /// The output of the next write, and the number of dropped lines that it reports.
     fn written(queue: &LineQueue) -> (String, Option<u64>) {
@@ -167,9 +168,25 @@ mod tests {
     }
 
     #[test]
+    fn a_json_line_keeps_any_text() {
+        static QUEUE: LineQueue = LineQueue::new(1000);
+        let subscriber = crate::logging::subscriber(tracing::Level::INFO, LogFormat::Json, &QUEUE);
+        let name = "\"}\\\x1b\x7f\r\n{\u{9b}\u{202e}é\u{1f600}";
+        let log = || tracing::warn!(name, count = 3, "queue {name}");
+        tracing::subscriber::with_default(subscriber, log);
+        let (text, _) = written(&QUEUE);
+        assert!(text.is_ascii() && text.lines().count() == 1, "{text}");
+        let line: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(line["name"], name);
+        assert_eq!(line["message"], format!("queue {name}"));
+        assert_eq!(line["level"], "WARN");
+        assert_eq!(line["count"], 3);
+    }
+
+    #[test]
     fn an_event_is_one_line_without_control_characters() {
         static QUEUE: LineQueue = LineQueue::new(1000);
-        let subscriber = crate::logging::subscriber(tracing::Level::INFO, &QUEUE);
+        let subscriber = crate::logging::subscriber(tracing::Level::INFO, LogFormat::Text, &QUEUE);
         let name = "a\x1b[31m\r\nINFO forged\u{9b}\u{202e}\n";
         tracing::subscriber::with_default(subscriber, || tracing::info!(%name, "queue {name}"));
         let (text, _) = written(&QUEUE);
