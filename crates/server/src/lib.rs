@@ -26,6 +26,7 @@ mod listen;
 mod listing;
 mod logging;
 mod node_key;
+mod notify;
 mod open_files;
 mod platform;
 mod protocols;

@@ -10,7 +10,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
     config::{Loaded, LogFormat},
-    logging, open_files,
+    logging,
+    notify::Notifier,
+    open_files,
     server::{Server, StartError},
 };
 
@@ -81,10 +83,14 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     let mut terminate = on_signal(SignalKind::terminate())?;
     let mut interrupt = on_signal(SignalKind::interrupt())?;
     let mut hangup = on_signal(SignalKind::hangup())?;
-    let server = Server::start(Arc::new(loaded.config))
+    let notifier = Notifier::from_env();
+    let server = Server::start_with_notifier(Arc::new(loaded.config), &notifier)
         .await
         .map_err(RunError::Start)?;
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "ready");
+    // Testcontainers waits for this text, which RabbitMQ logs.
+    tracing::info!("Server startup complete");
+    notifier.ready();
     announce(&server, began);
     loop {
         tokio::select! {
@@ -97,6 +103,7 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
         }
         break;
     }
+    notifier.stopping();
     let finished = tokio::select! {
         finished = server.stop() => finished,
         // A second signal forces the exit.

@@ -1,16 +1,12 @@
 //! Starts and stops a broker.
 
+mod recovery;
 mod sockets;
 mod start_error;
 
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
-use tanda_node::Node;
 use tanda_session::fila::Authentication;
 use tanda_wal::Disk as _;
 use tokio::{
@@ -23,7 +19,7 @@ use crate::{
     admin_handle::AdminHandle,
     alarms,
     audit::Audit,
-    clock::{Clock, wall_now},
+    clock::Clock,
     config::Config,
     connection_limit::ConnectionLimit,
     data_dir::{DataDir, DataDirError},
@@ -35,11 +31,13 @@ use crate::{
     keys::{self, BootstrapError},
     listen::{self, AcceptLoop, Service},
     node_key::NodeKey,
+    notify::Notifier,
     open_files, platform, protocols, settings,
     shard::{Shard, Threads},
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator},
 };
+use recovery::recover;
 use sockets::{Socket, SocketPair, Sockets};
 pub use start_error::StartError;
 
@@ -47,8 +45,6 @@ pub use start_error::StartError;
 const GRACE: Duration = Duration::from_secs(6);
 /// Further time for the shard to finish and sync.
 const SYNC_GRACE: Duration = Duration::from_secs(3);
-/// How often a long recovery logs its progress.
-const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// A running broker.
 #[derive(Debug)]
@@ -86,6 +82,13 @@ impl Server {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: Arc<Config>) -> Result<Self, StartError> {
+        Self::start_with_notifier(config, &Notifier::default()).await
+    }
+
+    pub(crate) async fn start_with_notifier(
+        config: Arc<Config>,
+        notifier: &Notifier,
+    ) -> Result<Self, StartError> {
         // Do the steps that fail fast first: an address in use should not wait for recovery.
         let files = TlsFiles::of(&config);
         let certificates = files.map(Certificates::load).transpose();
@@ -102,7 +105,7 @@ impl Server {
         let mut config = Arc::unwrap_or_clone(config);
         let http_connections_max = host.fit(&mut config).map_err(StartError::Limits)?;
         let config = Arc::new(config);
-        let mut node = recover(&config, &data_dir, host.layout.segment_bytes)?;
+        let mut node = recover(&config, &data_dir, host.layout.segment_bytes, notifier)?;
         let secret = secret.as_ref();
         let authentication = keys::prepare(config.auth_enabled, secret, &mut node);
         let authentication = authentication.map_err(StartError::Bootstrap)?;
@@ -396,26 +399,4 @@ struct ListenerDeps {
     admin: AdminHandle,
     node_key: Arc<NodeKey>,
     disk: Arc<RealDisk>,
-}
-
-fn recover(
-    config: &Config,
-    data_dir: &DataDir,
-    segment_bytes: u64,
-) -> Result<Node<RealDisk>, StartError> {
-    let disk = data_dir.shard().map_err(StartError::DataDir)?;
-    let mut settings = settings::node(config, data_dir.log_id());
-    settings.log.set_segment_bytes(segment_bytes);
-    let mut logged_at = Instant::now();
-    Node::open_with_progress(Arc::new(disk), settings, wall_now, &mut |progress| {
-        if logged_at.elapsed() >= PROGRESS_EVERY {
-            logged_at = Instant::now();
-            let (records, bytes) = (progress.records, progress.bytes);
-            tracing::info!(records, bytes, "recovering");
-        }
-    })
-    .map_err(|source| StartError::Open {
-        data_dir: config.data_dir.display().to_string(),
-        source: Box::new(source),
-    })
 }

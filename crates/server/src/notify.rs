@@ -1,0 +1,70 @@
+//! Reports the broker's state to a service manager, in the protocol of `sd_notify(3)`.
+
+use std::{
+    env,
+    ffi::{OsStr, OsString},
+    io,
+    os::unix::{
+        ffi::OsStrExt,
+        net::{SocketAddr, UnixDatagram},
+    },
+    time::Duration,
+};
+
+use crate::platform;
+
+/// How long the service manager should wait for the next report of progress.
+const EXTEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// A service manager that does not read must not stop the broker.
+const SEND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The default sends nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Notifier {
+    /// A path, or `@` and an abstract name.
+    socket: Option<OsString>,
+}
+
+impl Notifier {
+    pub(crate) fn from_env() -> Self {
+        let socket = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty());
+        Self { socket }
+    }
+
+    pub(crate) fn recovering(&self, records: u64, bytes: u64) {
+        self.send(&format!(
+            "EXTEND_TIMEOUT_USEC={}\nSTATUS=Recovering: {records} records, {} MiB read\n",
+            EXTEND_TIMEOUT.as_micros(),
+            bytes >> 20
+        ));
+    }
+
+    pub(crate) fn ready(&self) {
+        self.send("READY=1\nSTATUS=Serving\n");
+    }
+
+    pub(crate) fn stopping(&self) {
+        self.send("STOPPING=1\nSTATUS=Stopping\n");
+    }
+
+    fn send(&self, state: &str) {
+        if let Some(socket) = &self.socket
+            && let Err(error) = send_to(socket, state)
+        {
+            tracing::warn!(
+                "cannot notify the service manager at {socket:?}: {error}; set NOTIFY_SOCKET to \
+                 the path or @name of a datagram socket, or unset it"
+            );
+        }
+    }
+}
+
+fn send_to(name: &OsStr, state: &str) -> io::Result<()> {
+    let address = match name.as_bytes().strip_prefix(b"@") {
+        Some(name) => platform::abstract_address(name)?,
+        None => SocketAddr::from_pathname(name)?,
+    };
+    let socket = UnixDatagram::unbound()?;
+    socket.set_write_timeout(Some(SEND_TIMEOUT))?;
+    socket.send_to_addr(state.as_bytes(), &address).map(drop)
+}
