@@ -1,16 +1,25 @@
 //! `tanda health`.
 
 use clap::Args;
+use hyper::StatusCode;
+use serde_json::json;
 use tanda_api::health::{Health, Status};
 
 use crate::{
-    durations, failure::Failure, http_client::decode, note::note, output::Output,
-    target::TargetArgs,
+    durations,
+    failure::Failure,
+    http_client::decode,
+    note::note,
+    output::Output,
+    target::{Target, TargetArgs},
 };
 
 #[derive(Args, Debug)]
 #[command(after_help = "The exit code is 0 only if the broker is healthy.")]
 pub(crate) struct HealthArgs {
+    /// Check only that the broker is serving, without credentials; alarms do not fail this check
+    #[arg(long)]
+    probe: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -29,6 +38,9 @@ pub(crate) fn note_warnings(health: &Health) {
 
 pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
+    if args.probe {
+        return probe(&target).await;
+    }
     let answer = target.http()?.read("/api/tanda/health").await?;
     let health: Health = decode(&answer)?;
     let (status, version, cause) = (&health.status, &health.version, health.cause.as_deref());
@@ -62,4 +74,24 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
             cause.unwrap_or("no cause was reported")
         ))),
     }
+}
+
+async fn probe(target: &Target) -> Result<(), Failure> {
+    let status = target
+        .http_without_credentials()?
+        .status("/healthz")
+        .await?;
+    if status != StatusCode::OK {
+        return Err(Failure::Refused(format!(
+            "the broker is not serving: /healthz returned {status}; `tanda health` or the \
+             broker's log shows the cause"
+        )));
+    }
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"status": "ok"}))?;
+    } else {
+        out.line("ok")?;
+    }
+    out.flush()
 }

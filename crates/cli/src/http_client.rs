@@ -111,6 +111,11 @@ impl HttpClient {
         self.call(Method::GET, path, None).await
     }
 
+    /// Sends a GET request and returns only the status.
+    pub(crate) async fn status(&self, path: &str) -> Result<StatusCode, Failure> {
+        Ok(self.fetch(Method::GET, path, None).await?.0)
+    }
+
     /// Sends a POST request without a body.
     pub(crate) async fn post_empty(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::POST, path, None).await
@@ -192,11 +197,7 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<Value, Failure> {
-        let exchange = timeout(self.timeout, self.exchange(method, path, request_body));
-        let (status, body) = exchange
-            .await
-            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
-            .map_err(|cause| self.unreachable(&cause))?;
+        let (status, body) = self.fetch(method, path, request_body).await?;
         if status.is_success() && body.is_empty() {
             return Ok(Value::Null);
         }
@@ -213,6 +214,18 @@ impl HttpClient {
             return Ok(value);
         }
         Err(refusal(status, &value))
+    }
+
+    async fn fetch(
+        &self,
+        method: Method,
+        path: &str,
+        request_body: Option<&Value>,
+    ) -> Result<(StatusCode, Bytes), Failure> {
+        timeout(self.timeout, self.exchange(method, path, request_body))
+            .await
+            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
+            .map_err(|cause| self.unreachable(&cause))
     }
 
     async fn exchange(

@@ -11,7 +11,7 @@ use crate::{
     encryption::{Encryption, TlsArgs},
     failure::Failure,
     http_client::{HttpAddress, HttpClient},
-    login::{FireLogin, LoginArgs},
+    login::{Credentials, FireLogin, LoginArgs},
     note::note,
 };
 
@@ -216,6 +216,22 @@ impl Target {
 
     /// Builds an HTTP API client. May prompt for a password, so call it once per command.
     pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
+        self.http_with(|userinfo| self.login.credentials(&self.key, userinfo))
+    }
+
+    /// Builds an HTTP API client that leaves the credentials of the environment unused.
+    pub(crate) fn http_without_credentials(&self) -> Result<HttpClient, Failure> {
+        if self.key.is_given() || self.login.is_given() {
+            let text = "this request takes no credentials; remove the login or the API key";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        self.http_with(|_userinfo| Ok(None))
+    }
+
+    fn http_with(
+        &self,
+        credentials: impl FnOnce(Option<&str>) -> Result<Option<Credentials>, Failure>,
+    ) -> Result<HttpClient, Failure> {
         if self.vhost.is_some() {
             let text = "--vhost cannot be used: this command applies to the whole broker";
             return Err(Failure::Usage(text.to_owned()));
@@ -225,8 +241,7 @@ impl Target {
             true => Some(self.encryption.load()?),
             false => None,
         };
-        let credentials = self.login.credentials(&self.key, userinfo)?;
-        Ok(HttpClient::new(address, credentials, tls))
+        Ok(HttpClient::new(address, credentials(userinfo)?, tls))
     }
 
     pub(crate) fn addr(&self) -> &str {

@@ -202,13 +202,12 @@ impl Server {
             disk,
         } = deps;
         let audit = Arc::new(Audit::default());
+        let memory_bytes = settings::usize_of(config.limits_connections_memory);
         let commons = protocols::SharedContext {
             shard: self.shard.clone(),
             clock,
             frame_timeout: config.limits_frame_timeout,
-            memory: protocols::ConnectionMemory::new(settings::usize_of(
-                config.limits_connections_memory,
-            )),
+            memory: protocols::ConnectionMemory::new(memory_bytes),
             authenticator: Arc::clone(&authenticator),
             audit: Arc::clone(&audit),
         };
@@ -245,7 +244,7 @@ impl Server {
             commons,
             connection_limit: Arc::clone(&connections),
         });
-        let shard = self.shard.clone();
+        let (shard, stop) = (self.shard.clone(), self.stop.subscribe());
         let api_state = |connection_limit, listeners| http::ApiState {
             principals: shard.principals(),
             authenticator,
@@ -259,6 +258,7 @@ impl Server {
             fila_vhost,
             connections: connection_limit,
             listeners,
+            stop,
             disk,
         };
         self.open_http(&config, http, api_state, over_web);

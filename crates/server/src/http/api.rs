@@ -24,7 +24,7 @@ use super::{
     body::{Json, fields},
     definitions,
     guard::guard,
-    health_checks, json, keys, overview, permissions,
+    health_checks, json, keys, overview, permissions, probe,
     problem::Problem,
     queues, topology, users, vhosts,
 };
@@ -53,6 +53,8 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
             authenticate,
         ))
         .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
+        // Added after the layers, so that they do not apply to it.
+        .route(probe::PATH, get(probe::probe))
         .with_state(state)
 }
 

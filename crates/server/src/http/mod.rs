@@ -20,6 +20,7 @@ mod overview;
 mod pagination;
 mod permissions;
 mod principal;
+mod probe;
 mod problem;
 mod queues;
 mod serve;
@@ -66,6 +67,8 @@ pub(crate) struct ApiState {
     /// The connection limit of each HTTP listener.
     pub(crate) connections: Vec<Arc<ConnectionLimit>>,
     pub(crate) listeners: Vec<Listener>,
+    /// Set once the broker is stopping.
+    pub(crate) stop: watch::Receiver<bool>,
     /// The log's directory.
     pub(crate) disk: Arc<RealDisk>,
 }
