@@ -82,7 +82,7 @@ fn read_secret(path: &Path) -> Result<ConfiguredSecret, BootstrapError> {
 /// Creates the bootstrap key if it is new, and returns whether clients must present a key. Writes
 /// to the log, so call it before the node's threads start.
 pub(crate) fn prepare<D: Disk>(
-    mode: Authenticate,
+    config: &Config,
     secret: Option<&ConfiguredSecret>,
     node: &mut Node<D>,
 ) -> Result<Authentication, BootstrapError> {
@@ -105,17 +105,23 @@ pub(crate) fn prepare<D: Disk>(
             Bootstrapped::Known { is_revoked: false } => {}
         }
     }
-    let keys = node.keys();
+    let (keys, mode) = (node.keys(), config.auth_enabled);
+    let is_public = config.bind_requires_credentials();
     let authentication = match mode {
         Authenticate::True => Authentication::On,
-        Authenticate::Auto if keys.was_bootstrapped() => Authentication::On,
+        Authenticate::Auto if keys.was_bootstrapped() || is_public => Authentication::On,
         Authenticate::Auto | Authenticate::False => Authentication::Off,
     };
     let now = node.clock_floor();
     let is_root =
         |key: &&std::sync::Arc<tanda_engine::ApiKey>| key.is_superadmin && !key.is_expired(now);
+    let has_login = is_public || config.default_user.is_some();
     match authentication {
-        Authentication::On if keys.iter().find(is_root).is_none() => tracing::warn!(
+        Authentication::On if keys.is_empty() && has_login => tracing::info!(
+            "authentication is on, and Fila and Amaquet clients need an API key: create one with \
+             `tanda key create NAME --superadmin --user ADMINISTRATOR`"
+        ),
+        Authentication::On if keys.iter().find(is_root).is_none() && !has_login => tracing::warn!(
             "authentication is on, but no API key is a superadmin, so no keys can be created: \
              set auth.bootstrap_apikey_file to a file with a new secret"
         ),

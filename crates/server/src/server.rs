@@ -7,6 +7,7 @@ mod start_error;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
+use tanda_node::Node;
 use tanda_session::fila::Authentication;
 use tanda_wal::Disk as _;
 use tokio::{
@@ -20,7 +21,7 @@ use crate::{
     alarms,
     audit::Audit,
     clock::Clock,
-    config::Config,
+    config::{Config, ConfiguredSecret},
     connection_limit::ConnectionLimit,
     data_dir::{DataDir, DataDirError},
     definitions,
@@ -104,14 +105,10 @@ impl Server {
         };
         let mut config = Arc::unwrap_or_clone(config);
         let http_connections_max = host.fit(&mut config).map_err(StartError::Limits)?;
-        let config = Arc::new(config);
         let mut node = recover(&config, &data_dir, host.layout.segment_bytes, notifier)?;
-        let secret = secret.as_ref();
-        let authentication = keys::prepare(config.auth_enabled, secret, &mut node);
+        let authentication = prepare_logins(&mut node, &mut config, secret.as_ref());
         let authentication = authentication.map_err(StartError::Bootstrap)?;
-        if !users::seed(&mut node) {
-            return Err(StartError::Bootstrap(BootstrapError::Storage));
-        }
+        let config = Arc::new(config);
         let clock = Clock::start(node.clock_floor());
         node.on_preparing();
         let limits = settings::inbox(&config);
@@ -360,6 +357,20 @@ impl Server {
         drop(self.data_dir);
         finished
     }
+}
+
+/// Creates the first API key and user, and returns whether clients need credentials.
+fn prepare_logins(
+    node: &mut Node<RealDisk>,
+    config: &mut Config,
+    secret: Option<&ConfiguredSecret>,
+) -> Result<Authentication, BootstrapError> {
+    let authentication = keys::prepare(config, secret, node)?;
+    if !users::seed(node, config.default_user.as_ref()) {
+        return Err(BootstrapError::Storage);
+    }
+    users::apply_guest_rules(node, config);
+    Ok(authentication)
 }
 
 /// Creates the users and definitions that the configuration specifies.

@@ -1,10 +1,10 @@
-//! Listener addresses written as URLs. The CLI also reads `TANDA_HTTP` and similar variables, so
-//! one value must work for both.
+//! Listener addresses that are written as URLs or follow `bind`. The CLI also reads `TANDA_HTTP`
+//! and similar variables, so one value must work for both.
 
 use tanda_text::{Endpoint, redact_url};
 
 use super::{
-    Kind, OPTIONS, Source,
+    Config, Kind, OPTIONS, Source,
     load::{ConfigError, Layers},
 };
 
@@ -22,6 +22,26 @@ const SCHEMES: [(&str, &str, Option<u16>); 8] = [
 
 /// The options whose variables the CLI reads too.
 const SHARED: [&str; 5] = ["fila", "fila_tls", "http", "firemq", "amaquet"];
+
+/// Moves the plaintext listeners that have no address of their own to the host of `bind`.
+pub(super) fn follow_bind(config: &mut Config, layers: &mut Layers) {
+    let (Some(host), Some((_, source))) = (config.bind, layers.values.get("bind").cloned()) else {
+        return;
+    };
+    for (key, address) in [
+        ("fila", &mut config.fila),
+        ("amqp", &mut config.amqp),
+        ("firemq", &mut config.firemq),
+        ("amaquet", &mut config.amaquet),
+        ("http", &mut config.http),
+    ] {
+        if !layers.values.contains_key(key) {
+            address.set_ip(host);
+            let value = (address.to_string(), source.clone());
+            layers.values.insert(key.to_owned(), value);
+        }
+    }
+}
 
 /// Replaces each address that is a URL with `HOST:PORT`, under the option that its scheme names.
 /// When a variable's URL names another listener, the value in `file` applies again.

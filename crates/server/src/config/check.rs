@@ -45,6 +45,11 @@ impl Config {
         }
         problems.extend(self.incomplete_tls());
         problems.extend(self.contradicting_keys());
+        problems.extend(
+            self.default_user
+                .iter()
+                .flat_map(|user| user.conflicts(self)),
+        );
         if self.limits_max_message > self.limits_max_body {
             problems.push(format!(
                 "limits.max_message ({}) is above limits.max_body ({}): such a message could never \
@@ -107,6 +112,9 @@ impl Config {
         default: SocketAddr,
     ) -> Option<SocketAddr> {
         let wanted = self.tls_certificate.is_some() && !closed;
+        let default = self
+            .bind
+            .map_or(default, |host| (host, default.port()).into());
         wanted.then(|| addr.unwrap_or(default))
     }
 
@@ -160,8 +168,14 @@ impl Config {
         match self.auth_enabled {
             Authenticate::True => true,
             Authenticate::False => false,
-            Authenticate::Auto => self.has_bootstrap_key(),
+            Authenticate::Auto => self.has_bootstrap_key() || self.bind_requires_credentials(),
         }
+    }
+
+    /// Whether `bind` opens the broker to other machines, and so turns `auth.enabled = auto` on.
+    pub(crate) fn bind_requires_credentials(&self) -> bool {
+        let is_public = self.bind.is_some_and(|host| !host.is_loopback());
+        is_public && !self.allow_unauthenticated && self.auth_enabled == Authenticate::Auto
     }
 
     const fn has_bootstrap_key(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use super::{
-    Config, ConfiguredUser, OPTIONS, address, foreign,
+    Config, ConfiguredUser, DefaultUser, OPTIONS, address, default_user, foreign,
     nearest::nearest,
     options::OptionSpec,
     setting::{HIDDEN, Kind, Setting},
@@ -74,7 +74,7 @@ impl std::error::Error for ConfigErrors {}
 pub struct Sources {
     /// The file's path and text.
     pub file: Option<(String, String)>,
-    /// Environment variables; only `TANDA_*` are used.
+    /// Environment variables; only `TANDA_*` and `RABBITMQ_DEFAULT_*` are used.
     pub env: Vec<(String, String)>,
     /// Flags, as option key and value.
     pub flags: Vec<(String, String)>,
@@ -96,6 +96,7 @@ pub struct Loaded {
 pub(super) struct Layers {
     pub(super) values: BTreeMap<String, (String, Source)>,
     pub(super) users: Vec<ConfiguredUser>,
+    pub(super) default_user: Option<DefaultUser>,
 }
 
 impl Layers {
@@ -165,9 +166,11 @@ pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
         layers.values.insert(key.clone(), (text.clone(), source));
     }
     address::resolve_urls(&mut layers, &file, &mut mistakes, &mut warnings);
+    layers.default_user = default_user::read(&sources.env, &mut mistakes, &mut warnings);
     let mut config = Config::resolve(&layers, &mut mistakes);
     if let Some(config) = &mut config {
         follow_max_body(config, &mut layers);
+        address::follow_bind(config, &mut layers);
         mistakes.extend(
             config
                 .contradictions()

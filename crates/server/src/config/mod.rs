@@ -5,6 +5,7 @@
 
 mod address;
 mod check;
+mod default_user;
 mod document;
 mod foreign;
 mod load;
@@ -14,6 +15,7 @@ mod setting;
 mod users;
 
 pub use crate::users::normalize_tag;
+pub use default_user::DefaultUser;
 pub use document::markdown;
 pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
 pub use options::{Config, OPTIONS, OptionSpec};

@@ -3,10 +3,14 @@
 //! Each declaration generates the field of [`Config`], the flag, the environment variable, the key
 //! in `tanda.toml`, the default, the bounds and the documentation.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    time::Duration,
+};
 
 use super::{
-    ConfiguredUser,
+    ConfiguredUser, DefaultUser,
     load::{ConfigError, Layers},
     setting::{
         Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
@@ -54,6 +58,8 @@ macro_rules! options {
             $( $(#[doc = $doc])+ pub $field: $ty, )+
             /// `[[users]]`, which can only be set in the file.
             pub users: Vec<ConfiguredUser>,
+            /// The `RABBITMQ_DEFAULT_*` variables, if any is set.
+            pub default_user: Option<DefaultUser>,
             /// Keys of the options that a flag, the environment or the file set.
             pub set_keys: Vec<String>,
         }
@@ -80,7 +86,8 @@ macro_rules! options {
                     errors,
                 ); )+
                 let users = layers.users.clone();
-                Some(Self { $( $field: $field?, )+ users, set_keys: layers.keys() })
+                let default_user = layers.default_user.clone();
+                Some(Self { $( $field: $field?, )+ users, default_user, set_keys: layers.keys() })
             }
         }
     };
@@ -98,6 +105,9 @@ macro_rules! range {
 options! {
     /// Directory for all persistent data; created if it does not exist.
     data_dir: PathBuf = "data_dir", "tanda-data";
+    /// IP address of every listener whose own address is not set, such as 0.0.0.0. An address that
+    /// other machines can reach turns authentication on. Empty: 127.0.0.1.
+    bind: Option<IpAddr> = "bind", "";
     /// Address of the Fila listener. Port 0 picks a free port.
     fila: SocketAddr = "fila", "127.0.0.1:5555";
     /// Address of the Fila TLS listener, which is enabled when `tls.certificate` is set. Empty:
@@ -159,16 +169,16 @@ options! {
     /// addition to this machine and the HTTP listener itself. Pages from other origins need another
     /// user.
     firemq_ws_origins: Vec<String> = "firemq_ws_origins", "";
-    /// Whether clients must present an API key. `auto`: if a bootstrap key is configured, or was
-    /// ever created in this data directory.
+    /// Whether clients must present an API key. `auto`: if other machines can reach `bind`, or a
+    /// bootstrap key is configured or was ever created in this data directory.
     auth_enabled: Authenticate = "auth.enabled", "auto";
     /// Secret of the first API key, which is a superadmin key: at least 32 characters. Prefer the
     /// environment or a file, because all users of the machine can see a flag.
     auth_bootstrap_apikey: Option<ConfiguredSecret> = "auth.bootstrap_apikey", "";
     /// File that contains only the bootstrap key's secret.
     auth_bootstrap_apikey_file: Option<PathBuf> = "auth.bootstrap_apikey_file", "";
-    /// Whether the user `guest` may log in with the default password, `guest`. `auto`: only if API
-    /// keys are not required.
+    /// Whether the user `guest` may log in with the default password, `guest`. `auto`: if
+    /// authentication is off or only `bind` turns it on, or `RABBITMQ_DEFAULT_*` set this login.
     auth_guest: Authenticate = "auth.guest", "auto";
     /// Users who may connect only from this machine.
     auth_loopback_users: Vec<String> = "auth.loopback_users", "guest";

@@ -3,7 +3,13 @@
 //! Every value is parsed from text, so an option means the same as a flag, an environment variable
 //! or a key in the file.
 
-use std::{fmt, net::SocketAddr, path::PathBuf, str::FromStr, time::Duration};
+use std::{
+    fmt,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    path::PathBuf,
+    str::FromStr,
+    time::Duration,
+};
 
 /// An option's type. It determines how the option is displayed and how a bare number in the file is
 /// treated.
@@ -268,6 +274,21 @@ impl Setting for SocketAddr {
         Self::from_str(numeric.as_deref().unwrap_or(&text)).map_err(|_error| {
             "expected an IP address and a port, like \"127.0.0.1:5555\" or \"[::1]:5555\""
                 .to_owned()
+        })
+    }
+}
+
+impl Setting for IpAddr {
+    const KIND: Kind = Kind::Text;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        if text.eq_ignore_ascii_case("localhost") {
+            return Ok(Ipv4Addr::LOCALHOST.into());
+        }
+        let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+        bare.unwrap_or(text).parse().map_err(|_error| {
+            "expected an IP address without a port, like \"0.0.0.0\" or \"::\"".to_owned()
         })
     }
 }

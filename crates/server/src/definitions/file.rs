@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
-use crate::{config::Config, settings, users::GUEST};
+use crate::{config::Config, settings};
 
 /// What startup would report about the definitions file.
 #[derive(Debug, Default)]
@@ -29,7 +29,9 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
     })?;
     let mut dry_run = DryRun::new(settings::node(config, 0).engine)?;
     dry_run.is_incomplete = fs::read_dir(&config.data_dir).is_ok_and(|mut it| it.next().is_some());
-    dry_run.add_user(GUEST);
+    let first = config.default_user.clone().unwrap_or_default();
+    dry_run.add_user(&first.name);
+    dry_run.add_vhost(&first.vhost);
     dry_run.add_vhost(&config.fila_vhost);
     for user in &config.users {
         dry_run.add_user(&user.name);

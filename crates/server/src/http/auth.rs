@@ -21,7 +21,7 @@ use tanda_session::{
 use tanda_wire::base64;
 
 use super::{ApiState, guard::UnknownHost, principal::Principal, problem::Problem};
-use crate::users::GUEST;
+use crate::{config::Config, users::GUEST};
 
 /// The health endpoint, which process supervisors can call without credentials.
 pub(super) const OPEN_PATH: &str = "/api/tanda/health";
@@ -47,7 +47,11 @@ pub(super) async fn authenticate(
     let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
         None => Err(AuthError::Rejected(CredentialError::Missing)),
-        Some(presented) if unknown_host.is_some() && presented.is_default_login() => {
+        Some(presented)
+            if unknown_host.is_some()
+                && presented.is_default_login()
+                && !is_guest_public(&state.config) =>
+        {
             Err(AuthError::Rejected(CredentialError::Unknown))
         }
         Some(presented) if is_unrestricted => {
@@ -82,6 +86,15 @@ pub(super) async fn authenticate(
         }
         Err(AuthError::Overloaded) => Problem::busy().into_response(),
     }
+}
+
+/// Whether the operator opened guest to the network, where clients use names of their own choice.
+fn is_guest_public(config: &Config) -> bool {
+    let is_named = config
+        .default_user
+        .as_ref()
+        .is_some_and(|user| user.is_remote && user.is_default_login());
+    is_named && config.bind.is_some_and(|host| !host.is_loopback())
 }
 
 /// Health checks change nothing, so they are answered under any `Host`.

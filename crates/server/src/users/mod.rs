@@ -28,7 +28,7 @@ pub(crate) use certificate::CertificateUsers;
 pub(crate) use open_listeners::open_listeners_warning;
 pub(crate) use pattern::{Pattern, PatternOf};
 pub(crate) use rehash::{REHASHES_MAX, write_hashes};
-pub(crate) use seed::{GUEST, seed};
+pub(crate) use seed::{GUEST, apply_guest_rules, seed};
 pub use tags::normalize_tag;
 pub(crate) use tags::tag_warning;
 
