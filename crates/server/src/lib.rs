@@ -2,6 +2,7 @@
 //!
 //! This crate does all I/O on behalf of the deterministic crates: it passes bytes from sockets to
 //! sessions, requests to the shard's node, and log writes to the disk. It contains no queue logic.
+//! To run a broker in your own tests, use [`Embedded`].
 //!
 //! ```text
 //!  socket ⇄ connection task (session) ──requests──► shard thread (node) ──► sync thread (disk)
@@ -18,6 +19,7 @@ mod connection_limit;
 mod data_dir;
 mod definitions;
 mod disk;
+mod embedded;
 mod freed_memory;
 mod host;
 mod http;
@@ -39,6 +41,7 @@ mod script;
 mod server;
 mod settings;
 mod shard;
+mod temp_dir;
 mod tls;
 mod users;
 mod volume;
@@ -46,6 +49,7 @@ mod volume;
 pub use data_dir::{DataDir, DataDirError};
 pub use definitions::{DefinitionsCheck, check_definitions, parse_definitions};
 pub use disk::{DirLock, RealDisk, RealFile};
+pub use embedded::{Embedded, EmbeddedError};
 pub use keys::BootstrapError;
 pub use node_key::NodeKeyProblem;
 pub use read_only_disk::{ReadOnlyDisk, ReadOnlyFile};

@@ -4,7 +4,7 @@ mod recovery;
 mod sockets;
 mod start_error;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
 use tanda_node::Node;
@@ -35,6 +35,7 @@ use crate::{
     notify::Notifier,
     open_files, platform, protocols, settings,
     shard::{Shard, Threads},
+    temp_dir::TempDir,
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator},
 };
@@ -59,8 +60,10 @@ pub struct Server {
     certificates: Option<Arc<Certificates>>,
     addresses: Vec<(&'static str, SocketAddr)>,
     http_connections_max: u32,
-    /// Released last.
+    /// Released after everything that uses it.
     data_dir: DataDir,
+    /// The data directory of an ephemeral broker; removed last.
+    temporary: Option<TempDir>,
 }
 
 /// The connection limit of a listener.
@@ -96,6 +99,8 @@ impl Server {
         let certificates = certificates.map_err(StartError::Tls)?;
         let secret = keys::bootstrap_secret(&config).map_err(StartError::Bootstrap)?;
         let sockets = Sockets::bind(&config)?;
+        let mut config = Arc::unwrap_or_clone(config);
+        let temporary = config.ephemeral.then(|| use_temp_dir(&mut config));
         let data_dir = DataDir::open(&config.data_dir).map_err(StartError::DataDir)?;
         let node_key = data_dir.node_key().map_err(StartError::DataDir)?;
         let host = Host {
@@ -103,7 +108,6 @@ impl Server {
             open_files_max: open_files::limit(),
             layout: data_dir.layout().map_err(StartError::DataDir)?,
         };
-        let mut config = Arc::unwrap_or_clone(config);
         let http_connections_max = host.fit(&mut config).map_err(StartError::Limits)?;
         let mut node = recover(&config, &data_dir, host.layout.segment_bytes, notifier)?;
         let authentication = prepare_logins(&mut node, &mut config, secret.as_ref());
@@ -126,6 +130,7 @@ impl Server {
             addresses: Vec::new(),
             http_connections_max,
             data_dir,
+            temporary,
         };
         server.spawn_helpers(&config);
         let disk = server.watch_disk(&config).map_err(StartError::DataDir)?;
@@ -343,6 +348,11 @@ impl Server {
         &self.addresses
     }
 
+    /// The data directory of an ephemeral broker.
+    pub(crate) fn temp_dir(&self) -> Option<&Path> {
+        self.temporary.as_ref().map(TempDir::path)
+    }
+
     /// Stops accepting, lets connections finish their work in progress, and syncs everything to
     /// disk. Takes at most about nine seconds. Returns false on a timeout, in which case only
     /// unconfirmed data may be lost.
@@ -355,8 +365,16 @@ impl Server {
         let joined = tokio::task::spawn_blocking(move || threads.join());
         let finished = timeout(SYNC_GRACE, joined).await.is_ok();
         drop(self.data_dir);
+        drop(self.temporary);
         finished
     }
+}
+
+fn use_temp_dir(config: &mut Config) -> TempDir {
+    let directory = TempDir::new();
+    directory.path().clone_into(&mut config.data_dir);
+    tracing::info!(data_dir = %config.data_dir.display(), "ephemeral: all data is removed at exit");
+    directory
 }
 
 /// Creates the first API key and user, and returns whether clients need credentials.

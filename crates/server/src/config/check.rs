@@ -43,6 +43,13 @@ impl Config {
                  no_http are all set; {remedy}"
             ));
         }
+        if self.ephemeral && self.set_keys.iter().any(|key| key == "data_dir") {
+            problems.push(format!(
+                "ephemeral uses a temporary directory, but data_dir is set to {:?}: remove one \
+                 (data_dir may come from --data-dir, TANDA_DATA_DIR or the configuration file)",
+                self.data_dir
+            ));
+        }
         problems.extend(self.incomplete_tls());
         problems.extend(self.contradicting_keys());
         problems.extend(

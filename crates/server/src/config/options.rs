@@ -105,6 +105,8 @@ macro_rules! range {
 options! {
     /// Directory for all persistent data; created if it does not exist.
     data_dir: PathBuf = "data_dir", "tanda-data";
+    /// Keep the data in a temporary directory that is removed at exit, instead of `data_dir`.
+    ephemeral: bool = "ephemeral", "false";
     /// IP address of every listener whose own address is not set, such as 0.0.0.0. An address that
     /// other machines can reach turns authentication on. Empty: 127.0.0.1.
     bind: Option<IpAddr> = "bind", "";
