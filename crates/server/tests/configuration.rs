@@ -2,7 +2,7 @@
 
 use tanda_server::config::{self, ConfigErrors, ConfiguredPassword, OPTIONS, Source, Sources};
 
-fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
+pub(crate) fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
     let owned = |pairs: &[(&str, &str)]| {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(pair).collect()
@@ -14,7 +14,7 @@ fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources 
     }
 }
 
-fn mistakes(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Vec<String> {
+pub(crate) fn mistakes(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Vec<String> {
     let ConfigErrors(found) = config::load(&sources(file, env, flags)).unwrap_err();
     found.iter().map(ToString::to_string).collect()
 }

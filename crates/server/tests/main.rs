@@ -10,6 +10,7 @@
 
 mod amaquet;
 mod configuration;
+mod deployment;
 mod disk;
 mod fila_admin;
 mod fila_errors;

@@ -7,6 +7,7 @@ mod backup;
 pub(crate) mod broker;
 mod completions;
 mod consume;
+mod deploy;
 mod escapes;
 mod exchanges;
 mod exit_codes;
