@@ -3,7 +3,6 @@
 //!
 //! One job at a time runs on another thread.
 
-use core::fmt;
 use std::sync::Arc;
 
 use tanda_engine::Garbage;
@@ -87,19 +86,12 @@ pub(crate) struct CopyOutcome<D: Disk> {
 pub(crate) type Copied<D> = (Vec<Lsn>, ColdWritten<D>);
 
 /// An error copying contents.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyError {
+    #[error(transparent)]
     Read(ReadError),
+    #[error(transparent)]
     Write(ColdError),
-}
-
-impl fmt::Display for CopyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Read(error) => error.fmt(f),
-            Self::Write(error) => error.fmt(f),
-        }
-    }
 }
 
 impl<D: Disk> BackgroundJob<D> {

@@ -5,7 +5,6 @@
 
 mod source;
 
-use core::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,27 +19,20 @@ pub use source::{BackupError, BackupSource};
 const POLL_MS: u64 = 500;
 
 /// The reason a backup was rejected.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupRefused {
     /// Another backup is in progress.
+    #[error("another backup is in progress")]
     Busy,
     /// The backup's snapshot could not be written.
+    #[error("its snapshot could not be written: {0}")]
     Snapshot(String),
     /// The log cannot create a file, and a backup would pin space that could be freed.
+    #[error("the log cannot create a file; `tanda health` says why")]
     NoSpace,
     /// The node has failed.
+    #[error("the log has failed")]
     Failed,
-}
-
-impl fmt::Display for BackupRefused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Busy => f.write_str("another backup is in progress"),
-            Self::Snapshot(problem) => write!(f, "its snapshot could not be written: {problem}"),
-            Self::NoSpace => f.write_str("the log cannot create a file; `tanda health` says why"),
-            Self::Failed => f.write_str("the log has failed"),
-        }
-    }
 }
 
 /// The state of the current backup.

@@ -26,25 +26,14 @@ const GROWTH_SLOTS: u32 = 64;
 const UNSYNCED_PAGES_MAX: u32 = 64;
 
 /// An error reading a page.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum PageError {
     /// An I/O error. The read can be retried.
+    #[error(transparent)]
     Disk(DiskError),
     /// The slot is corrupt.
+    #[error("{PAGE_FILE} is damaged: the page in slot {} is not what was written", .0.0)]
     Damaged(PageSlot),
-}
-
-impl fmt::Display for PageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => error.fmt(f),
-            Self::Damaged(slot) => write!(
-                f,
-                "{PAGE_FILE} is damaged: the page in slot {} is not what was written",
-                slot.0
-            ),
-        }
-    }
 }
 
 /// A freed slot that a snapshot may still reference.

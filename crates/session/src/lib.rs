@@ -35,6 +35,8 @@ mod shortage;
 mod test_keys;
 #[cfg(test)]
 mod test_random;
+#[cfg(test)]
+mod test_replies;
 mod unacked;
 
 pub use lifecycle::Lifecycle;

@@ -1,8 +1,8 @@
 //! No input panics a session, and fragmentation has no effect.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeclaredQueue, Event, Form, Got, PublishError, PublishResult,
-    QueueEvent, QueueRequest, Request, SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
+    AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueRequest, Request, SubRequest,
+    SubscribeError, SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::amqp::{
     MethodId, PropertyValues, Table, TableWriter, Value, basic, channel, confirm, connection,
@@ -16,6 +16,7 @@ use super::{
 use crate::Session;
 use crate::login::{LoginError, Unrestricted};
 use crate::test_random::Random;
+use crate::test_replies::{any_results, plain_reply, token_of};
 
 /// The start of every conversation.
 fn greeting() -> Vec<Vec<u8>> {
@@ -163,31 +164,6 @@ fn frames() -> Vec<Vec<u8>> {
     frames
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "sessions of this protocol ask no more"
-)]
-fn plain_reply(request: &AdminRequest) -> AdminReply {
-    let name = |name: &str| DeclaredQueue {
-        name: if name.is_empty() { "amq.gen-1" } else { name }.to_owned(),
-        messages: 3,
-        consumers: 0,
-    };
-    match request {
-        AdminRequest::OpenVhost { .. } => AdminReply::Vhost(Ok(VHOST)),
-        AdminRequest::DeclareExchange(_) => AdminReply::ExchangeDeclared(Ok(())),
-        AdminRequest::DeclareQueue(it) => AdminReply::QueueDeclared(Ok(name(&it.name))),
-        AdminRequest::Bind(_) => AdminReply::Bound(Ok(())),
-        AdminRequest::Purge { .. } => AdminReply::QueuePurged(Ok(2)),
-        AdminRequest::RemoveQueue { .. } | AdminRequest::RemoveOwnQueues => {
-            AdminReply::QueueRemoved(Ok(2))
-        }
-        AdminRequest::DeleteExchange { .. } => AdminReply::ExchangeDeleted(Ok(())),
-        AdminRequest::Unbind(_) => AdminReply::Unbound(Ok(())),
-        _ => panic!("{request:?}"),
-    }
-}
-
 /// The immediate reply of an engine on which everything succeeds.
 fn plain_answer(request: &Request) -> Vec<Event> {
     match request {
@@ -283,17 +259,6 @@ fn fragmentation_does_not_change_a_conversation() {
     }
 }
 
-fn any_results(random: &mut Random) -> Vec<PublishResult> {
-    let count = random.below(4);
-    let any = |random: &mut Random| match random.below(8) {
-        0 => PublishResult::Unroutable,
-        1 => PublishResult::Refused(PublishError::QueueFull),
-        2 => PublishResult::Refused(PublishError::ExchangeNotFound),
-        _ => PublishResult::Stored(id(1)),
-    };
-    (0..count).map(|_| any(random)).collect()
-}
-
 /// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     let error = || topology_error(TopologyCode::NotFound, "why");
@@ -355,16 +320,6 @@ const LIMITS: fn() -> AmqpConfig = || AmqpConfig {
     publish_bytes_in_flight_max: 4_000,
     ..AmqpConfig::default()
 };
-
-fn token_of(request: &Request) -> Option<u32> {
-    match request {
-        Request::Queue(reply, _) | Request::Admin { reply, .. } => Some(reply.token),
-        Request::Sub(sub, _) => Some(sub.token),
-        Request::Conn(..) | Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
-            None
-        }
-    }
-}
 
 /// Applies a random input other than bytes or an event.
 fn disturb(random: &mut Random, peer: &mut Peer) {

@@ -19,11 +19,10 @@ mod transactions;
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeclaredQueue, DeliveryBatch, DeliveryItem,
-    Event, Form, MessageId, Millis, PublishBatch, PublishResult, QueueEvent, QueueId, QueueRequest,
-    Request, SettleBatch, SubRequest, TopologyCode, TopologyError, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
+    PublishBatch, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
 };
 use tanda_wire::amqp::{
     FrameType, LongStr, Method, Properties, PropertyValues, ShortStr, Split, Table, TableWriter,
@@ -33,10 +32,11 @@ use tanda_wire::amqp::{
 use super::{AmqpConfig, AmqpSession};
 use crate::Session;
 use crate::login::{Identity, Unrestricted};
+use crate::test_replies::{
+    START, VHOST, declared, deliveries_of, envelope, id, stored, topology_error,
+};
 
 const CONN: ConnId = ConnId(9);
-const START: Millis = Millis(1_000_000);
-const VHOST: VhostId = VhostId(3);
 
 struct Peer {
     session: AmqpSession,
@@ -177,13 +177,6 @@ fn plain(channel: u16, key: &str, body: &[u8]) -> Vec<u8> {
         ..basic::Publish::default()
     };
     message(channel, publish, &PropertyValues::default(), body)
-}
-
-fn topology_error<T>(code: TopologyCode, text: &str) -> Result<T, TopologyError> {
-    Err(TopologyError {
-        code,
-        text: text.to_owned(),
-    })
 }
 
 impl Peer {
@@ -416,72 +409,10 @@ impl Peer {
     }
 }
 
-fn id(number: u64) -> MessageId {
-    MessageId(1_500 << 80 | u128::from(number))
-}
-
-/// A message in its stored form.
-fn envelope(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    for name in [exchange, key] {
-        out.push(u8::try_from(name.len()).unwrap());
-        out.extend_from_slice(name.as_bytes());
-    }
-    for part in [properties, body] {
-        out.extend_from_slice(&u32::try_from(part.len()).unwrap().to_be_bytes());
-        out.extend_from_slice(part);
-    }
-    out
-}
-
-/// Deliveries of contents in a form, with ids from `first` on.
-fn deliveries_of(first: u64, form: Form, contents: &[Vec<u8>]) -> DeliveryBatch {
-    let mut batch = DeliveryBatch {
-        consumer: 5,
-        queue: "q".into(),
-        queue_id: QueueId(7),
-        leased_at: START,
-        lease_expires_at: Millis(u64::MAX),
-        ..DeliveryBatch::default()
-    };
-    let mut chunk = Vec::new();
-    for (number, content) in (first..).zip(contents) {
-        batch.items.push(DeliveryItem {
-            id: id(number),
-            form,
-            at: DeliveryItem::RESOLVED,
-            len: u32::try_from(content.len()).unwrap(),
-            start: u32::try_from(chunk.len()).unwrap(),
-            deliveries: 1,
-            attempts: 1,
-            ..DeliveryItem::default()
-        });
-        chunk.extend_from_slice(content);
-    }
-    batch.chunks.push(Bytes::from(chunk));
-    batch
-}
-
 /// Deliveries of AMQP messages with ids from `first` on.
 fn deliveries(first: u64, count: u64) -> DeliveryBatch {
     let contents: Vec<Vec<u8>> = (0..count)
         .map(|_| envelope("ex", "key", &[0, 0], b"body"))
         .collect();
     deliveries_of(first, Form::Amqp, &contents)
-}
-
-fn stored(token: u32, count: usize) -> Event {
-    Event::Queue(
-        token,
-        QueueEvent::Published(vec![PublishResult::Stored(id(1)); count]),
-    )
-}
-
-fn declared(name: &str, messages: u64, consumers: u32) -> AdminReply {
-    let name = name.to_owned();
-    AdminReply::QueueDeclared(Ok(DeclaredQueue {
-        name,
-        messages,
-        consumers,
-    }))
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeclaredQueue, Event, Form, Got, PublishError, PublishResult,
-    QueueEvent, QueueRequest, Request, SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
+    AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueRequest, Request, SubRequest,
+    SubscribeError, SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
 use tanda_wire::firemq::publish::Publish;
@@ -15,12 +15,13 @@ use tanda_wire::firemq::topology::{
 use tanda_wire::firemq::{Op, RawMap, Value};
 
 use super::{
-    FireConfig, Peer, VHOST, deliveries, deliveries_of, frame, frame_with, hello, id, map, message,
+    FireConfig, Peer, VHOST, deliveries, deliveries_of, frame, frame_with, hello, map, message,
     publish, raw_frame, to_q, topology_error,
 };
 use crate::Session;
 use crate::login::{Identity, LoginError, Unrestricted};
 use crate::test_random::Random;
+use crate::test_replies::{any_results, plain_reply, token_of};
 
 /// Messages, settlements and subscriptions.
 fn messages() -> Vec<Vec<u8>> {
@@ -137,31 +138,6 @@ fn frames() -> Vec<Vec<u8>> {
     frames
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "sessions of this protocol ask no more"
-)]
-fn plain_reply(request: &AdminRequest) -> AdminReply {
-    let name = |name: &str| DeclaredQueue {
-        name: if name.is_empty() { "amq.gen-1" } else { name }.to_owned(),
-        messages: 3,
-        consumers: 0,
-    };
-    match request {
-        AdminRequest::OpenVhost { .. } => AdminReply::Vhost(Ok(VHOST)),
-        AdminRequest::DeclareExchange(_) => AdminReply::ExchangeDeclared(Ok(())),
-        AdminRequest::DeclareQueue(it) => AdminReply::QueueDeclared(Ok(name(&it.name))),
-        AdminRequest::Bind(_) => AdminReply::Bound(Ok(())),
-        AdminRequest::Purge { .. } => AdminReply::QueuePurged(Ok(2)),
-        AdminRequest::RemoveQueue { .. } | AdminRequest::RemoveOwnQueues => {
-            AdminReply::QueueRemoved(Ok(2))
-        }
-        AdminRequest::DeleteExchange { .. } => AdminReply::ExchangeDeleted(Ok(())),
-        AdminRequest::Unbind(_) => AdminReply::Unbound(Ok(())),
-        _ => panic!("{request:?}"),
-    }
-}
-
 /// The immediate reply of an engine on which everything succeeds.
 fn plain_answer(request: &Request) -> Vec<Event> {
     match request {
@@ -267,17 +243,6 @@ fn a_conversation_frame_by_frame_has_no_error_but_the_unknown_op() {
     assert_eq!(said.last().map(String::as_str), Some("close code=200"));
 }
 
-fn any_results(random: &mut Random) -> Vec<PublishResult> {
-    let count = random.below(4);
-    let any = |random: &mut Random| match random.below(8) {
-        0 => PublishResult::Unroutable,
-        1 => PublishResult::Refused(PublishError::QueueFull),
-        2 => PublishResult::Refused(PublishError::ExchangeNotFound),
-        _ => PublishResult::Stored(id(1)),
-    };
-    (0..count).map(|_| any(random)).collect()
-}
-
 /// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     let error = || topology_error(TopologyCode::NotFound, "why");
@@ -338,16 +303,6 @@ const LIMITS: fn() -> FireConfig = || FireConfig {
     publish_bytes_in_flight_max: 4_000,
     ..FireConfig::default()
 };
-
-fn token_of(request: &Request) -> Option<u32> {
-    match request {
-        Request::Queue(reply, _) | Request::Admin { reply, .. } => Some(reply.token),
-        Request::Sub(sub, _) => Some(sub.token),
-        Request::Conn(..) | Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
-            None
-        }
-    }
-}
 
 /// Applies a random input other than bytes or an event.
 fn disturb(random: &mut Random, peer: &mut Peer) {

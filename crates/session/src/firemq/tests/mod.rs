@@ -18,11 +18,10 @@ mod topology;
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeclaredQueue, DeliveryBatch, DeliveryItem,
-    Event, Form, MessageId, Millis, PublishBatch, PublishResult, QueueEvent, QueueId, QueueRequest,
-    Request, SettleBatch, SubRequest, TopologyCode, TopologyError, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
+    PublishBatch, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
 };
 use tanda_wire::firemq::consume::Subscribe;
 use tanda_wire::firemq::frame::{Framing, Split, split_frame, write_head};
@@ -35,10 +34,11 @@ use tanda_wire::mapping::FireMessage;
 use super::{FireConfig, FireSession};
 use crate::Session;
 use crate::login::{Identity, Unrestricted};
+use crate::test_replies::{
+    START, VHOST, declared, deliveries_of, envelope, id, stored, topology_error,
+};
 
 const CONN: ConnId = ConnId(9);
-const START: Millis = Millis(1_000_000);
-const VHOST: VhostId = VhostId(3);
 
 /// The expected `welcome`.
 const WELCOME: &str = "welcome ver=1 server={name=firemq version=0.1.0} conn_id=9 heartbeat=30 \
@@ -157,13 +157,6 @@ fn message(seq: u64, key: &str, body: &[u8]) -> Vec<u8> {
 /// Compares by debug output, because admin requests are not `PartialEq`.
 fn assert_asked(request: &AdminRequest, expected: &AdminRequest) {
     assert_eq!(format!("{request:?}"), format!("{expected:?}"));
-}
-
-fn topology_error<T>(code: TopologyCode, text: &str) -> Result<T, TopologyError> {
-    Err(TopologyError {
-        code,
-        text: text.to_owned(),
-    })
 }
 
 impl Peer {
@@ -352,24 +345,6 @@ fn to_q(sub: u64) -> Subscribe<'static> {
     }
 }
 
-fn id(number: u64) -> MessageId {
-    MessageId(1_500 << 80 | u128::from(number))
-}
-
-/// A message in its stored form.
-fn envelope(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    for name in [exchange, key] {
-        out.push(u8::try_from(name.len()).unwrap());
-        out.extend_from_slice(name.as_bytes());
-    }
-    for part in [properties, body] {
-        out.extend_from_slice(&u32::try_from(part.len()).unwrap().to_be_bytes());
-        out.extend_from_slice(part);
-    }
-    out
-}
-
 /// Properties in their stored form.
 fn kept(persistent: bool, props: &[u8], headers: &[u8]) -> Vec<u8> {
     let message = FireMessage {
@@ -382,53 +357,9 @@ fn kept(persistent: bool, props: &[u8], headers: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Deliveries of contents in a form, with ids from `first` on.
-fn deliveries_of(first: u64, form: Form, contents: &[Vec<u8>]) -> DeliveryBatch {
-    let mut batch = DeliveryBatch {
-        consumer: 5,
-        queue: "q".into(),
-        queue_id: QueueId(7),
-        leased_at: START,
-        lease_expires_at: Millis(u64::MAX),
-        ..DeliveryBatch::default()
-    };
-    let mut chunk = Vec::new();
-    for (number, content) in (first..).zip(contents) {
-        batch.items.push(DeliveryItem {
-            id: id(number),
-            form,
-            at: DeliveryItem::RESOLVED,
-            len: u32::try_from(content.len()).unwrap(),
-            start: u32::try_from(chunk.len()).unwrap(),
-            deliveries: 1,
-            attempts: 1,
-            ..DeliveryItem::default()
-        });
-        chunk.extend_from_slice(content);
-    }
-    batch.chunks.push(Bytes::from(chunk));
-    batch
-}
-
 /// Deliveries of FireMQ messages with ids from `first`.
 fn deliveries(first: u64, count: u64) -> DeliveryBatch {
     let content = envelope("ex", "key", &kept(true, b"", b""), b"body");
     let count = usize::try_from(count).unwrap();
     deliveries_of(first, Form::Fire, &vec![content; count])
-}
-
-fn stored(token: u32, count: usize) -> Event {
-    Event::Queue(
-        token,
-        QueueEvent::Published(vec![PublishResult::Stored(id(1)); count]),
-    )
-}
-
-fn declared(name: &str, messages: u64, consumers: u32) -> AdminReply {
-    let name = name.to_owned();
-    AdminReply::QueueDeclared(Ok(DeclaredQueue {
-        name,
-        messages,
-        consumers,
-    }))
 }
