@@ -6,10 +6,17 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run test check sim clients bench fuzz lint verify fix
+.PHONY: run dist test check sim clients bench fuzz lint verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
+
+DIST := target/dist
+
+dist: ## an archive and a Debian package in target/dist; the package needs dpkg-dev
+	$(CARGO) build --release --locked
+	rm -rf $(DIST)
+	packaging/dist.sh $(or $(CARGO_TARGET_DIR),target)/release/tanda $(DIST)
 
 test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, and Node.js with npm
 	$(CARGO) test --workspace
@@ -57,8 +64,11 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
-lint: ## format, clippy and documentation, warnings are errors
+SCRIPTS := .ci/run packaging/dist.sh $(addprefix packaging/debian/,postinst prerm postrm)
+
+lint: ## format, shellcheck, clippy and documentation, warnings are errors
 	$(CARGO) fmt --all --check
+	shellcheck $(SCRIPTS)
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
 

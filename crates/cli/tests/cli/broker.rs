@@ -1,13 +1,15 @@
 //! Starts the built binary as a broker and runs commands against it.
 
 use std::{
+    ffi::OsStr,
     fs,
     io::{BufRead, BufReader, Write},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     sync::atomic::{AtomicU32, Ordering},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 pub(crate) const TANDA: &str = env!("CARGO_BIN_EXE_tanda");
@@ -36,7 +38,8 @@ pub(crate) fn tanda() -> Command {
     clean(TANDA)
 }
 
-fn clean(program: &str) -> Command {
+/// A command that inherits none of the variables that Tanda reads.
+pub(crate) fn clean(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("TANDA_") {
@@ -86,7 +89,8 @@ impl Broker {
 
     /// Starts a broker with extra options.
     pub(crate) fn start_with(data_dir: PathBuf, options: &[&str]) -> Self {
-        let mut child = tanda()
+        let mut command = tanda();
+        command
             .args([
                 "serve",
                 "--fila",
@@ -102,10 +106,13 @@ impl Broker {
             ])
             .args(["--log-level", "error", "--data-dir"])
             .arg(&data_dir)
-            .args(options)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            .args(options);
+        Self::spawn(command, data_dir)
+    }
+
+    /// Runs a complete `serve` command and waits until the broker is ready.
+    pub(crate) fn spawn(mut command: Command, data_dir: PathBuf) -> Self {
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut listeners = Vec::new();
         loop {
@@ -128,6 +135,12 @@ impl Broker {
         broker.addr = broker.address("fila");
         broker.http = format!("http://{}", broker.address("http"));
         broker
+    }
+
+    /// Sends SIGTERM and waits for the exit.
+    pub(crate) fn terminate(&mut self) -> ExitStatus {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        self.child.wait().unwrap()
     }
 
     /// Sends SIGKILL and restarts on the same data.

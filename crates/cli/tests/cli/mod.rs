@@ -8,6 +8,7 @@ pub(crate) mod broker;
 mod completions;
 mod consume;
 mod deploy;
+mod dist;
 mod escapes;
 mod exchanges;
 mod exit_codes;
