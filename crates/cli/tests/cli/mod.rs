@@ -7,6 +7,7 @@ mod backup;
 pub(crate) mod broker;
 mod completions;
 mod consume;
+mod container;
 mod deploy;
 mod dist;
 mod escapes;

@@ -1,0 +1,21 @@
+FROM rust:1.95-bookworm AS build
+WORKDIR /src
+COPY . .
+RUN cargo install --locked --path crates/cli --root /out && strip /out/bin/tanda
+
+FROM debian:bookworm-slim
+RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda tanda \
+    && install -d -o tanda -g tanda -m 700 /var/lib/tanda
+COPY --from=build /out/bin/tanda /usr/local/bin/tanda
+COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/tanda/
+# Numeric, so that Kubernetes can verify runAsNonRoot.
+USER 10001:10001
+ENV TANDA_BIND=0.0.0.0
+ENV TANDA_DATA_DIR=/var/lib/tanda
+VOLUME /var/lib/tanda
+# Fila, AMQP, FireMQ, Amaquet, HTTP.
+EXPOSE 5555 5672 5673 7272 15672
+HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["tanda", "health", "--probe"]
+# Without a shell in between, the broker receives SIGTERM and stops cleanly.
+ENTRYPOINT ["tanda"]
+CMD ["serve"]
