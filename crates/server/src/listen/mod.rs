@@ -107,7 +107,7 @@ impl<S: Service> AcceptLoop<S> {
                     Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
                     Err(error) => {
                         let name = self.config.name;
-                        tracing::warn!(%error, door = name, "cannot accept a connection");
+                        tracing::warn!(%error, listener = name, "cannot accept a connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },
@@ -197,7 +197,7 @@ impl<S: Service> AcceptLoop<S> {
             %peer,
             refused,
             max = connection_limit.max(),
-            door = name,
+            listener = name,
             "refused connections: {limit} is reached"
         );
     }
@@ -253,7 +253,7 @@ impl Handshake {
             Ok(stream) => Some(Socket::tls(stream)),
             Err(error) => {
                 let Self { listener, peer, .. } = self;
-                tracing::debug!(%peer, %error, door = listener, "a TLS handshake failed");
+                tracing::debug!(%peer, %error, listener, "a TLS handshake failed");
                 None
             }
         }
