@@ -81,6 +81,7 @@ impl Twins {
             small.slice_messages = 1 + u32::try_from(random.below(4)).unwrap();
         }
         let (mut paged, mut plain) = (Harness::with_config(small), Harness::with_config(config));
+        (paged.has_unlogged_weights, plain.has_unlogged_weights) = (true, true);
         for name in QUEUES {
             let overflow = |overflow| MaxLength {
                 messages: 60,

@@ -260,6 +260,8 @@ pub(crate) struct Harness {
     pub(crate) has_host: bool,
     /// If set, the test must call `release` to send deliveries.
     pub(crate) holds_deliveries: bool,
+    /// Transient messages set the weights of fairness keys, which a replica cannot know.
+    pub(crate) has_unlogged_weights: bool,
     next_token: u32,
 }
 
@@ -290,6 +292,7 @@ impl Harness {
             snapshot: None,
             has_host: true,
             holds_deliveries: false,
+            has_unlogged_weights: false,
             next_token: 1,
         }
     }
@@ -554,7 +557,8 @@ impl Harness {
             pages_unreadable: false,
             ..self.journal.clone()
         };
-        replica::assert_same_state(&mut self.engine, replica, &mut journal, self.now);
+        let is_logged = |line: &String| !(self.has_unlogged_weights && line.contains(" weighs "));
+        replica::assert_same_state(&mut self.engine, replica, &mut journal, self.now, is_logged);
     }
 
     /// Restarts from a snapshot and replays the journal from its position.

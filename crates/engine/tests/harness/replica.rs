@@ -8,6 +8,7 @@ pub(crate) fn assert_same_state(
     replica: &mut Replica,
     journal: &mut dyn Journal,
     now: Millis,
+    is_logged: impl Fn(&String) -> bool,
 ) {
     while !leader.snapshot_slice(1 << 20, &mut Vec::new()) {}
     let position = leader.begin_snapshot(now, journal);
@@ -19,7 +20,9 @@ pub(crate) fn assert_same_state(
         for record in snapshot {
             expand_state(&record, read, &mut records).unwrap();
         }
-        describe_snapshot(&records, now).unwrap()
+        let mut lines = describe_snapshot(&records, now).unwrap();
+        lines.retain(&is_logged);
+        lines
     });
     let only_in = |a: &[String], b: &[String]| -> Vec<String> {
         let missing = a.iter().filter(|line| b.binary_search(line).is_err());
