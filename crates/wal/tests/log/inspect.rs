@@ -76,7 +76,7 @@ fn a_flipped_bit_is_found_where_the_log_finds_it() {
             let OpenError::Corrupt(corruption) = refusal(&damaged) else {
                 panic!("{name} {offset}: {}", refusal(&damaged));
             };
-            assert!(corruption.to_string().contains("`tanda repair`"));
+            assert!(corruption.to_string().contains("`tanda repair --help`"));
             assert_eq!(corruption.file, *name);
             let is_there = found.faults().iter().any(|fault| {
                 (fault.file.as_str(), fault.offset) == (name.as_str(), corruption.offset)
@@ -102,7 +102,10 @@ fn a_missing_segment_is_reported_by_its_successor() {
         }
         let error = refusal(&copy);
         assert!(matches!(error, OpenError::MissingSegment { .. }), "{error}");
-        assert!(error.to_string().contains("`tanda repair`"), "{error}");
+        assert!(
+            error.to_string().contains("`tanda repair --help`"),
+            "{error}"
+        );
         let found = survey(&copy);
         assert!(
             found
