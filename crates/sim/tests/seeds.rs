@@ -418,3 +418,9 @@ fn additions_that_are_answered_and_forgotten_are_found() {
 fn popped_items_that_are_put_back_are_found() {
     assert_eq!(found_by_amaquet(Canary::DoubleItems), AMAQUET);
 }
+
+/// In this seed, the reply to an owner's bind arrives after another client saw the queue expire.
+#[test]
+fn a_late_reply_to_an_exclusive_queues_owner_is_accepted() {
+    assert!(passes(4604).amqp.vanished > 0);
+}

@@ -49,6 +49,8 @@ pub(crate) struct Life {
     pub(crate) removed: u64,
     /// Connections that may own the queue.
     pub(crate) owners: BTreeMap<u64, Owner>,
+    /// Earlier owners, each with the tick at which the queue was seen to be deleted.
+    pub(crate) past_owners: BTreeMap<u64, u64>,
     /// Consumers that may exist, by connection and tag.
     pub(crate) takers: BTreeMap<(u64, String), ConsumerTicks>,
     /// When a client last learned that a consumer had ended.
@@ -180,7 +182,8 @@ impl Amqp {
         };
         queue.life.gone = Some(tick);
         queue.life.freed = tick;
-        queue.life.owners.clear();
+        let owners = core::mem::take(&mut queue.life.owners).into_keys();
+        queue.life.past_owners.extend(owners.map(|it| (it, tick)));
         queue.life.takers.clear();
         self.counts.vanished += 1;
         self.mark_deleted(name, asked);

@@ -36,7 +36,9 @@ pub(crate) fn used(name: &str, queue: &AmqpQueue, asked: Asked) -> Check {
         return Ok(());
     }
     let Some(own) = life.owners.get(&asked.conn) else {
-        return ensure(false, NAME, || {
+        // The owner's reply may arrive after another client has seen the queue expire.
+        let owned_until = life.past_owners.get(&asked.conn);
+        return ensure(owned_until.is_some_and(|it| asked.tick < *it), NAME, || {
             format!("{name:?} was used by another connection at {asked:?}: {queue:?}")
         });
     };
