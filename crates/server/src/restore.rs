@@ -48,7 +48,7 @@ pub enum RestoreFailure {
     )]
     MountPoint(PathBuf),
     /// Another restore is in progress or was interrupted.
-    #[error("{0} exists: another restore is under way, or was interrupted; remove it if none is")]
+    #[error("{0} exists: another restore is running or was interrupted; if none runs, remove it")]
     LeftBehind(PathBuf),
     /// The new directory cannot be used.
     #[error("{0}")]
