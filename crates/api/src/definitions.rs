@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -13,7 +14,7 @@ use crate::{
 };
 
 /// `GET /api/definitions`. With `/{vhost}`, it has no virtual hosts, users or permissions.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Export {
     pub product_name: String,
@@ -34,7 +35,7 @@ pub struct Export {
     pub bindings: Vec<Binding>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct User {
     pub name: String,
     /// Empty for a user without a password.
@@ -43,7 +44,7 @@ pub struct User {
     pub tags: Vec<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Queue {
     pub name: String,
     /// Absent in the definitions of one virtual host.
@@ -55,7 +56,7 @@ pub struct Queue {
 }
 
 /// The response of `POST /api/definitions`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ImportReport {
     /// The number of imported entries of each list.

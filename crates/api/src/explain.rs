@@ -1,11 +1,12 @@
 //! Why the messages of a queue are waiting.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::queue::{Counts, Throttle};
 
 /// `GET /api/tanda/queues/{name}/explain`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Explanation {
     pub name: String,
@@ -32,7 +33,7 @@ pub struct Explanation {
     pub message: Option<Location>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DeadLetterProblem {
     pub code: String,
@@ -40,7 +41,7 @@ pub struct DeadLetterProblem {
 }
 
 /// Where a message is. `attempts` counts its deliveries so far.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "place", rename_all = "snake_case")]
 pub enum Location {
     /// Not in the queue.
@@ -87,7 +88,7 @@ pub enum Location {
     },
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Ready {
     pub fairness_key: String,
@@ -101,7 +102,7 @@ pub struct Ready {
     pub attempts: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Throttled {
     pub throttle: String,
@@ -119,7 +120,7 @@ pub struct Throttled {
     pub attempts: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Leased {
     /// `null` when the lease ends with its connection.
@@ -130,7 +131,7 @@ pub struct Leased {
 }
 
 /// The `on_enqueue` script failed on the message.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Parked {
     pub enqueued_at_ms: u64,

@@ -1,9 +1,10 @@
 //! Health of the broker, and the health checks of RabbitMQ's management API.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `GET /api/tanda/health`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Health {
     pub status: Status,
@@ -25,7 +26,7 @@ string_enum! {
 }
 
 /// `GET /api/health/checks/{check}` and `GET /api/aliveness-test/{vhost}`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Check {
     /// `ok` or `failed`.
     pub status: Status,
@@ -36,7 +37,7 @@ pub struct Check {
 }
 
 /// What a check found.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum CheckDetails {
     Alarms {
@@ -62,7 +63,7 @@ pub enum CheckDetails {
     },
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     pub node: String,
     /// `memory`, `disk` or `log`.

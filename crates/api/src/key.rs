@@ -1,11 +1,12 @@
 //! API keys.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Field;
 
 /// The request of `POST /api/tanda/keys`.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CreateKey {
     pub name: Field<String>,
@@ -18,7 +19,7 @@ pub struct CreateKey {
     pub grants: Field<Vec<Grant>>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Grant {
     /// `produce`, `consume` or `admin`.
     pub kind: String,
@@ -27,7 +28,7 @@ pub struct Grant {
 }
 
 /// The response of `POST /api/tanda/keys`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CreatedKey {
     pub key_id: String,
     /// The secret, which the broker does not store.

@@ -10,13 +10,16 @@
     reason = "a field is documented where its name is not enough"
 )]
 
+use std::borrow::Cow;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 /// Declares an enum that is a snake-case string in JSON and in `Display`.
 macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident { $($variant:ident),+ $(,)? }) => {
         $(#[$doc])*
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "snake_case")]
         pub enum $name {
             $($variant,)+
@@ -51,14 +54,24 @@ pub mod topology;
 pub mod user;
 
 /// The body of a failed request.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ErrorResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
+    /// The error's message, where RabbitMQ's tools look for it.
+    pub reason: String,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// The body of a failed request to a route that follows RabbitMQ's format.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RabbitError {
+    /// A machine-readable code.
+    pub error: String,
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Error {
     /// A stable, machine-readable code.
@@ -92,5 +105,19 @@ impl<T> Field<T> {
             Self::Valid(value) => Some(value),
             Self::Absent | Self::Invalid(_) => None,
         }
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Field<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        T::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        generator.subschema_for::<T>()
     }
 }

@@ -1,9 +1,10 @@
 //! Metrics of the node. Counters start at zero with the process.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `GET /api/tanda/node`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Metrics {
     pub version: String,
     pub uptime_ms: u64,
@@ -32,7 +33,7 @@ pub struct Metrics {
     pub limits: Limits,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Connections {
     /// Open connections of all messaging protocols.
     pub fila: usize,
@@ -42,7 +43,7 @@ pub struct Connections {
 }
 
 /// The write-ahead log.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Log {
     pub segments: usize,
     /// Empty files that are ready for use.
@@ -58,7 +59,7 @@ pub struct Log {
 }
 
 /// Replies and deliveries, which wait until the write-ahead log is durable.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Effects {
     pub waiting: usize,
     pub waiting_bytes: usize,
@@ -69,7 +70,7 @@ pub struct Effects {
     pub returned_messages: u64,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Memory {
     /// Estimated size of the index, caches and scripts.
     pub bytes: u64,
@@ -83,7 +84,7 @@ pub struct Memory {
     pub full: bool,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Snapshots {
     pub newest: Option<Snapshot>,
     /// A snapshot is in progress.
@@ -92,7 +93,7 @@ pub struct Snapshots {
     pub last_error: Option<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Snapshot {
     pub sequence: u64,
     /// Its position in the write-ahead log.
@@ -103,7 +104,7 @@ pub struct Snapshot {
 }
 
 /// The page file.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Pages {
     pub count: usize,
     pub file_bytes: u64,
@@ -111,14 +112,14 @@ pub struct Pages {
     pub last_error: Option<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeliveryJournal {
     pub errors: u64,
     pub last_error: Option<String>,
 }
 
 /// Segments that are kept only for the message contents in them.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Reclaim {
     /// Size of their files.
     pub kept_bytes: u64,
@@ -135,7 +136,7 @@ pub struct Reclaim {
 }
 
 /// The `limits` table of the configuration.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Limits {
     pub connections_max: u32,
     pub max_frame_bytes: u64,
@@ -154,7 +155,7 @@ pub struct Limits {
 }
 
 /// `GET /api/overview`. Totals cover the objects that the caller may access.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Overview {
     pub product_name: String,
     pub product_version: String,
@@ -167,7 +168,7 @@ pub struct Overview {
     pub listeners: Option<Vec<Listener>>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ObjectTotals {
     pub exchanges: u64,
@@ -178,7 +179,7 @@ pub struct ObjectTotals {
     pub connections: Option<usize>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct QueueTotals {
     pub messages: u64,
@@ -186,7 +187,7 @@ pub struct QueueTotals {
     pub messages_unacknowledged: u64,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Listener {
     pub node: String,
     pub protocol: String,
@@ -195,7 +196,7 @@ pub struct Listener {
 }
 
 /// `GET /api/nodes/{name}`. Sizes are in bytes.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Node {
     pub name: String,
     /// Always `disc`.

@@ -1,17 +1,18 @@
 //! Queues under `/api/tanda/`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Field;
 
 /// `GET /api/tanda/queues`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct List {
     pub queues: Vec<Summary>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Summary {
     pub name: String,
@@ -19,7 +20,7 @@ pub struct Summary {
 }
 
 /// `GET /api/tanda/queues/{name}`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Details {
     pub name: String,
@@ -35,7 +36,7 @@ pub struct Details {
 }
 
 /// Numbers of messages, unless the name says otherwise.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Counts {
     /// Pending: ready, delayed, behind, throttled, unclassified or stopped.
@@ -73,7 +74,7 @@ pub struct Counts {
     pub dead_letters_dropped: u64,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Config {
     /// Length of a lease.
@@ -94,7 +95,7 @@ pub struct Config {
     pub max_length: Option<MaxLength>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Ordering {
     pub by: OrderBy,
@@ -106,7 +107,7 @@ pub struct Ordering {
     pub missing: Option<MissingOrderingKey>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct KeyPart {
     pub kind: KeyKind,
@@ -114,7 +115,7 @@ pub struct KeyPart {
     pub name: String,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Script {
     pub bytes: u64,
@@ -123,7 +124,7 @@ pub struct Script {
     pub text: String,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Retry {
     /// Deliveries before a message is dead-lettered.
@@ -133,7 +134,7 @@ pub struct Retry {
     pub max_ms: u64,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MaxLength {
     pub messages: u64,
@@ -150,7 +151,7 @@ string_enum! { Overflow { DropHead, Reject } }
 string_enum! { MissingThrottleKey { SharedBucket, Unthrottled } }
 
 /// `GET /api/tanda/vhosts/{vhost}/queues/{name}/stats`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Stats {
     pub counts: Counts,
@@ -160,7 +161,7 @@ pub struct Stats {
     pub throttles: Vec<Throttle>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FairnessKey {
     /// Empty for messages without a fairness key.
@@ -171,7 +172,7 @@ pub struct FairnessKey {
     pub deficit: i64,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Throttle {
     pub name: String,
@@ -182,7 +183,7 @@ pub struct Throttle {
     pub declaring_subscribers: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ThrottleLimit {
     pub max_deliveries: u64,
@@ -190,7 +191,7 @@ pub struct ThrottleLimit {
 }
 
 /// `POST /api/tanda/queues/{name}/purge`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Purged {
     /// Messages removed.
@@ -198,14 +199,14 @@ pub struct Purged {
 }
 
 /// The request of `POST /api/tanda/scripts/check`: Lua source code.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CheckScripts {
     pub on_enqueue: Field<String>,
     pub on_failure: Field<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScriptsChecked {
     pub ok: bool,

@@ -1,17 +1,18 @@
 //! Virtual hosts, queues, exchanges and bindings, as in RabbitMQ's management API.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// A complete list, or one page of it when the query has `page`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Listing<T> {
     All(Vec<T>),
     Page(Page<T>),
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Page<T> {
     pub total_count: usize,
     /// Items that match the `name` filter.
@@ -25,13 +26,13 @@ pub struct Page<T> {
     pub items: Vec<T>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Vhost {
     pub name: String,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Queue {
     pub name: String,
@@ -51,7 +52,7 @@ pub struct Queue {
     pub consumers: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Exchange {
     pub name: String,
@@ -69,7 +70,7 @@ pub struct Exchange {
     pub watches: Option<u64>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Binding {
     /// The exchange.

@@ -1,18 +1,19 @@
 //! Users and their permissions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Field;
 
 /// `GET /api/whoami`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Whoami {
     /// A user name or the ID of an API key; empty without credentials.
     pub name: String,
     pub tags: Vec<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct User {
     pub name: String,
@@ -21,7 +22,7 @@ pub struct User {
 }
 
 /// The request of `PUT /api/users/{name}`. An absent field keeps its value.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutUser {
     #[serde(skip_serializing_if = "Field::is_absent")]
@@ -36,7 +37,7 @@ pub struct PutUser {
     pub tags: Field<Tags>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Tags {
     List(Vec<String>),
@@ -44,13 +45,13 @@ pub enum Tags {
 }
 
 /// The request of `POST /api/tanda/users/{name}/authenticate`.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Authenticate {
     pub password: Field<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Authenticated {
     /// The user exists and has this password.
@@ -58,7 +59,7 @@ pub struct Authenticated {
 }
 
 /// Regular expressions for the names of the queues and exchanges that a user may access.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Permission {
     pub user: String,
@@ -69,7 +70,7 @@ pub struct Permission {
 }
 
 /// The request of `PUT /api/permissions/{vhost}/{user}`. All fields are required.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutPermission {
     pub configure: Field<String>,
@@ -78,7 +79,7 @@ pub struct PutPermission {
 }
 
 /// Regular expressions for the routing keys that a user may use with an exchange.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TopicPermission {
     pub user: String,
@@ -89,7 +90,7 @@ pub struct TopicPermission {
 }
 
 /// The request of `PUT /api/topic-permissions/{vhost}/{user}`. All fields are required.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutTopicPermission {
     pub exchange: Field<String>,

@@ -4,6 +4,7 @@
 //! already links.
 
 use std::{fmt, io, time::Duration};
+use tanda_api::RabbitError;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
@@ -333,10 +334,16 @@ where
     Ok((sender, tokio::spawn(connection)))
 }
 
-/// Converts `{"error": {"code", "message", "hint"}}` to a failure.
+/// Converts an error body of either format to a failure.
 fn refusal(status: StatusCode, value: &Value) -> Failure {
     let error = decode(value).ok().and_then(|it: ErrorResponse| it.error);
-    let error = error.unwrap_or_default();
+    let error = error.unwrap_or_else(|| {
+        let reason = decode(value).map(|it: RabbitError| it.reason);
+        tanda_api::Error {
+            message: reason.unwrap_or_default(),
+            ..tanda_api::Error::default()
+        }
+    });
     let mut text = error.message;
     if text.is_empty() {
         text = format!("the HTTP API returned {status}");

@@ -57,6 +57,7 @@ pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
 pub use api::kv::{KeyScan, KvOp, KvRequest};
+pub use api::manage;
 pub use api::output::{
     DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
 };

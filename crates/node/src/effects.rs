@@ -335,6 +335,7 @@ fn reply_bytes(reply: &AdminReply) -> usize {
         AdminReply::ConfigList(entries) => {
             return entries.iter().map(|(k, v)| ENTRY + k.len() + v.len()).sum();
         }
+        AdminReply::Manage(reply) => return reply.weight_bytes(),
         AdminReply::Vhosts(vhosts) => vhosts.len(),
         AdminReply::QueuesOf(Ok(queues)) => {
             // Each queue includes its counters.

@@ -228,6 +228,8 @@ pub enum AdminRequest {
         /// The queue's name.
         name: String,
     },
+    /// A request of the management API.
+    Manage(Box<crate::manage::Request>),
 }
 
 impl AdminRequest {
@@ -280,7 +282,9 @@ impl AdminRequest {
                 spec.source.len() + to.len() + spec.key.len() + spec.args.len()
             }
             Self::DeclareQueue(declare) => declare.name.len() + declare.args.len(),
-            Self::ListVhosts
+            // The management API limits the size and the number of its requests itself.
+            Self::Manage(_)
+            | Self::ListVhosts
             | Self::CountVhost { .. }
             | Self::ListExchanges { .. }
             | Self::ListBindings { .. }
@@ -393,6 +397,8 @@ pub enum AdminReply {
     QueueRemoved(Result<u64, TopologyError>),
     /// Number of messages deleted.
     QueuePurged(Result<u64, TopologyError>),
+    /// The reply to a request of the management API.
+    Manage(Box<crate::manage::Reply>),
 }
 
 /// How leadership is rebalanced.

@@ -12,6 +12,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod explanation;
 pub(crate) mod ids;
 pub(crate) mod kv;
+pub mod manage;
 pub(crate) mod output;
 pub(crate) mod policy;
 pub(crate) mod publish;

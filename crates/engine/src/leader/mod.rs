@@ -10,6 +10,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod delivery;
 pub(crate) mod inspect;
 pub(crate) mod kv;
+pub(crate) mod manage;
 pub(crate) mod paging;
 pub(crate) mod publish;
 pub(crate) mod queue;

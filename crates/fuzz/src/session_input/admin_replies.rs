@@ -192,6 +192,7 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
         | AdminRequest::ListExchanges { .. }
         | AdminRequest::ListBindings { .. }
         | AdminRequest::ListChannels { .. }
+        | AdminRequest::Manage(_)
         | AdminRequest::CountVhost { .. }
         | AdminRequest::ListQueuesOf { .. }
         | AdminRequest::DeclareQueue(_)
@@ -443,6 +444,7 @@ mod tests {
             | AdminReply::Exchanges(_)
             | AdminReply::Bindings(_)
             | AdminReply::Channels(_)
+            | AdminReply::Manage(_)
             | AdminReply::VhostCounts(_)
             | AdminReply::QueuesOf(_)
             | AdminReply::QueueDeclared(_)

@@ -7,7 +7,7 @@ use axum::{
     extract::State,
     http::{Method, StatusCode, Uri},
     middleware,
-    routing::{get, post},
+    routing::get,
 };
 use serde_json::Value;
 use tanda_api::{
@@ -25,27 +25,41 @@ use super::{
     definitions,
     guard::guard,
     health_checks, json, keys, overview, permissions, probe,
-    problem::Problem,
-    queues, topology, users, vhosts,
+    problem::{Problem, format_error},
+    queues,
+    routes::Routes,
+    topology, users, vhosts,
 };
 
 type Answer<T> = Result<Json<T>, Problem>;
 
+/// The functions that add each module's routes.
+const MODULES: &[fn(&mut Routes)] = &[
+    definitions::routes,
+    health_checks::routes,
+    keys::routes,
+    overview::routes,
+    permissions::routes,
+    queues::routes,
+    topology::routes,
+    users::routes,
+    vhosts::routes,
+];
+
 pub(super) fn router(state: Arc<ApiState>) -> Router {
-    Router::new()
-        .route(OPEN_PATH, get(health))
-        .route("/api/tanda/node", get(node))
-        .route("/api/tanda/backup", get(backup))
-        .route("/api/tanda/scripts/check", post(check_scripts))
-        .merge(definitions::routes())
-        .merge(keys::routes())
-        .merge(users::routes())
-        .merge(permissions::routes())
-        .merge(vhosts::routes())
-        .merge(topology::routes())
-        .merge(queues::routes())
-        .merge(overview::routes())
-        .merge(health_checks::routes())
+    let mut routes = Routes::default();
+    routes.get(OPEN_PATH, "Show the broker's health", health);
+    routes.get("/api/tanda/node", "Show the node's internal metrics", node);
+    routes.get("/api/tanda/backup", "Stream a backup", backup);
+    routes
+        .post("/api/tanda/scripts/check", "Check scripts", check_scripts)
+        .body::<CheckScripts>();
+    for add in MODULES {
+        add(&mut routes);
+    }
+    let formats = Arc::new(routes.error_formats());
+    routes
+        .into_router()
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(middleware::from_fn_with_state(
@@ -53,6 +67,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
             authenticate,
         ))
         .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
+        .layer(middleware::from_fn_with_state(formats, format_error))
         // Added after the layers, so that they do not apply to it.
         .route(probe::PATH, get(probe::probe))
         .with_state(state)
@@ -97,9 +112,7 @@ async fn not_found(uri: Uri) -> Problem {
         StatusCode::NOT_FOUND,
         "not_found",
         format!("no endpoint at {}", uri.path()),
-        "the paths are /healthz, /api/tanda/..., /api/users, /api/permissions, \
-         /api/topic-permissions, /api/vhosts, /api/queues, /api/exchanges, /api/bindings, \
-         /api/definitions, /api/overview, /api/nodes, /api/health/checks/... and /api/whoami",
+        "GET /api/tanda/openapi.json lists the endpoints",
     )
 }
 

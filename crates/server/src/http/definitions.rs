@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     body::Bytes,
-    extract::{DefaultBodyLimit, FromRequest, Path, Request, State},
+    extract::{FromRequest, Path, Request, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::get,
 };
 use tanda_api::{Error, definitions::Export};
 use tanda_engine::VhostInfo;
@@ -18,6 +16,7 @@ use super::{
     auth::AuthContext,
     body::{Json, bad},
     problem::Problem,
+    routes::Routes,
     users::no_vhost,
 };
 use crate::{
@@ -27,11 +26,24 @@ use crate::{
 
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/definitions", get(export).post(import))
-        .route("/api/definitions/{vhost}", get(export).post(import))
-        .layer(DefaultBodyLimit::max(DOCUMENT_BYTES_MAX))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/definitions", "Export definitions", export)
+        .error_object();
+    routes
+        .post("/api/definitions", "Import definitions", import)
+        .error_object()
+        .body::<Export>()
+        .body_limit(DOCUMENT_BYTES_MAX);
+    routes.get("/api/definitions/{vhost}", "Export a virtual host", export);
+    routes
+        .post(
+            "/api/definitions/{vhost}",
+            "Import into a virtual host",
+            import,
+        )
+        .body::<Export>()
+        .body_limit(DOCUMENT_BYTES_MAX);
 }
 
 async fn export(

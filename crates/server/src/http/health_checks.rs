@@ -4,34 +4,62 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::get,
 };
 use tanda_api::health::{Alarm, Check, CheckDetails, Status};
 
 use super::{
     ApiState, auth::AuthContext, body::Json, overview::NODE, pagination::bad_query,
-    problem::Problem,
+    problem::Problem, routes::Routes,
 };
 use crate::listing;
 
 type Checked = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
+pub(super) fn routes(routes: &mut Routes) {
     let path = |check: &str| format!("/api/health/checks/{check}");
-    Router::new()
-        .route(&path("alarms"), get(alarms))
-        .route(&path("local-alarms"), get(alarms))
-        .route(&path("port-listener/{port}"), get(port_listener))
-        .route(
-            &path("protocol-listener/{protocol}"),
-            get(protocol_listener),
+    routes
+        .get(&path("alarms"), "Check for alarms", alarms)
+        .error_object()
+        .returns::<Check>();
+    routes
+        .get(
+            &path("local-alarms"),
+            "Check for alarms on this node",
+            alarms,
         )
-        .route(&path("virtual-hosts"), get(virtual_hosts))
-        .route(&path("node-is-quorum-critical"), get(quorum_critical))
+        .error_object()
+        .returns::<Check>();
+    routes
+        .get(&path("port-listener/{port}"), "Check a port", port_listener)
+        .error_object()
+        .returns::<Check>();
+    routes
+        .get(
+            &path("protocol-listener/{protocol}"),
+            "Check a protocol",
+            protocol_listener,
+        )
+        .error_object()
+        .returns::<Check>();
+    routes
+        .get(
+            &path("virtual-hosts"),
+            "Check the virtual hosts",
+            virtual_hosts,
+        )
+        .error_object()
+        .returns::<Check>();
+    routes
+        .get(
+            &path("node-is-quorum-critical"),
+            "Check the quorum",
+            quorum_critical,
+        )
+        .error_object()
+        .returns::<Check>();
 }
 
 fn ok(reason: Option<&str>, details: Option<CheckDetails>) -> Response {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
+use axum::{body::Bytes, extract::State, http::StatusCode};
 use tanda_api::{
     Field,
     key::{self, CreateKey, CreatedKey},
@@ -18,11 +18,14 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
+    routes::Routes,
 };
 use crate::random;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new().route("/api/tanda/keys", post(create))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .post("/api/tanda/keys", "Create an API key", create)
+        .body::<CreateKey>();
 }
 
 async fn create(

@@ -4,10 +4,8 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     extract::{Path, State},
     http::StatusCode,
-    routing::get,
 };
 use tanda_api::{
     health::{Check, Status},
@@ -16,7 +14,10 @@ use tanda_api::{
 use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
-use super::{ApiState, Listener, auth::AuthContext, body::Json, problem::Problem, users::no_vhost};
+use super::{
+    ApiState, Listener, auth::AuthContext, body::Json, problem::Problem, routes::Routes,
+    users::no_vhost,
+};
 use crate::{listing, platform};
 
 /// The name of the only node.
@@ -24,12 +25,21 @@ pub(super) const NODE: &str = "tanda";
 
 type Answer<T> = Result<Json<T>, Problem>;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/overview", get(overview))
-        .route("/api/nodes", get(nodes))
-        .route("/api/nodes/{name}", get(node))
-        .route("/api/aliveness-test/{vhost}", get(aliveness))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/overview", "Show broker totals", overview)
+        .error_object();
+    routes.get("/api/nodes", "List nodes", nodes).error_object();
+    routes
+        .get("/api/nodes/{name}", "Show a node", node)
+        .error_object();
+    routes
+        .get(
+            "/api/aliveness-test/{vhost}",
+            "Check that the broker responds",
+            aliveness,
+        )
+        .error_object();
 }
 
 /// Totals over the objects that the caller can access.

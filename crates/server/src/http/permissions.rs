@@ -4,12 +4,10 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     body::Bytes,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::{delete, get},
 };
 use tanda_api::{
     Field,
@@ -25,6 +23,7 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
+    routes::Routes,
     users::{find, no_user, no_vhost, users},
 };
 use crate::{
@@ -35,25 +34,83 @@ use crate::{
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/users/{name}/permissions", get(permissions_of_user))
-        .route("/api/users/{name}/topic-permissions", get(topics_of_user))
-        .route("/api/permissions", get(permissions))
-        .route(
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/permissions", "List permissions", permissions)
+        .error_object();
+    routes
+        .get(
+            "/api/users/{name}/permissions",
+            "List a user's permissions",
+            permissions_of_user,
+        )
+        .error_object();
+    routes
+        .get(
+            "/api/vhosts/{vhost}/permissions",
+            "List permissions in a virtual host",
+            permissions_of_vhost,
+        )
+        .error_object();
+    routes
+        .get(
             "/api/permissions/{vhost}/{user}",
-            get(permission).put(set_permission).delete(clear_permission),
+            "Show permissions",
+            permission,
         )
-        .route("/api/vhosts/{vhost}/permissions", get(permissions_of_vhost))
-        .route("/api/topic-permissions", get(topics))
-        .route(
+        .error_object();
+    routes
+        .put(
+            "/api/permissions/{vhost}/{user}",
+            "Set permissions",
+            set_permission,
+        )
+        .error_object();
+    routes
+        .delete(
+            "/api/permissions/{vhost}/{user}",
+            "Clear permissions",
+            clear_permission,
+        )
+        .error_object();
+    routes
+        .get("/api/topic-permissions", "List topic permissions", topics)
+        .error_object();
+    routes
+        .get(
+            "/api/users/{name}/topic-permissions",
+            "List a user's topic permissions",
+            topics_of_user,
+        )
+        .error_object();
+    routes
+        .get(
             "/api/topic-permissions/{vhost}/{user}",
-            get(topics_of_both).put(set_topic).delete(clear_topics),
+            "Show topic permissions",
+            topics_of_both,
         )
-        .route(
+        .error_object();
+    routes
+        .put(
+            "/api/topic-permissions/{vhost}/{user}",
+            "Set a topic permission",
+            set_topic,
+        )
+        .error_object();
+    routes
+        .delete(
+            "/api/topic-permissions/{vhost}/{user}",
+            "Clear topic permissions",
+            clear_topics,
+        )
+        .error_object();
+    routes
+        .delete(
             "/api/topic-permissions/{vhost}/{user}/{exchange}",
-            delete(clear_topic),
+            "Clear one topic permission",
+            clear_topic,
         )
+        .error_object();
 }
 
 async fn permissions(

@@ -1,16 +1,21 @@
 //! Error responses.
 
+use std::sync::Arc;
+
 use axum::{
-    http::StatusCode,
+    extract::{MatchedPath, Request, State},
+    http::{Method, StatusCode},
+    middleware::Next,
     response::{IntoResponse, Response},
 };
-use tanda_api::{Error, ErrorResponse};
+use tanda_api::{Error, ErrorResponse, RabbitError};
 
-use super::body::Json;
+use super::{body::Json, routes::ErrorFormats};
 use crate::admin_handle::AdminError;
 
-/// An error response: `{"error": {"code", "message", "hint"}}`.
-#[derive(Debug)]
+/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless [`format_error`]
+/// converts it.
+#[derive(Clone, Debug)]
 pub(super) struct Problem {
     status: StatusCode,
     error: Error,
@@ -30,6 +35,33 @@ impl Problem {
                 message: message.into(),
                 hint: hint.into(),
             },
+        }
+    }
+
+    /// A 404 response for the object that `message` names.
+    pub(super) fn not_found(message: impl Into<String>) -> Self {
+        let hint = "check the name, and percent-encode it in the path";
+        Self::new(StatusCode::NOT_FOUND, "not_found", message, hint)
+    }
+
+    fn into_rabbitmq(self, method: &Method) -> RabbitError {
+        let Error {
+            code,
+            message,
+            hint,
+        } = self.error;
+        let is_write = method == Method::PUT || method == Method::POST;
+        let (error, reason) = match self.status {
+            // RabbitMQ's tools recognize a missing object only by these exact texts.
+            StatusCode::NOT_FOUND if !is_write => ("Object Not Found", "Not Found".to_owned()),
+            StatusCode::NOT_FOUND => ("not_found", message),
+            StatusCode::UNAUTHORIZED => ("not_authorized", format!("{message}; {hint}")),
+            StatusCode::BAD_REQUEST => ("bad_request", message),
+            _ => (code.as_str(), format!("{message}; {hint}")),
+        };
+        RabbitError {
+            error: error.to_owned(),
+            reason,
         }
     }
 
@@ -96,7 +128,33 @@ impl From<AdminError> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let error = Some(self.error);
-        (self.status, Json(ErrorResponse { error })).into_response()
+        let body = ErrorResponse {
+            reason: self.error.message.clone(),
+            error: Some(self.error.clone()),
+        };
+        let mut response = (self.status, Json(body)).into_response();
+        response.extensions_mut().insert(self);
+        response
     }
+}
+
+/// Converts the errors of the routes that use RabbitMQ's format.
+pub(super) async fn format_error(
+    State(formats): State<Arc<ErrorFormats>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let method = request.method().clone();
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>()
+        && path.is_some_and(|path| formats.is_rabbitmq(&method, path.as_str()))
+    {
+        let body = Json(problem.into_rabbitmq(&method)).into_response();
+        response
+            .headers_mut()
+            .remove(axum::http::header::CONTENT_LENGTH);
+        *response.body_mut() = body.into_body();
+    }
+    response
 }

@@ -4,11 +4,9 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     extract::{Path, RawQuery, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::{get, post},
 };
 use tanda_api::{
     explain::Explanation,
@@ -26,6 +24,7 @@ use super::{
     json,
     pagination::Query,
     problem::Problem,
+    routes::Routes,
     users::no_vhost,
 };
 use crate::listing;
@@ -34,20 +33,49 @@ type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
 type Names = (String, String);
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/tanda/queues", get(list))
-        .route("/api/tanda/queues/{name}", get(inspect_root))
-        .route("/api/tanda/queues/{name}/explain", get(explain_root))
-        .route("/api/tanda/queues/{name}/purge", post(purge_root))
-        .route("/api/tanda/vhosts/{vhost}/queues/{name}", get(inspect))
-        .route("/api/tanda/vhosts/{vhost}/queues/{name}/stats", get(stats))
-        .route(
-            "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
-            get(explain),
-        )
-        .route("/api/tanda/vhosts/{vhost}/queues/{name}/purge", post(purge))
-        .route("/api/queues/{vhost}/{name}", get(one).delete(remove))
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get(
+        "/api/tanda/queues",
+        "List the queues that Fila serves",
+        list,
+    );
+    routes.get("/api/tanda/queues/{name}", "Inspect a queue", inspect_root);
+    routes.get(
+        "/api/tanda/queues/{name}/explain",
+        "Explain why messages wait",
+        explain_root,
+    );
+    routes.post(
+        "/api/tanda/queues/{name}/purge",
+        "Purge a queue",
+        purge_root,
+    );
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/queues/{name}",
+        "Inspect a queue",
+        inspect,
+    );
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/queues/{name}/stats",
+        "Show fairness keys and throttles",
+        stats,
+    );
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
+        "Explain why messages wait",
+        explain,
+    );
+    routes.post(
+        "/api/tanda/vhosts/{vhost}/queues/{name}/purge",
+        "Purge a queue",
+        purge,
+    );
+    routes
+        .get("/api/queues/{vhost}/{name}", "Show a queue", one)
+        .error_object();
+    routes
+        .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
+        .error_object();
 }
 
 /// A queue that the caller may access.

@@ -9,7 +9,7 @@ use std::{
 use axum::{
     Router,
     body::Body,
-    http::{Request, Response},
+    http::{Request, Response, Uri},
     response::IntoResponse,
 };
 use hyper::{body::Incoming, server::conn::http1, service::Service as _};
@@ -70,11 +70,27 @@ impl Server {
         {
             return handshake(fire, &client.slot, &mut request, &client.next);
         }
+        trim_trailing_slash(request.uri_mut());
         request.extensions_mut().insert(client.peer);
         let activity = Arc::clone(&client.activity);
         let request = request.map(|body| RequestBody { body, activity });
         let Ok(response) = self.router.call(request).await;
         response
+    }
+}
+
+/// RabbitMQ ignores a slash at the end of an API path, and its tools rely on that.
+fn trim_trailing_slash(uri: &mut Uri) {
+    let Some(path) = uri
+        .path()
+        .strip_suffix('/')
+        .filter(|it| it.starts_with("/api/"))
+    else {
+        return;
+    };
+    let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
+    if let Ok(trimmed) = format!("{path}{query}").parse() {
+        *uri = trimmed;
     }
 }
 

@@ -3,17 +3,13 @@
 
 use std::sync::Arc;
 
-use axum::{
-    Router,
-    extract::{Path, RawQuery, State},
-    routing::get,
-};
+use axum::extract::{Path, RawQuery, State};
 use tanda_api::topology::{Binding, Exchange, Listing, Queue};
 use tanda_engine::{BindingInfo, Destination, VhostInfo};
 
 use super::{
     ApiState, auth::AuthContext, body::Json, pagination::Pages, principal::Principal,
-    problem::Problem, users::no_vhost,
+    problem::Problem, routes::Routes, users::no_vhost,
 };
 use crate::listing;
 
@@ -23,14 +19,25 @@ const DEFAULT_EXCHANGE: &str = "amq.default";
 type Answer<T> = Result<Json<T>, Problem>;
 type VhostPath = Option<Path<String>>;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/queues", get(queues))
-        .route("/api/queues/{vhost}", get(queues))
-        .route("/api/exchanges", get(exchanges))
-        .route("/api/exchanges/{vhost}", get(exchanges))
-        .route("/api/bindings", get(bindings))
-        .route("/api/bindings/{vhost}", get(bindings))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/queues", "List queues", queues)
+        .error_object();
+    routes
+        .get("/api/queues/{vhost}", "List queues", queues)
+        .error_object();
+    routes
+        .get("/api/exchanges", "List exchanges", exchanges)
+        .error_object();
+    routes
+        .get("/api/exchanges/{vhost}", "List exchanges", exchanges)
+        .error_object();
+    routes
+        .get("/api/bindings", "List bindings", bindings)
+        .error_object();
+    routes
+        .get("/api/bindings/{vhost}", "List bindings", bindings)
+        .error_object();
 }
 
 async fn queues(

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     body::Bytes,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::{get, post},
 };
 use tanda_api::{
     Field,
@@ -24,18 +22,33 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
+    routes::Routes,
 };
 use crate::users::{password, tag_warning};
 
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/whoami", get(whoami))
-        .route("/api/users", get(list))
-        .route("/api/users/{name}", get(one).put(put).delete(remove))
-        .route("/api/tanda/users/{name}/authenticate", post(check))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/whoami", "Show the caller", whoami)
+        .error_object();
+    routes.get("/api/users", "List users", list).error_object();
+    routes
+        .get("/api/users/{name}", "Show a user", one)
+        .error_object();
+    routes
+        .put("/api/users/{name}", "Create or update a user", put)
+        .error_object()
+        .body::<PutUser>();
+    routes
+        .delete("/api/users/{name}", "Delete a user", remove)
+        .error_object();
+    routes.post(
+        "/api/tanda/users/{name}/authenticate",
+        "Check a password",
+        check,
+    );
 }
 
 async fn whoami(auth: AuthContext) -> Answer<Whoami> {

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
-    routing::get,
 };
 use tanda_api::topology::Vhost;
 use tanda_engine::{VhostId, admin_call};
@@ -17,13 +15,23 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, refused},
     problem::Problem,
+    routes::Routes,
     users::no_vhost,
 };
 
-pub(super) fn routes() -> Router<Arc<ApiState>> {
-    Router::new()
-        .route("/api/vhosts", get(list))
-        .route("/api/vhosts/{name}", get(one).put(put).delete(remove))
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/vhosts", "List virtual hosts", list)
+        .error_object();
+    routes
+        .get("/api/vhosts/{name}", "Show a virtual host", one)
+        .error_object();
+    routes
+        .put("/api/vhosts/{name}", "Create or update a virtual host", put)
+        .error_object();
+    routes
+        .delete("/api/vhosts/{name}", "Delete a virtual host", remove)
+        .error_object();
 }
 
 async fn names(state: &ApiState) -> Result<Vec<String>, Problem> {

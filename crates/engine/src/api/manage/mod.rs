@@ -1,0 +1,104 @@
+//! Administrative requests that only the management API sends, by family.
+
+/// Defines a family from entries `Name { fields } -> Reply;`: a struct per entry that implements
+/// [`crate::AdminCall`], and the family's `Request` and `Reply` enums.
+macro_rules! family {
+    ($family:ident: $(
+        $(#[$doc:meta])*
+        $name:ident { $($(#[$field_doc:meta])* $field:ident: $type:ty),* $(,)? } -> $reply:ty;
+    )*) => {
+        /// A request of this family.
+        #[derive(Clone, Debug)]
+        pub enum Request {
+            $($(#[$doc])* $name($name),)*
+        }
+
+        /// The reply to the request of the same name.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum Reply {
+            $($(#[$doc])* $name($reply),)*
+        }
+
+        impl From<Reply> for $crate::AdminReply {
+            fn from(reply: Reply) -> Self {
+                Self::Manage(Box::new($crate::manage::Reply::$family(reply)))
+            }
+        }
+
+        $(
+            $(#[$doc])*
+            #[derive(Clone, Debug)]
+            pub struct $name {
+                $($(#[$field_doc])* pub $field: $type,)*
+            }
+
+            impl $crate::AdminCall for $name {
+                type Reply = $reply;
+
+                fn into_request(self) -> $crate::AdminRequest {
+                    let request = $crate::manage::Request::$family(Request::$name(self));
+                    $crate::AdminRequest::Manage(Box::new(request))
+                }
+
+                fn from_reply(reply: $crate::AdminReply) -> Option<$reply> {
+                    if let $crate::AdminReply::Manage(reply) = reply
+                        && let $crate::manage::Reply::$family(Reply::$name(it)) = *reply
+                    {
+                        return Some(it);
+                    }
+                    None
+                }
+            }
+        )*
+    };
+}
+
+pub mod browse;
+pub mod consumers;
+pub mod monitor;
+pub mod policy;
+pub mod routing;
+
+/// A management request.
+#[derive(Clone, Debug)]
+pub enum Request {
+    /// Reads and moves messages.
+    Browse(browse::Request),
+    /// Lists consumers.
+    Consumers(consumers::Request),
+    /// Reads statistics.
+    Monitor(monitor::Request),
+    /// Manages policies and other parameters.
+    Policy(policy::Request),
+    /// Inspects exchanges and routes.
+    Routing(routing::Request),
+}
+
+/// The reply to a [`Request`] of the same family.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Reply {
+    /// See [`Request::Browse`].
+    Browse(browse::Reply),
+    /// See [`Request::Consumers`].
+    Consumers(consumers::Reply),
+    /// See [`Request::Monitor`].
+    Monitor(monitor::Reply),
+    /// See [`Request::Policy`].
+    Policy(policy::Reply),
+    /// See [`Request::Routing`].
+    Routing(routing::Reply),
+}
+
+impl Reply {
+    /// Approximate memory that the reply holds while it waits for the disk.
+    #[must_use]
+    pub fn weight_bytes(&self) -> usize {
+        match self {
+            Self::Browse(reply) => reply.weight_bytes(),
+            Self::Consumers(reply) => reply.weight_bytes(),
+            Self::Monitor(reply) => reply.weight_bytes(),
+            Self::Policy(reply) => reply.weight_bytes(),
+            Self::Routing(reply) => reply.weight_bytes(),
+        }
+    }
+}

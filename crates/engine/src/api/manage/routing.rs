@@ -1,0 +1,10 @@
+//! Exchanges and routes.
+
+family! { Routing:
+}
+
+impl Reply {
+    pub(super) fn weight_bytes(&self) -> usize {
+        match *self {}
+    }
+}

@@ -1,0 +1,9 @@
+//! Exchanges and routes.
+
+use crate::leader::Cx;
+use crate::manage::routing::Request;
+use crate::{Engine, ReplyTo};
+
+pub(super) fn handle(_engine: &mut Engine, _cx: &mut Cx<'_>, _to: ReplyTo, request: Request) {
+    match request {}
+}

@@ -1,0 +1,162 @@
+//! The route table. The router and the OpenAPI document are both built from it, so they agree.
+
+use std::{collections::HashSet, sync::Arc};
+
+use axum::{
+    Router,
+    extract::DefaultBodyLimit,
+    handler::Handler,
+    http::{Method, StatusCode},
+    response::Response,
+    routing::{self, MethodRouter},
+};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+
+use super::{ApiState, body::Json, openapi, problem::Problem};
+
+/// Generates the schema of a body.
+pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+
+/// A query parameter's name and description.
+pub(super) type Parameter = (&'static str, &'static str);
+
+#[derive(Default)]
+pub(super) struct Routes(Vec<Route>);
+
+/// One method at one path.
+pub(super) struct Route {
+    pub(super) method: Method,
+    pub(super) path: String,
+    pub(super) summary: &'static str,
+    pub(super) query: Vec<Parameter>,
+    pub(super) request: Option<SchemaOf>,
+    pub(super) response: Option<SchemaOf>,
+    /// Whether errors have RabbitMQ's format, in which `error` is a string.
+    pub(super) has_rabbitmq_errors: bool,
+    handler: MethodRouter<Arc<ApiState>>,
+}
+
+macro_rules! methods {
+    ($($name:ident: $method:ident),*) => {$(
+        pub(super) fn $name<H, T, A>(
+            &mut self,
+            path: &str,
+            summary: &'static str,
+            handler: H,
+        ) -> &mut Route
+        where
+            H: Handler<T, Arc<ApiState>> + Signature<A>,
+            T: 'static,
+        {
+            self.0.push_mut(Route {
+                method: Method::$method,
+                path: path.to_owned(),
+                summary,
+                query: Vec::new(),
+                request: None,
+                response: H::RESPONSE,
+                has_rabbitmq_errors: path.starts_with("/api/") && !path.starts_with("/api/tanda/"),
+                handler: routing::$name(handler),
+            })
+        }
+    )*};
+}
+
+impl Routes {
+    methods!(get: GET, put: PUT, post: POST, delete: DELETE);
+
+    pub(super) fn error_formats(&self) -> ErrorFormats {
+        let routes = self.0.iter().filter(|it| it.has_rabbitmq_errors);
+        let keys = routes.map(|it| (it.method.clone(), it.path.clone()));
+        ErrorFormats(keys.collect())
+    }
+
+    /// The router, which also serves the OpenAPI document.
+    pub(super) fn into_router(self) -> Router<Arc<ApiState>> {
+        let router = Router::new().route(openapi::PATH, openapi::handler(&self.0));
+        let add = |router: Router<_>, route: Route| router.route(&route.path, route.handler);
+        self.0.into_iter().fold(router, add)
+    }
+}
+
+impl Route {
+    /// Documents the request body.
+    pub(super) fn body<T: JsonSchema>(&mut self) -> &mut Self {
+        self.request = Some(SchemaGenerator::subschema_for::<T>);
+        self
+    }
+
+    /// Documents the response body of a handler that returns a plain `Response`.
+    pub(super) fn returns<T: JsonSchema>(&mut self) -> &mut Self {
+        self.response = Some(SchemaGenerator::subschema_for::<T>);
+        self
+    }
+
+    /// Documents query parameters.
+    pub(super) fn query(&mut self, parameters: &[Parameter]) -> &mut Self {
+        self.query.extend(parameters);
+        self
+    }
+
+    /// Keeps `error` an object, because the route was released with that format.
+    pub(super) const fn error_object(&mut self) -> &mut Self {
+        self.has_rabbitmq_errors = false;
+        self
+    }
+
+    /// Replaces the default limit of 2 MiB on the request body.
+    pub(super) fn body_limit(&mut self, bytes_max: usize) -> &mut Self {
+        let handler = std::mem::take(&mut self.handler);
+        self.handler = handler.route_layer(DefaultBodyLimit::max(bytes_max));
+        self
+    }
+}
+
+/// The routes whose errors have RabbitMQ's format.
+pub(super) struct ErrorFormats(HashSet<(Method, String)>);
+
+impl ErrorFormats {
+    pub(super) fn is_rabbitmq(&self, method: &Method, path: &str) -> bool {
+        self.0.contains(&(method.clone(), path.to_owned()))
+    }
+}
+
+/// A handler's return type, and the schema of its body if that is known.
+pub(super) trait Output {
+    const SCHEMA: Option<SchemaOf> = None;
+}
+
+impl Output for Response {}
+
+impl Output for StatusCode {}
+
+impl<T: JsonSchema> Output for Json<T> {
+    const SCHEMA: Option<SchemaOf> = Some(SchemaGenerator::subschema_for::<T>);
+}
+
+impl<T: Output> Output for (StatusCode, T) {
+    const SCHEMA: Option<SchemaOf> = T::SCHEMA;
+}
+
+impl<T: Output> Output for Result<T, Problem> {
+    const SCHEMA: Option<SchemaOf> = T::SCHEMA;
+}
+
+/// An async function with the arguments `A`.
+pub(super) trait Signature<A> {
+    const RESPONSE: Option<SchemaOf>;
+}
+
+macro_rules! signatures {
+    ($(($($argument:ident),*))*) => {$(
+        impl<F, R, $($argument),*> Signature<($($argument,)*)> for F
+        where
+            F: FnOnce($($argument),*) -> R,
+            R: Future<Output: Output>,
+        {
+            const RESPONSE: Option<SchemaOf> = <R::Output as Output>::SCHEMA;
+        }
+    )*};
+}
+
+signatures! { () (A) (A, B) (A, B, C) (A, B, C, D) (A, B, C, D, E) }
