@@ -10,6 +10,8 @@ use crate::queue::{Counts, Throttle};
 #[serde(default)]
 pub struct Explanation {
     pub name: String,
+    /// What the queue or the requested message waits for, most important first.
+    pub findings: Vec<Finding>,
     pub counts: Counts,
     /// Consumers with credit and buffer space.
     pub consumers_ready: u32,
@@ -31,6 +33,55 @@ pub struct Explanation {
     pub throttles: Vec<Throttle>,
     /// The message that the query names.
     pub message: Option<Location>,
+}
+
+/// One cause of waiting. The texts are finished sentences, with commands between backticks.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Finding {
+    /// A stable, machine-readable code.
+    pub code: String,
+    pub severity: Severity,
+    pub cause: String,
+    /// The object that is responsible.
+    pub object: Option<Object>,
+    /// When or how the condition ends.
+    pub ends: String,
+    pub ends_at_ms: Option<u64>,
+    /// What an operator can do. Following it never removes a message.
+    pub advice: Option<String>,
+}
+
+string_enum! {
+    /// How urgently a finding needs an operator.
+    Severity { Ok, Info, Warning, Critical }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Object {
+    pub kind: ObjectKind,
+    pub name: String,
+}
+
+string_enum! {
+    /// The kind of object that a finding names.
+    ObjectKind {
+        Queue, Message, Consumer, Connection, Throttle, OrderingGroup, Script, Exchange, Alarm,
+        Policy, Redrive,
+    }
+}
+
+/// Why a message was dead-lettered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetter {
+    /// A stable, machine-readable code.
+    pub reason: String,
+    /// The consumer's or script's last error, truncated.
+    pub error: Option<String>,
+    /// The queue that the message came from.
+    pub queue: String,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

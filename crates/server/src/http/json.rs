@@ -317,6 +317,7 @@ pub(super) fn stats(stats: &QueueStats) -> queue::Stats {
 pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanation {
     explain::Explanation {
         name: explanation.name.clone(),
+        findings: Vec::new(),
         counts: counts(&explanation.counts),
         consumers_ready: explanation.consumers_ready,
         consumers_without_credit: explanation.consumers_without_credit,
