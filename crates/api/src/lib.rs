@@ -46,8 +46,10 @@ pub mod definitions;
 pub mod explain;
 pub mod health;
 pub mod key;
+pub mod message;
 pub mod node;
 pub mod queue;
+pub mod redrive;
 #[cfg(test)]
 mod tests;
 pub mod topology;

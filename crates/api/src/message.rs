@@ -1,0 +1,123 @@
+//! Messages as the API shows them: peeking, and RabbitMQ's `get`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::Field;
+
+/// `GET .../queues/{name}/messages`: messages in the order in which they entered the queue.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Page {
+    pub messages: Vec<Message>,
+    /// The `cursor` of the next page; `null` at the end of the queue. A page can be empty and still
+    /// have one, because a request examines a limited number of messages.
+    pub next_cursor: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Message {
+    pub id: String,
+    pub state: State,
+    pub fairness_key: String,
+    pub weight: u32,
+    pub priority: u8,
+    /// Failed deliveries so far.
+    pub attempts: u32,
+    pub redelivered: bool,
+    pub redrives: u32,
+    pub enqueued_at_ms: u64,
+    /// When a delayed message becomes ready.
+    pub due_at_ms: Option<u64>,
+    /// Whether the message survives a restart.
+    pub persistent: bool,
+    /// Empty for a message published over Fila, as is the routing key.
+    pub exchange: String,
+    pub routing_key: String,
+    /// AMQP properties by RabbitMQ's names, without the headers.
+    pub properties: Map<String, Value>,
+    pub headers: Map<String, Value>,
+    pub payload: String,
+    pub payload_encoding: Encoding,
+    /// The size of the whole payload.
+    pub payload_bytes: u64,
+    /// Whether `payload` is only the start of the payload.
+    pub truncated: bool,
+    /// Whether the content could not be read from the disk, so that headers and payload are empty.
+    pub unreadable: bool,
+    pub dead_letter: Option<DeadLetter>,
+}
+
+string_enum! {
+    /// What a message waits for.
+    State {
+        Ready, Delayed, Throttled, Behind, Leased, Parked, Stopped, Deciding, DeadLettering,
+        Redriving,
+    }
+}
+
+string_enum! {
+    /// How a payload is written: as UTF-8 text, or in base64.
+    Encoding { String, Base64 }
+}
+
+/// Why a message was last dead-lettered.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetter {
+    pub reason: String,
+    /// The consumer's last error.
+    pub error: Option<String>,
+    /// The queue that the message came from.
+    pub queue: String,
+}
+
+/// Selects messages; a message must match every field that is given.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Filter {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<State>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fairness_key: Option<String>,
+    /// Headers or properties, each as `NAME:VALUE`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub header: Vec<String>,
+    /// Text in the payload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contains: Option<String>,
+    /// The dead-letter reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// The body of `POST /api/queues/{vhost}/{name}/get`.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Get {
+    /// A number, or a string of digits.
+    pub count: Field<Value>,
+    /// `ack_requeue_true`, `ack_requeue_false`, `reject_requeue_true` or `reject_requeue_false`.
+    pub ackmode: Field<String>,
+    /// `auto` or `base64`.
+    pub encoding: Field<String>,
+    /// The most payload bytes to return for each message: a number, or a string of digits.
+    pub truncate: Field<Value>,
+}
+
+/// One message in the response to [`Get`].
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Got {
+    pub payload_bytes: u64,
+    pub redelivered: bool,
+    pub exchange: String,
+    pub routing_key: String,
+    /// Messages that remained in the queue after this one.
+    pub message_count: u64,
+    /// AMQP properties, with `headers`.
+    pub properties: Map<String, Value>,
+    pub payload: String,
+    pub payload_encoding: Encoding,
+}

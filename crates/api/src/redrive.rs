@@ -1,0 +1,83 @@
+//! Redrive jobs, which move dead letters back to a queue.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::message::Filter;
+
+/// The body of `POST .../queues/{name}/redrives`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Start {
+    pub filter: Filter,
+    /// The most messages to move.
+    pub count: Option<u64>,
+    /// The most messages to move per second.
+    pub rate: Option<u32>,
+    /// Counts what would move, and moves nothing.
+    pub dry_run: bool,
+    /// The destination; by default the queue that each message was last dead-lettered from.
+    pub to: Option<String>,
+    /// Which of a Fila queue's dead letters run through `on_enqueue` again; by default `all`.
+    pub reclassify: Option<Reclassify>,
+}
+
+string_enum! {
+    Reclassify { All, Unclassified, None }
+}
+
+/// `GET .../queues/{name}/redrives`: running and recently ended jobs, oldest first.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct List {
+    pub redrives: Vec<Job>,
+}
+
+/// A job and its progress. In a dry run, `moved` and `destinations` count what would move.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Job {
+    pub id: String,
+    /// The dead-letter queue.
+    pub queue: String,
+    pub state: State,
+    pub dry_run: bool,
+    /// The messages in the queue when the job started.
+    pub total: u64,
+    /// The messages compared with the filter so far.
+    pub examined: u64,
+    pub matched: u64,
+    pub moved: u64,
+    /// Matching messages that stay in the queue.
+    pub skipped: u64,
+    pub destinations: Vec<Destination>,
+    pub skipped_reasons: Vec<Skipped>,
+    pub started_at_ms: u64,
+    pub ended_at_ms: Option<u64>,
+    /// Why the job failed.
+    pub error: Option<String>,
+}
+
+string_enum! {
+    State { Running, Done, Cancelled, Failed }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Destination {
+    pub queue: String,
+    pub count: u64,
+}
+
+/// Messages that were skipped for one reason.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Skipped {
+    /// A stable code, such as `destination_full`.
+    pub reason: String,
+    /// The destination, if the reason concerns it.
+    pub queue: Option<String>,
+    pub count: u64,
+    /// The reason and what to do about it.
+    pub message: String,
+}
