@@ -66,7 +66,8 @@ impl<K: Copy + PartialEq> Batch<K> {
     }
 
     /// Adds a complete message, extending the last segment if possible.
-    pub(crate) fn push(&mut self, item: PublishItem, segment: Segment<K>) {
+    pub(crate) fn push(&mut self, mut item: PublishItem, segment: Segment<K>) {
+        item.mandatory = segment.mandatory;
         self.confirm |= segment.first_tag.is_some();
         let joins = self.joins(segment.kind, segment.mandatory).is_some();
         match self.segments.last_mut() {

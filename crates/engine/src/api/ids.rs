@@ -115,6 +115,11 @@ impl ExchangeId {
         Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
     }
 
+    /// The id of a virtual host's default exchange, which is not in the catalog.
+    pub(crate) fn default_of(vhost: VhostId) -> Self {
+        Self::predeclared(vhost, 0)
+    }
+
     pub(crate) const fn is_predeclared(self) -> bool {
         self.0 >= PREDECLARED
     }

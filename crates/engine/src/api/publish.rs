@@ -92,6 +92,8 @@ pub struct PublishItem {
     pub priority: u8,
     /// Not written to disk: lost at restart.
     pub transient: bool,
+    /// The session returns the message if it is unroutable. Affects only statistics.
+    pub mandatory: bool,
     /// Time to live, counted from `enqueued_at`.
     pub ttl_ms: Option<u64>,
 }

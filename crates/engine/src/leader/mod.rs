@@ -200,7 +200,7 @@ impl Engine {
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
             Request::ScriptDone { job, outcome } => self.on_script_done(cx, *job, outcome),
         }
-        self.routes.plan.clear();
+        self.routes.end_step();
         if !self.dead_lettering.is_costly {
             self.run_dead_letters(cx);
         }
@@ -216,7 +216,7 @@ impl Engine {
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
-        self.routes.plan.clear();
+        self.routes.end_step();
         self.run_ack_timers(cx);
         self.run_timers(cx);
         self.run_kv(cx);
@@ -256,7 +256,7 @@ impl Engine {
         let scratch = records + self.atomic.memory_bytes();
         let throttles = self.throttles.memory_bytes();
         let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
-        (parts + throttles) as u64
+        (parts + throttles + self.routes.traffic.memory_bytes()) as u64
     }
 
     /// Reverts a delivery that was never released because its subscription is ending or its content
@@ -387,6 +387,7 @@ impl Engine {
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
         self.watches.assert_invariants(&self.state.topology);
+        self.routes.traffic.assert_invariants(&self.state.topology);
         let mut needed = self
             .deleted_queues
             .queues()

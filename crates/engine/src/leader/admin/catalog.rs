@@ -191,11 +191,14 @@ impl Engine {
                 | TopologyRecord::Unbound { exchanges, .. },
             ) => {
                 self.watches.on_exchanges_deleted(exchanges.iter().copied());
+                self.routes.traffic.on_exchanges_deleted(exchanges);
             }
             CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) => {
                 let exchanges = self.state.topology.exchanges_in(*vhost);
                 self.watches
                     .on_exchanges_deleted(exchanges.map(|it| it.declaration.id));
+                let topology = &self.state.topology;
+                self.routes.traffic.on_vhost_deleted(topology, *vhost);
             }
             CatalogRecord::Topology(_) => {}
             CatalogRecord::Queue(_)

@@ -3,7 +3,7 @@
 use super::BatchItem;
 use super::incoming::Incoming;
 use super::store::SharedBody;
-use crate::api::ids::QueueIndex;
+use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::routing::LastRoute;
 use crate::leader::script::replies::{ReplyBuilder, UNDECIDED};
@@ -29,6 +29,9 @@ impl Engine {
         }
         self.router().find_route(batch, item, route);
         self.routes.charge_copies(route.copies());
+        if let Some(exchange) = route.exchange {
+            self.count_publish(cx, new, exchange, route.copies());
+        }
         for index in route.queues()? {
             let queue = self.state.queues.at(*index);
             // Deliver first, since messages that consumers can take do not count against the limit.
@@ -66,6 +69,23 @@ impl Engine {
             return Ok(stored);
         }
         Ok(PublishResult::Sent { receivers })
+    }
+
+    /// Counts a message that `exchange` routed to `copies` queues and watches.
+    #[inline]
+    pub(super) fn count_publish(
+        &mut self,
+        cx: &Cx<'_>,
+        BatchItem { item, batch, .. }: BatchItem<'_>,
+        exchange: ExchangeId,
+        copies: usize,
+    ) {
+        let traffic = &mut self.routes.traffic;
+        if copies > 0 {
+            return traffic.count_routed(exchange, copies);
+        }
+        let (_, key) = Content::new(item.form, item.content.of(&batch.data)).address();
+        traffic.count_unroutable(exchange, key, item.mandatory, cx.now);
     }
 
     /// Sends an accepted message to the matching watches and returns how many received it.

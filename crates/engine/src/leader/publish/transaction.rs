@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::incoming::Incoming;
 use super::routed::watched;
 use super::targets::Target;
-use super::{LastTarget, routes_of};
-use crate::api::ids::QueueIndex;
+use super::{BatchItem, LastTarget, routes_of};
+use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::routing::LastRoute;
@@ -31,8 +31,15 @@ const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
 const ROUTING_STEPS_MAX: u64 = 8 << 20;
 const ROUTING_STEPS_PER_MESSAGE: u64 = 32;
 
+type Checked = Result<Receivers, PublishError>;
+
 /// The validated targets and watches of one message.
-type Checked = Result<(Vec<Target>, Vec<WatchMatch>), PublishError>;
+struct Receivers {
+    targets: Vec<Target>,
+    watches: Vec<WatchMatch>,
+    /// The exchange that counts the message.
+    exchange: Option<ExchangeId>,
+}
 
 /// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
@@ -101,7 +108,7 @@ impl Engine {
                 _ => self.check_publish(cx, item, batch, &mut progress, room),
             });
             let stored = checked.last().and_then(|it| it.as_ref().ok());
-            let copies = stored.map_or(0, |(targets, _)| targets.len());
+            let copies = stored.map_or(0, |it| it.targets.len());
             steps_limit += ROUTING_STEPS_PER_MESSAGE + (COPY_STEPS * copies) as u64;
         }
         checked
@@ -139,8 +146,11 @@ impl Engine {
             *before += 1;
             Ok(target)
         });
-        let targets = targets.collect::<Result<_, _>>()?;
-        Ok((targets, watches.to_vec()))
+        Ok(Receivers {
+            targets: targets.collect::<Result<_, _>>()?,
+            watches: watches.to_vec(),
+            exchange: route.exchange.filter(|_| is_routed),
+        })
     }
 
     /// An item's distinct target queues.
@@ -189,12 +199,16 @@ impl Engine {
         batch: &PublishBatch,
         checked: Vec<Checked>,
     ) -> Vec<PublishResult> {
-        let checked = batch.items.iter().zip(checked);
-        let results = checked.map(|(item, targets)| {
-            let (targets, seen) = match targets {
-                Ok(checked) => checked,
+        let checked = batch.items.iter().zip(checked).enumerate();
+        let results = checked.map(|(at, (item, checked))| {
+            let (targets, seen, exchange) = match checked {
+                Ok(it) => (it.targets, it.watches, it.exchange),
                 Err(error) => return PublishResult::Refused(error),
             };
+            if let Some(exchange) = exchange {
+                let new = BatchItem { item, batch, at };
+                self.count_publish(cx, new, exchange, targets.len() + seen.len());
+            }
             let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
             let stored = placed.stored.map(PublishResult::Stored);
             let duplicate = placed.duplicate.map(PublishResult::Duplicate);

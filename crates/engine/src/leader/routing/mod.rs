@@ -1,10 +1,12 @@
 //! Routes a message, visiting each exchange and selecting each queue at most once.
 
 pub(crate) mod plan;
+pub(crate) mod traffic;
 
 use std::collections::BTreeSet;
 
 use self::plan::Plan;
+use self::traffic::Traffic;
 use super::queue::Queue;
 use super::watch::Watches;
 use crate::api::binding::Target;
@@ -21,7 +23,7 @@ use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, PublishTar
 /// Steps charged for entering an exchange.
 const EXCHANGE_STEPS: usize = 4;
 
-/// Routing buffers reused across messages.
+/// Routing buffers reused across messages, and counters.
 #[derive(Debug, Default)]
 pub(crate) struct RouteScratch {
     index: IndexScratch,
@@ -30,7 +32,8 @@ pub(crate) struct RouteScratch {
     /// The distinct watches that the message matched.
     pub(crate) watches: Vec<WatchMatch>,
     found: Vec<WatchId>,
-    pub(crate) plan: Plan,
+    plan: Plan,
+    pub(crate) traffic: Traffic,
     /// See [`Engine::routing_steps`].
     steps: u64,
 }
@@ -41,6 +44,8 @@ pub(crate) struct LastRoute {
     /// Start and length of exchange and key in the batch's data, if they alone decide the route.
     pub(crate) address: Option<(usize, usize)>,
     error: Option<PublishError>,
+    /// The exchange that the item names, unless routing failed.
+    pub(crate) exchange: Option<ExchangeId>,
     pub(crate) queues: Vec<QueueIndex>,
     /// The matching watches.
     pub(crate) watches: Vec<WatchMatch>,
@@ -190,6 +195,10 @@ impl<'a> Router<'a> {
         let mut walk = self.walk(batch.vhost, Message { keys, headers }, steps_max);
         last.error = walk.run(first, &mut last.queues).err();
         last.watches.extend_from_slice(&walk.scratch.watches);
+        // A request can outlive its virtual host, whose counters must stay deleted.
+        let is_live = last.copies() > 0 || walk.topology.vhost_name(batch.vhost).is_some();
+        let id = first.map_or_else(|| ExchangeId::default_of(batch.vhost), Exchange::id);
+        last.exchange = (is_live && last.error.is_none()).then_some(id);
         if !headers.were_read() && extra.is_empty() {
             // The range includes the length prefixes, so equal bytes mean an equal exchange and
             // key.
@@ -275,6 +284,12 @@ fn is_routed_by_bindings(batch: &PublishBatch, item: &PublishItem) -> bool {
 }
 
 impl RouteScratch {
+    /// Call between engine steps, since each may change the topology or the set of queues.
+    #[inline]
+    pub(crate) fn end_step(&mut self) {
+        self.plan.clear();
+    }
+
     /// Counts that a message is copied to this many queues and watches.
     pub(crate) const fn charge_copies(&mut self, copies: usize) {
         self.steps += (COPY_STEPS * copies) as u64;
@@ -307,7 +322,7 @@ impl LastRoute {
     }
 
     pub(crate) fn clear(&mut self) {
-        (self.address, self.error) = (None, None);
+        (self.address, self.error, self.exchange) = (None, None, None);
         self.queues.clear();
         self.watches.clear();
     }

@@ -5,8 +5,7 @@
 use core::ops::Range;
 
 use super::LastRoute;
-use crate::api::ids::QueueIndex;
-
+use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::watch::index::WatchMatch;
 use crate::{PublishBatch, PublishItem, Span, VhostId};
 
@@ -35,6 +34,7 @@ struct Route {
     content: Span,
     extra_keys: Span,
     address: Option<(usize, usize)>,
+    exchange: Option<ExchangeId>,
     queues: Range<usize>,
     watches: Range<usize>,
 }
@@ -77,7 +77,7 @@ impl Plan {
         };
         last.clear();
         last.recalled += 1;
-        last.address = route.address;
+        (last.address, last.exchange) = (route.address, route.exchange);
         let queues = self.queues.get(route.queues.clone());
         last.queues.extend_from_slice(queues.unwrap_or_default());
         let watches = self.watches.get(route.watches.clone());
@@ -93,6 +93,7 @@ impl Plan {
             content: item.content,
             extra_keys: item.extra_keys,
             address: found.address,
+            exchange: found.exchange,
             queues: queues..self.queues.len(),
             watches: watches..self.watches.len(),
         });

@@ -13,8 +13,8 @@ use super::header_index::{HeaderIndex, HeaderScratch};
 use super::headers::{MessageHeaders, Rule};
 use super::topic::{TopicScratch, TopicTree};
 use crate::api::binding::{Binding, Target};
+use crate::api::ids::ExchangeId;
 use crate::record::topology::Declaration;
-
 use crate::{ExchangeKind, TopologyError};
 
 /// AMQP's limit for exchange names, virtual host names and binding keys.
@@ -71,6 +71,10 @@ impl Exchange {
             bindings: BTreeMap::new(),
             routing_index,
         }
+    }
+
+    pub(crate) const fn id(&self) -> ExchangeId {
+        self.declaration.id
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -63,7 +63,7 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    pub(super) fn new(hasher: &RandomState) -> Self {
+    pub(crate) fn new(hasher: &RandomState) -> Self {
         let mut topology = Self {
             hasher: hasher.clone(),
             vhosts: BTreeMap::new(),
@@ -384,6 +384,12 @@ impl Topology {
                 empty.push(*source);
             }
         }
+    }
+
+    /// The exchanges that have a binding to a queue.
+    pub(crate) fn sources_of_queue(&self, queue: QueueId) -> impl Iterator<Item = ExchangeId> {
+        let sources = self.sources.get(&Target::Queue(queue));
+        sources.into_iter().flat_map(BTreeMap::keys).copied()
     }
 
     /// The auto-delete exchanges that deleting a queue removes.

@@ -1,0 +1,205 @@
+//! Counts the messages that clients publish to each exchange. The counts are not stored.
+
+use std::collections::BTreeMap;
+
+use crate::api::ids::ExchangeId;
+use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
+use crate::state::topology::Topology;
+use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
+use crate::{Engine, Millis, QueueId, VhostId};
+
+/// Distinct unroutable routing keys kept per exchange.
+const RECENT_KEYS_MAX: usize = 5;
+/// Exchanges that [`Traffic::unroutable_near`] examines, and those that it returns.
+const SOURCES_MAX: usize = 1024;
+const REPORTED_MAX: usize = 3;
+
+/// The counters of all exchanges that have received a message since startup.
+#[derive(Debug, Default)]
+pub(crate) struct Traffic {
+    counts: BTreeMap<ExchangeId, ExchangeCounts>,
+    /// Most recent first.
+    recent_keys: BTreeMap<ExchangeId, Vec<RecentKey>>,
+    /// Includes deleted exchanges, so that no total decreases.
+    totals: ExchangeCounts,
+    /// Consecutive messages to one exchange are summed here, which saves a lookup per message.
+    run: Option<(ExchangeId, ExchangeCounts)>,
+}
+
+impl Engine {
+    /// The sum of the counters of all exchanges since startup, deleted ones included.
+    #[must_use]
+    pub fn exchange_totals(&self) -> ExchangeCounts {
+        let traffic = &self.routes.traffic;
+        traffic.totals + traffic.run.map(|(_, run)| run).unwrap_or_default()
+    }
+}
+
+impl Traffic {
+    /// Counts a message that was routed to `copies` queues and watches.
+    #[inline]
+    pub(crate) fn count_routed(&mut self, exchange: ExchangeId, copies: usize) {
+        let run = self.run_of(exchange);
+        run.publish_in += 1;
+        run.publish_out += copies as u64;
+    }
+
+    /// Counts a message that matched no binding.
+    pub(crate) fn count_unroutable(
+        &mut self,
+        exchange: ExchangeId,
+        key: &str,
+        is_returned: bool,
+        now: Millis,
+    ) {
+        let run = self.run_of(exchange);
+        run.publish_in += 1;
+        run.returned += u64::from(is_returned);
+        run.dropped += u64::from(!is_returned);
+
+        let keys = self.recent_keys.entry(exchange).or_default();
+        let found = keys.iter().position(|it| it.key == key);
+        if found.is_none() && keys.len() < RECENT_KEYS_MAX {
+            keys.push(RecentKey::default());
+        }
+        // A new key takes the place, and the buffer, of the least recent one.
+        let at = found.unwrap_or(keys.len() - 1);
+        if let Some(newer) = keys.get_mut(..=at) {
+            newer.rotate_right(1);
+        }
+        if let Some(recent) = keys.first_mut() {
+            if found.is_none() {
+                key.clone_into(&mut recent.key);
+                recent.count = 0;
+            }
+            recent.count += 1;
+            recent.last_at = now;
+        }
+    }
+
+    #[inline]
+    fn run_of(&mut self, exchange: ExchangeId) -> &mut ExchangeCounts {
+        if self.run.is_some_and(|(of, _)| of != exchange) {
+            self.end_run();
+        }
+        let new = || (exchange, ExchangeCounts::default());
+        &mut self.run.get_or_insert_with(new).1
+    }
+
+    fn end_run(&mut self) {
+        if let Some((exchange, run)) = self.run.take() {
+            let counts = self.counts.entry(exchange).or_default();
+            *counts = *counts + run;
+            self.totals = self.totals + run;
+        }
+    }
+
+    pub(crate) fn counts(&self, exchange: ExchangeId) -> ExchangeCounts {
+        let run = self.run.filter(|(of, _)| *of == exchange);
+        let ended = self.counts.get(&exchange).copied().unwrap_or_default();
+        ended + run.map(|(_, run)| run).unwrap_or_default()
+    }
+
+    pub(crate) fn recent_keys(&self, exchange: ExchangeId) -> &[RecentKey] {
+        self.recent_keys.get(&exchange).map_or(&[], Vec::as_slice)
+    }
+
+    /// The exchanges bound to a queue that have had unroutable messages, most recent first. Every
+    /// queue is bound to the default exchange, so that one is reported only with the routing keys
+    /// that resemble the queue's name.
+    pub(crate) fn unroutable_near(
+        &self,
+        topology: &Topology,
+        vhost: VhostId,
+        queue: QueueId,
+        queue_name: &str,
+    ) -> Vec<UnroutableAt> {
+        let default = ExchangeId::default_of(vhost);
+        let sources = topology.sources_of_queue(queue).take(SOURCES_MAX);
+        let is_relevant = |id, it: &RecentKey| id != default || resembles(&it.key, queue_name);
+        let relevant_keys = |id| {
+            let keys = self.recent_keys(id).iter();
+            keys.filter(move |it| is_relevant(id, it))
+        };
+        let mut found: Vec<_> = sources
+            .chain([default])
+            .filter_map(|id| Some((relevant_keys(id).next()?.last_at, id)))
+            .collect();
+        found.sort_unstable();
+        let reports = found.iter().rev().take(REPORTED_MAX).map(|&(_, id)| {
+            let name = topology.at(id).map(|it| it.declaration.name.to_string());
+            UnroutableAt {
+                exchange: name.unwrap_or_default(),
+                counts: self.counts(id),
+                recent_keys: relevant_keys(id).cloned().collect(),
+            }
+        });
+        reports.collect()
+    }
+
+    pub(crate) fn on_exchanges_deleted(&mut self, exchanges: &[ExchangeId]) {
+        self.end_run();
+        for exchange in exchanges {
+            self.counts.remove(exchange);
+            self.recent_keys.remove(exchange);
+        }
+    }
+
+    /// Call while `topology` still has the virtual host.
+    pub(crate) fn on_vhost_deleted(&mut self, topology: &Topology, vhost: VhostId) {
+        let named = topology.exchanges_in(vhost).map(Exchange::id);
+        let all: Vec<_> = named.chain([ExchangeId::default_of(vhost)]).collect();
+        self.on_exchanges_deleted(&all);
+    }
+
+    /// An upper estimate.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let keys = RECENT_KEYS_MAX * (size_of::<RecentKey>() + NAME_BYTES_MAX);
+        self.counts.len() * 2 * size_of::<ExchangeCounts>() + self.recent_keys.len() * keys
+    }
+
+    /// Panics if a deleted exchange has counters.
+    pub(crate) fn assert_invariants(&self, topology: &Topology) {
+        let vhosts = topology.vhosts().keys();
+        let defaults: Vec<_> = vhosts.map(|it| ExchangeId::default_of(*it)).collect();
+        let run = self.run.iter().map(|(id, _)| id);
+        for id in self.counts.keys().chain(self.recent_keys.keys()).chain(run) {
+            let exists = topology.at(*id).is_some() || defaults.contains(id);
+            assert!(exists, "counters of the deleted {id:?}");
+        }
+    }
+}
+
+/// Whether `key` may be a misspelling of `name`: apart from case, the two differ in at most two
+/// adjacent bytes, and in at most a third of their length.
+fn resembles(key: &str, name: &str) -> bool {
+    let same = |(a, b): &(u8, u8)| a.eq_ignore_ascii_case(b);
+    let prefix = key.bytes().zip(name.bytes()).take_while(same).count();
+    let suffix = key.bytes().rev().zip(name.bytes().rev());
+    let common = (prefix + suffix.take_while(same).count()).min(key.len().min(name.len()));
+    let longer = key.len().max(name.len());
+    longer - common <= 2.min(longer / 3)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_exchange_is_reported_for_misspelled_names_only() {
+        let mut traffic = Traffic::default();
+        let topology = Topology::new(&crate::EngineConfig::default().hasher());
+        let default = ExchangeId::default_of(VhostId::DEFAULT);
+        for key in ["Orders", "invoices", "odrers", "order", "orders.created"] {
+            traffic.count_unroutable(default, key, false, Millis(1));
+        }
+        let near = |name| {
+            let found = traffic.unroutable_near(&topology, VhostId::DEFAULT, QueueId(1), name);
+            let keys = found.into_iter().flat_map(|it| it.recent_keys);
+            keys.map(|it| it.key).collect::<Vec<_>>()
+        };
+        assert_eq!(near("orders"), ["order", "odrers", "Orders"]);
+        assert_eq!(near("mail"), [""; 0]);
+        assert!(!resembles("q1", "q2"));
+    }
+}
