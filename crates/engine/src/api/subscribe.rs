@@ -27,6 +27,10 @@ pub struct SubscribeSpec {
     pub frame_limit: FrameLimit,
     /// The consumer tag shown to operators.
     pub tag: String,
+    /// The AMQP channel shown to operators; 0 in other protocols.
+    pub channel: u16,
+    /// `credit` is the broker's limit, because the client set none.
+    pub has_default_credit: bool,
     /// Throttles that apply to all of the queue's messages while the subscription exists.
     pub throttles: Vec<ThrottleSpec>,
 }
@@ -112,8 +116,13 @@ pub enum Held {
 pub enum PoolChange {
     /// Removes the limit.
     Unlimited,
-    /// Sets the remaining credit; may be negative.
-    Set(i64),
+    /// Sets the limit.
+    Set {
+        /// The limit shown to operators.
+        limit: u32,
+        /// The remaining credit; may be negative.
+        left: i64,
+    },
     /// Adjusts the remaining credit.
     Add(i64),
 }

@@ -98,7 +98,7 @@ fn get_skips_any_number_of_expired_messages() {
 fn consumers_that_share_a_limit_take_turns() {
     let mut w = World::new();
     let pool = |change| Request::Conn(CONN, ConnRequest::Pool(1, change));
-    in_one_read(&mut w, [pool(PoolChange::Set(0))]);
+    in_one_read(&mut w, [pool(PoolChange::Set { limit: 1, left: 0 })]);
     for (token, queue) in (1..).zip(["a", "b", "c"]) {
         w.queue(queue, &[]);
         in_one_read(&mut w, (0..3).map(|_| publish(&Msg::to(queue, queue))));

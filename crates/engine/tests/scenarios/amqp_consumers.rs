@@ -339,7 +339,7 @@ fn a_pool_limits_consumers_of_a_connection_together() {
         b.handle(Request::Conn(c, ConnRequest::Pool(7, change)));
         b.run();
     };
-    change(&mut b, PoolChange::Set(3));
+    change(&mut b, PoolChange::Set { limit: 3, left: 3 });
     b.consumer(c, "v", pooled());
     b.consumer(c, "w", pooled());
     b.send(&jobs(["a", "b", "c", "d", "e"]));
@@ -347,7 +347,7 @@ fn a_pool_limits_consumers_of_a_connection_together() {
     // Consumers outside the pool are unaffected.
     b.consumer(c, "x", consume("jobs", Some(1)));
     assert_eq!(b.consumer_events(), ["x: d"]);
-    change(&mut b, PoolChange::Set(-1));
+    change(&mut b, PoolChange::Set { limit: 2, left: -1 });
     change(&mut b, PoolChange::Add(1));
     assert_eq!(b.consumer_events(), NOTHING);
     change(&mut b, PoolChange::Add(1));

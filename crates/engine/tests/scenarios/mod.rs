@@ -9,6 +9,7 @@
 mod amqp_consumers;
 mod amqp_queues;
 mod broker;
+mod consumer_lists;
 mod consumers;
 mod dead_letters;
 mod declared;

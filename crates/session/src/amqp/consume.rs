@@ -100,7 +100,10 @@ impl Open {
                 };
                 let held = held.filter(limited).count();
                 let held = i64::try_from(held).unwrap_or(i64::MAX);
-                Some(PoolChange::Set(i64::from(limit).saturating_sub(held)))
+                Some(PoolChange::Set {
+                    limit: limit.into(),
+                    left: i64::from(limit).saturating_sub(held),
+                })
             }
             None => channel.shared_prefetch.map(|_| PoolChange::Unlimited),
         };
@@ -199,6 +202,8 @@ impl Open {
             priority: options.priority,
             exclusive: options.exclusive,
             tag: options.tag.to_string(),
+            channel: options.channel,
+            has_default_credit: channel.prefetch == 0,
             throttles: options.throttles,
         };
         channel.consumers.insert(options.tag.clone(), token);

@@ -161,6 +161,7 @@ impl Open {
             exclusive: subscribe.exclusive,
             tag,
             throttles,
+            ..SubscribeSpec::default()
         };
         self.flush(link);
         if !no_ack {
@@ -182,10 +183,10 @@ impl Open {
     /// Sets the connection's unacked limit, once.
     fn open_pool(&mut self, link: &mut Link) {
         if !core::mem::replace(&mut self.has_pool, true) {
-            link.requests.push(Request::Conn(
-                link.conn,
-                ConnRequest::Pool(POOL, PoolChange::Set(i64::from(link.config.unacked_max))),
-            ));
+            let limit = link.config.unacked_max;
+            let left = limit.into();
+            let set = ConnRequest::Pool(POOL, PoolChange::Set { limit, left });
+            link.requests.push(Request::Conn(link.conn, set));
         }
     }
 

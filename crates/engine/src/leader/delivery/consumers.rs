@@ -1,6 +1,7 @@
 //! Connections and their subscriptions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
@@ -28,8 +29,15 @@ pub(crate) struct Conn {
     pub(crate) watches: u32,
     /// Exclusive queues.
     pub(crate) owned: Vec<QueueId>,
-    /// Remaining credit per shared prefetch pool. Unlimited pools have no entry.
-    pools: BTreeMap<u32, i64>,
+    /// The shared prefetch pools. Unlimited pools have no entry.
+    pools: BTreeMap<u32, Pool>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Pool {
+    limit: u32,
+    /// The remaining credit.
+    left: i64,
 }
 
 /// A one-shot consumer, which ends after the first turn that delivers to it.
@@ -270,7 +278,7 @@ impl Consumers {
 }
 
 /// Subscription options.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ConsumerOptions {
     /// Initial credit; `None` = unlimited.
     pub(crate) credit: Option<u32>,
@@ -286,11 +294,19 @@ pub(crate) struct ConsumerOptions {
     /// The consumer is cancelled if a delivery stays unacknowledged this long.
     pub(crate) ack_timeout_ms: Option<u64>,
     pub(crate) throttles: Box<[ThrottleSpec]>,
+    /// `None` in protocols without consumer tags.
+    pub(crate) tag: Option<Arc<str>>,
+    /// The AMQP channel; 0 in other protocols.
+    pub(crate) channel: u16,
+    /// The initial credit, if the client set it.
+    pub(crate) prefetch: Option<u32>,
 }
 
-impl ConsumerOptions {}
-
 impl Consumer {
+    pub(crate) fn is_live(&self) -> bool {
+        self.state == ConsumerState::Live
+    }
+
     /// Whether the consumer has credit and its connection has capacity.
     pub(crate) fn can_take(&self, conn: &Conn) -> bool {
         self.credit != Some(0)
@@ -330,15 +346,19 @@ impl Conn {
     }
 
     pub(crate) fn pool_has_room(&self, pool: u32) -> bool {
-        self.pools.is_empty() || self.pools.get(&pool).is_none_or(|left| *left > 0)
+        self.pools.is_empty() || self.pools.get(&pool).is_none_or(|it| it.left > 0)
+    }
+
+    pub(crate) fn pool_limit(&self, pool: u32) -> Option<u32> {
+        self.pools.get(&pool).map(|it| it.limit)
     }
 
     pub(crate) fn change_pool(&mut self, pool: u32, change: PoolChange) {
         match change {
             PoolChange::Unlimited => _ = self.pools.remove(&pool),
-            PoolChange::Set(left) => _ = self.pools.insert(pool, left),
+            PoolChange::Set { limit, left } => _ = self.pools.insert(pool, Pool { limit, left }),
             PoolChange::Add(more) => {
-                if let Some(left) = self.pools.get_mut(&pool) {
+                if let Some(Pool { left, .. }) = self.pools.get_mut(&pool) {
                     *left = left.saturating_add(more);
                 }
             }

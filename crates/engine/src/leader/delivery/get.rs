@@ -201,12 +201,8 @@ impl Engine {
         let options = ConsumerOptions {
             credit: Some(0),
             lease: LeaseMode::Connection,
-            once: None,
-            pool: None,
-            priority: 0,
-            frame_limit: FrameLimit::None,
             ack_timeout_ms: self.ack_timeout_ms(index, ack_timeout_ms),
-            throttles: Box::default(),
+            ..ConsumerOptions::default()
         };
         let getter = self
             .consumers

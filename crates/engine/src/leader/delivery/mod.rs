@@ -6,6 +6,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod consumers;
+pub(crate) mod describe;
 pub(crate) mod expire;
 pub(crate) mod get;
 pub(crate) mod moves;

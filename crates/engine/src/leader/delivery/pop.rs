@@ -63,11 +63,8 @@ impl Engine {
             once: Some(Once {
                 lease_ms: lease_ms.map(|ms| ms.min(LEASE_MS_MAX)),
             }),
-            pool: None,
-            priority: 0,
             frame_limit,
-            ack_timeout_ms: None,
-            throttles: Box::default(),
+            ..ConsumerOptions::default()
         };
         let (consumer, _) = self
             .consumers

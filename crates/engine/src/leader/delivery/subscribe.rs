@@ -33,6 +33,9 @@ impl Engine {
             ack_timeout_ms: (spec.own_ack_timeout_ms)
                 .or_else(|| self.ack_timeout_ms(index, spec.ack_timeout_ms)),
             throttles: spec.throttles.as_slice().into(),
+            tag: (!spec.tag.is_empty()).then(|| spec.tag.as_str().into()),
+            channel: spec.channel,
+            prefetch: spec.credit.filter(|_| !spec.has_default_credit),
         };
         self.gate().declare(cx.now, index, &spec.throttles);
         let state = ConsumerState::Live;

@@ -29,6 +29,11 @@ impl Unacked {
         self.live
     }
 
+    /// The number of stale entries.
+    pub(crate) const fn stale(&self) -> usize {
+        self.line.len().saturating_sub(self.live as usize)
+    }
+
     #[inline]
     pub(crate) fn push(&mut self, now: Millis, slot: Slot) {
         self.line.push_back((now, slot));

@@ -54,6 +54,11 @@ impl Leases {
         self.by_id.get(&id).copied()
     }
 
+    /// Iterates in no particular order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&MessageId, &Lease)> {
+        self.by_id.iter()
+    }
+
     /// Adds or replaces the lease of message `id`.
     pub(crate) fn insert(&mut self, id: MessageId, lease: Lease) {
         if let Some(before) = self.by_id.insert(id, lease) {

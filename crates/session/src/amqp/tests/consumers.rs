@@ -44,6 +44,8 @@ fn consumer_options_are_passed_to_the_engine() {
         ack_timeout_ms: Some(1_800_000),
         frame_limit: FrameLimit::Amqp(131_072),
         tag: "c".to_owned(),
+        channel: 1,
+        has_default_credit: true,
         ..SubscribeSpec::default()
     };
     assert_eq!(spec(&mut peer, consume("c")), expected);
@@ -67,6 +69,8 @@ fn consumer_options_are_passed_to_the_engine() {
         exclusive: true,
         frame_limit: FrameLimit::Amqp(131_072),
         tag: "d".to_owned(),
+        channel: 1,
+        has_default_credit: true,
         ..SubscribeSpec::default()
     };
     assert_eq!(spec(&mut peer, wanted), expected);

@@ -193,7 +193,7 @@ fn acks_restore_the_shared_channel_prefetch() {
         panic!("{request:?}")
     };
     // Three messages are already unacked.
-    assert_eq!(change, PoolChange::Set(7));
+    assert_eq!(change, PoolChange::Set { limit: 10, left: 7 });
     peer.say(1, ack(2, true));
     let requests = peer.requests();
     let [

@@ -49,7 +49,7 @@ fn subscribe_options_reach_the_engine_and_are_answered_with_ok() {
         exclusive: true,
         frame_limit: FrameLimit::Fire(16 << 20),
         tag: "worker".to_owned(),
-        throttles: Vec::new(),
+        ..SubscribeSpec::default()
     };
     assert_eq!(spec_of(&subscribe), expected);
     let mut peer = Peer::open();
@@ -130,7 +130,16 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
     peer.say(&to_q(1));
     let requests = peer.requests();
     let [
-        Request::Conn(_, ConnRequest::Pool(0, PoolChange::Set(50))),
+        Request::Conn(
+            _,
+            ConnRequest::Pool(
+                0,
+                PoolChange::Set {
+                    limit: 50,
+                    left: 50,
+                },
+            ),
+        ),
         Request::Sub(sub, SubRequest::Subscribe(_)),
     ] = &requests[..]
     else {
