@@ -42,18 +42,21 @@ macro_rules! string_enum {
     };
 }
 
+pub mod broker;
 pub mod definitions;
 pub mod explain;
 pub mod health;
 pub mod key;
 pub mod message;
 pub mod node;
+pub mod policy;
 pub mod queue;
 pub mod redrive;
 #[cfg(test)]
 mod tests;
 pub mod topology;
 pub mod user;
+pub mod vhost;
 
 /// The body of a failed request.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -1,5 +1,7 @@
 //! Users and their permissions.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,11 @@ pub struct User {
     pub name: String,
     pub tags: Vec<String>,
     pub has_password: bool,
+    /// An imported RabbitMQ hash; `hidden` for an argon2id hash; empty without a password.
+    pub password_hash: String,
+    pub hashing_algorithm: String,
+    /// Always empty.
+    pub limits: BTreeMap<String, i64>,
 }
 
 /// The request of `PUT /api/users/{name}`. An absent field keeps its value.
@@ -27,7 +34,7 @@ pub struct User {
 pub struct PutUser {
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub password: Field<String>,
-    /// Used when `password` is absent; empty removes the password.
+    /// Used when `password` is absent; empty removes the password, and `hidden` keeps it.
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub password_hash: Field<String>,
     /// Of `password_hash`; the default is `rabbit_password_hashing_sha256`.
@@ -35,6 +42,16 @@ pub struct PutUser {
     pub hashing_algorithm: Field<String>,
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub tags: Field<Tags>,
+    /// Must be empty.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub limits: Field<BTreeMap<String, i64>>,
+}
+
+/// The request of `POST /api/users/bulk-delete`.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct BulkDelete {
+    pub users: Field<Vec<String>>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +59,19 @@ pub struct PutUser {
 pub enum Tags {
     List(Vec<String>),
     CommaSeparated(String),
+}
+
+impl Tags {
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<String> {
+        match self {
+            Self::List(tags) => tags.clone(),
+            Self::CommaSeparated(text) => {
+                let tags = text.split(',').map(str::trim).filter(|tag| !tag.is_empty());
+                tags.map(str::to_owned).collect()
+            }
+        }
+    }
 }
 
 /// The request of `POST /api/tanda/users/{name}/authenticate`.

@@ -180,7 +180,12 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let users = target.http()?.read("/api/users").await?;
+    let mut users = target.http()?.read("/api/users").await?;
+    // A list of users often ends up in logs and tickets.
+    let all = users.as_array_mut().into_iter().flatten();
+    for user in all.filter_map(serde_json::Value::as_object_mut) {
+        user.retain(|key, _| !["password_hash", "hashing_algorithm", "limits"].contains(&&**key));
+    }
     let mut out = Output::new();
     if target.json {
         out.document(&users)?;

@@ -40,6 +40,9 @@ use tanda_engine::{
 use policy::Policy;
 use report::Report;
 
+/// The version of RabbitMQ whose formats Tanda follows.
+pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
+
 /// The valid entries of a document, and what is known about the others.
 #[derive(Debug, Default)]
 pub(crate) struct Definitions {

@@ -22,9 +22,9 @@ use super::{
     auth::{AuthContext, OPEN_PATH, authenticate},
     backup::backup,
     body::{Json, fields},
-    definitions,
+    broker, definitions,
     guard::guard,
-    health_checks, json, keys, overview, permissions, probe,
+    health_checks, json, keys, limits, overview, permissions, probe,
     problem::{Problem, format_error},
     queues,
     routes::Routes,
@@ -35,9 +35,11 @@ type Answer<T> = Result<Json<T>, Problem>;
 
 /// The functions that add each module's routes.
 const MODULES: &[fn(&mut Routes)] = &[
+    broker::routes,
     definitions::routes,
     health_checks::routes,
     keys::routes,
+    limits::routes,
     overview::routes,
     permissions::routes,
     queues::routes,

@@ -44,6 +44,7 @@ pub(super) async fn authenticate(
     let is_open = state.authentication == Authentication::Off || path == OPEN_PATH;
     let presented = presented(request.headers());
     let anyone = || Principal::Caller(Caller::Anyone, state.authenticator.grants_vhost());
+    let mut login = None;
     let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
         None => Err(AuthError::Rejected(CredentialError::Missing)),
@@ -57,7 +58,7 @@ pub(super) async fn authenticate(
         Some(presented) if is_unrestricted => {
             let found = find(&state, peer, presented).await;
             found
-                .map(drop)
+                .map(|it| login = it.user_name().map(str::to_owned))
                 .or_else(AuthError::unless_correct)
                 .map(|()| anyone())
         }
@@ -68,6 +69,7 @@ pub(super) async fn authenticate(
             let auth = AuthContext {
                 state,
                 peer,
+                login: login.or_else(|| principal.user_name().map(str::to_owned)),
                 principal,
             };
             request.extensions_mut().insert(auth);
@@ -123,6 +125,16 @@ impl AuthError {
 
 /// The principal that the credentials belong to.
 async fn find(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    presented: &Presented,
+) -> Result<Principal, AuthError> {
+    let found = verify(state, peer, presented).await;
+    state.authenticator.attempts.count("http", &found);
+    found
+}
+
+async fn verify(
     state: &ApiState,
     peer: Option<SocketAddr>,
     presented: &Presented,
@@ -205,6 +217,8 @@ pub(super) struct AuthContext {
     state: Arc<ApiState>,
     peer: Option<SocketAddr>,
     pub(super) principal: Principal,
+    /// The user whose password was verified, even if the request has full access without it.
+    pub(super) login: Option<String>,
 }
 
 impl<S: Sync> FromRequestParts<S> for AuthContext {
@@ -266,7 +280,8 @@ impl AuthContext {
         }
     }
 
-    fn check(&self, may: bool, action: &str, object: &str) -> Result<(), Problem> {
+    /// Fails with 403, and audits the denial, unless `may`.
+    pub(super) fn check(&self, may: bool, action: &str, object: &str) -> Result<(), Problem> {
         if may {
             return Ok(());
         }

@@ -24,7 +24,8 @@ use super::{
     body::{Json, bad, object, text},
     problem::Problem,
     routes::Routes,
-    users::{find, no_user, no_vhost, users},
+    users::{find, no_user, no_vhost, put_status, users},
+    vhosts,
 };
 use crate::{
     listing::{permissions_json, topics_json},
@@ -35,81 +36,48 @@ type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
 pub(super) fn routes(routes: &mut Routes) {
+    let summary = "List permissions";
+    let path = "/api/permissions";
+    routes.get(path, summary, permissions).error_object();
+    let path = "/api/users/{name}/permissions";
     routes
-        .get("/api/permissions", "List permissions", permissions)
+        .get(path, summary, permissions_of_user)
+        .error_object();
+    let path = "/api/vhosts/{vhost}/permissions";
+    routes
+        .get(path, summary, permissions_of_vhost)
+        .error_object();
+    let path = "/api/permissions/{vhost}/{user}";
+    routes
+        .get(path, "Show permissions", permission)
         .error_object();
     routes
-        .get(
-            "/api/users/{name}/permissions",
-            "List a user's permissions",
-            permissions_of_user,
-        )
-        .error_object();
+        .put(path, "Set permissions", set_permission)
+        .error_object()
+        .body::<PutPermission>();
     routes
-        .get(
-            "/api/vhosts/{vhost}/permissions",
-            "List permissions in a virtual host",
-            permissions_of_vhost,
-        )
+        .delete(path, "Clear permissions", clear_permission)
         .error_object();
+
+    let summary = "List topic permissions";
+    let path = "/api/topic-permissions";
+    routes.get(path, summary, topics).error_object();
+    let path = "/api/users/{name}/topic-permissions";
+    routes.get(path, summary, topics_of_user).error_object();
+    let path = "/api/vhosts/{vhost}/topic-permissions";
+    routes.get(path, summary, topics_of_vhost);
+    let path = "/api/topic-permissions/{vhost}/{user}";
+    routes.get(path, summary, topics_of_both).error_object();
     routes
-        .get(
-            "/api/permissions/{vhost}/{user}",
-            "Show permissions",
-            permission,
-        )
+        .put(path, "Set a topic permission", set_topic)
+        .error_object()
+        .body::<PutTopicPermission>();
+    routes
+        .delete(path, "Clear topic permissions", clear_topics)
         .error_object();
+    let path = "/api/topic-permissions/{vhost}/{user}/{exchange}";
     routes
-        .put(
-            "/api/permissions/{vhost}/{user}",
-            "Set permissions",
-            set_permission,
-        )
-        .error_object();
-    routes
-        .delete(
-            "/api/permissions/{vhost}/{user}",
-            "Clear permissions",
-            clear_permission,
-        )
-        .error_object();
-    routes
-        .get("/api/topic-permissions", "List topic permissions", topics)
-        .error_object();
-    routes
-        .get(
-            "/api/users/{name}/topic-permissions",
-            "List a user's topic permissions",
-            topics_of_user,
-        )
-        .error_object();
-    routes
-        .get(
-            "/api/topic-permissions/{vhost}/{user}",
-            "Show topic permissions",
-            topics_of_both,
-        )
-        .error_object();
-    routes
-        .put(
-            "/api/topic-permissions/{vhost}/{user}",
-            "Set a topic permission",
-            set_topic,
-        )
-        .error_object();
-    routes
-        .delete(
-            "/api/topic-permissions/{vhost}/{user}",
-            "Clear topic permissions",
-            clear_topics,
-        )
-        .error_object();
-    routes
-        .delete(
-            "/api/topic-permissions/{vhost}/{user}/{exchange}",
-            "Clear one topic permission",
-            clear_topic,
-        )
+        .delete(path, "Clear a topic permission", clear_topic)
         .error_object();
 }
 
@@ -177,9 +145,33 @@ async fn set_permission(
         user: user.clone(),
         vhost: vhost.clone(),
     };
+    let is_new = !find(&state, &auth, &user)?
+        .permissions
+        .contains_key(&*vhost);
     change(&state, admin_call::SetPermissions { new }, &user, &vhost).await?;
     auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(put_status(is_new).into_response())
+}
+
+/// Gives a user every permission in a virtual host.
+pub(super) async fn grant_all(
+    state: &ApiState,
+    auth: &AuthContext,
+    user: &str,
+    vhost: &str,
+) -> Result<(), Problem> {
+    let new = NewVhostPermissions {
+        user: user.to_owned(),
+        vhost: vhost.to_owned(),
+        permissions: VhostPermissions {
+            configure: ".*".into(),
+            write: ".*".into(),
+            read: ".*".into(),
+        },
+    };
+    change(state, admin_call::SetPermissions { new }, user, vhost).await?;
+    auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
+    Ok(())
 }
 
 fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, Problem> {
@@ -222,6 +214,17 @@ async fn topics_of_user(
     Ok(Json(topics_json(&user).collect()))
 }
 
+async fn topics_of_vhost(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path(vhost): Path<String>,
+) -> Answer<Vec<TopicPermission>> {
+    let users = users(&state, &auth)?;
+    vhosts::find(&state, &vhost).await?;
+    let all = users.iter().flat_map(|user| topics_json(user));
+    Ok(Json(all.filter(|it| it.vhost == vhost).collect()))
+}
+
 async fn topics_of_both(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
@@ -250,15 +253,12 @@ async fn set_topic(
         user: user.clone(),
         vhost: vhost.clone(),
     };
-    change(
-        &state,
-        admin_call::SetTopicPermissions { new },
-        &user,
-        &vhost,
-    )
-    .await?;
+    let scope = (vhost.as_str().into(), new.exchange.as_str().into());
+    let is_new = !find(&state, &auth, &user)?.topics.contains_key(&scope);
+    let request = admin_call::SetTopicPermissions { new };
+    change(&state, request, &user, &vhost).await?;
     auth.audit_success("SetTopicPermissions", &format!("{user} in {vhost}"));
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(put_status(is_new).into_response())
 }
 
 async fn clear_topics(

@@ -66,6 +66,37 @@ impl Principal {
         }
     }
 
+    /// Whether the principal may know of a virtual host.
+    pub(super) fn can_see_vhost(&self, vhost: &str) -> bool {
+        self.can_monitor()
+            || match self {
+                Self::Caller(_, granted) => vhost == &**granted,
+                Self::User { user, identity } => can_use_http_api(user) && identity.may_open(vhost),
+            }
+    }
+
+    /// Whether the principal may manage the policies and parameters of a virtual host, or the
+    /// global parameters.
+    pub(super) fn can_set_policies(&self, vhost: Option<&str>) -> bool {
+        self.is_superadmin()
+            || match self {
+                Self::Caller(caller, granted) => {
+                    caller.may_administer_all() && vhost == Some(&**granted)
+                }
+                Self::User { user, identity } => {
+                    user.has_tag("policymaker") && vhost.is_none_or(|it| identity.may_open(it))
+                }
+            }
+    }
+
+    /// Whether the principal is an API key, or a user with one of the management tags.
+    pub(super) fn can_manage(&self) -> bool {
+        match self {
+            Self::Caller(..) => true,
+            Self::User { user, .. } => can_use_http_api(user),
+        }
+    }
+
     /// Whether the principal may read broker-wide information.
     pub(super) fn can_monitor(&self) -> bool {
         match self {

@@ -1,16 +1,20 @@
 //! User endpoints, at the paths of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use axum::{
     body::Bytes,
-    extract::{Path, State},
+    extract::{Path, RawQuery, State},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
 use tanda_api::{
     Field,
-    user::{self, Authenticate, Authenticated, PutUser, Tags, Whoami},
+    topology::Listing,
+    user::{self, Authenticate, Authenticated, BulkDelete, PutUser, Whoami},
 };
 use tanda_engine::{
     NewUser, PasswordChange, PasswordHash, PutUserError, User, UserNotFound, admin_call,
@@ -21,10 +25,16 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, text},
+    limits,
+    pagination::Pages,
     problem::Problem,
     routes::Routes,
 };
-use crate::users::{password, tag_warning};
+use crate::users::{Authenticator, password, tag_warning};
+
+/// Stands for an argon2id hash, which no RabbitMQ tool can use. An empty string would not do: a
+/// tool that writes back what it read would remove the password.
+const HIDDEN_HASH: &str = "hidden";
 
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
@@ -34,6 +44,14 @@ pub(super) fn routes(routes: &mut Routes) {
         .get("/api/whoami", "Show the caller", whoami)
         .error_object();
     routes.get("/api/users", "List users", list).error_object();
+    routes.get(
+        "/api/users/without-permissions",
+        "List the users who have no permissions",
+        without_permissions,
+    );
+    routes
+        .post("/api/users/bulk-delete", "Delete users", bulk_delete)
+        .body::<BulkDelete>();
     routes
         .get("/api/users/{name}", "Show a user", one)
         .error_object();
@@ -53,6 +71,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 async fn whoami(auth: AuthContext) -> Answer<Whoami> {
     let (name, tags) = auth.principal.name_and_tags();
+    let name = auth.login.unwrap_or(name);
     Ok(Json(Whoami { name, tags }))
 }
 
@@ -71,16 +90,47 @@ pub(super) fn find(state: &ApiState, auth: &AuthContext, name: &str) -> Result<A
 }
 
 fn user_json(user: &User) -> user::User {
+    let (algorithm, hash) = match user
+        .password
+        .as_ref()
+        .map(|it| password::export(it.reveal()))
+    {
+        None => (password::DEFAULT_ALGORITHM, ""),
+        Some((algorithm @ "argon2id", _)) => (algorithm, HIDDEN_HASH),
+        Some(imported) => imported,
+    };
     user::User {
+        password_hash: hash.to_owned(),
+        hashing_algorithm: algorithm.to_owned(),
+        limits: BTreeMap::new(),
         name: user.name.to_string(),
         tags: user.tags.iter().map(ToString::to_string).collect(),
         has_password: user.password.is_some(),
     }
 }
 
-async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<user::User>> {
-    let users = users(&state, &auth)?;
-    Ok(Json(users.iter().map(|user| user_json(user)).collect()))
+async fn list(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    query: RawQuery,
+) -> Answer<Listing<user::User>> {
+    page(&users(&state, &auth)?, &query)
+}
+
+async fn without_permissions(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    query: RawQuery,
+) -> Answer<Listing<user::User>> {
+    let mut users = users(&state, &auth)?;
+    users.retain(|user| user.permissions.is_empty());
+    page(&users, &query)
+}
+
+fn page(users: &[Arc<User>], query: &RawQuery) -> Answer<Listing<user::User>> {
+    let users = users.iter().map(|user| user_json(user)).collect();
+    let pages = Pages::read(query.0.as_deref())?;
+    Ok(Json(pages.of(users, |it: &user::User| &it.name)?))
 }
 
 async fn one(
@@ -98,10 +148,19 @@ async fn put(
     body: Bytes,
 ) -> Done {
     auth.require_superadmin("PutUser")?;
-    let body = object(&body)?;
-    let password = password_of(&state, &body).await?;
-    let exists = state.principals.borrow().users.find(&name).is_some();
-    if !exists && password == PasswordChange::Keep {
+    let body: PutUser = object(&body)?;
+    if body.limits.valid().is_some_and(|it| !it.is_empty()) {
+        return Err(limits::unsupported());
+    }
+    let mut password = password_of(&state, &body).await?;
+    let before = state.principals.borrow().users.find(&name).cloned();
+    // Setting the same hash again must not close the user's connections.
+    if let (PasswordChange::Set(hash), Some(before)) = (&password, &before)
+        && Authenticator::is_rehash_of(before, hash)
+    {
+        password = PasswordChange::Keep;
+    }
+    if before.is_none() && password == PasswordChange::Keep {
         return Err(bad(
             "a new user needs a \"password\" or a \"password_hash\"; an empty hash disables \
              password login",
@@ -119,12 +178,16 @@ async fn put(
     let result = state.admin.ask(admin_call::PutUser { new }).await?;
     let is_new = result.map_err(put_refused)?;
     auth.audit_success("PutUser", &name);
-    let status = if is_new {
+    Ok(put_status(is_new).into_response())
+}
+
+/// The status of a successful `PUT`.
+pub(super) const fn put_status(is_new: bool) -> StatusCode {
+    if is_new {
         StatusCode::CREATED
     } else {
         StatusCode::NO_CONTENT
-    };
-    Ok(status.into_response())
+    }
 }
 
 async fn password_of(state: &ApiState, body: &PutUser) -> Result<PasswordChange, Problem> {
@@ -144,8 +207,11 @@ async fn password_of(state: &ApiState, body: &PutUser) -> Result<PasswordChange,
     if hash.is_empty() {
         return Ok(PasswordChange::Remove);
     }
+    if hash == HIDDEN_HASH {
+        return Ok(PasswordChange::Keep);
+    }
     let algorithm = body.hashing_algorithm.valid().map(String::as_str);
-    let algorithm = algorithm.unwrap_or("rabbit_password_hashing_sha256");
+    let algorithm = algorithm.unwrap_or(password::DEFAULT_ALGORITHM);
     let hash = password::import(algorithm, hash).map_err(bad)?;
     Ok(PasswordChange::Set(PasswordHash::new(&hash)))
 }
@@ -155,11 +221,7 @@ fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
     let wrong = || bad("\"tags\" must be an array of strings or a comma-separated string");
     match &body.tags {
         Field::Absent => Ok(None),
-        Field::Valid(Tags::List(tags)) => Ok(Some(tags.clone())),
-        Field::Valid(Tags::CommaSeparated(text)) => {
-            let tags = text.split(',').map(str::trim).filter(|tag| !tag.is_empty());
-            Ok(Some(tags.map(str::to_owned).collect()))
-        }
+        Field::Valid(tags) => Ok(Some(tags.to_vec())),
         Field::Invalid(_) => Err(wrong()),
     }
 }
@@ -174,6 +236,23 @@ async fn remove(
     let result = state.admin.ask(request).await?;
     result.map_err(|UserNotFound| no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Deletes the users that exist among those named.
+async fn bulk_delete(State(state): State<Arc<ApiState>>, auth: AuthContext, body: Bytes) -> Done {
+    auth.require_superadmin("DeleteUser")?;
+    let body: BulkDelete = object(&body)?;
+    let names = body.users.valid();
+    let names = names.ok_or_else(|| bad("\"users\" must be an array of user names"))?;
+    let known = state.authenticator.newest().users;
+    let names = names.iter().filter(|name| known.find(name).is_some());
+    for name in names.collect::<BTreeSet<_>>() {
+        let request = admin_call::DeleteUser { name: name.clone() };
+        if state.admin.ask(request).await?.is_ok() {
+            auth.audit_success("DeleteUser", name);
+        }
+    }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -8,16 +8,18 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::topology::Vhost;
-use tanda_engine::{VhostId, admin_call};
+use tanda_engine::{VhostId, VhostInfo, admin_call};
 
 use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
+    permissions,
     problem::Problem,
     routes::Routes,
-    users::no_vhost,
+    users::{no_vhost, put_status},
 };
+use crate::listing;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -34,18 +36,39 @@ pub(super) fn routes(routes: &mut Routes) {
         .error_object();
 }
 
-async fn names(state: &ApiState) -> Result<Vec<String>, Problem> {
-    let vhosts = state.admin.ask(admin_call::ListVhosts {}).await?;
-    Ok(vhosts.into_iter().map(|vhost| vhost.name).collect())
+/// The virtual host of that name. The caller must have checked the client's access to it.
+pub(super) async fn find(state: &ApiState, name: &str) -> Result<VhostInfo, Problem> {
+    let all = listing::vhosts(&state.admin).await?;
+    let found = all.into_iter().find(|it| it.name == name);
+    found.ok_or_else(|| no_vhost(name))
+}
+
+/// The virtual host that the path names, or all that the client may see. A client without access
+/// gets 403 whether or not the virtual host exists.
+pub(super) async fn visible(
+    state: &ApiState,
+    auth: &AuthContext,
+    path: Option<Path<String>>,
+    action: &str,
+) -> Result<Vec<VhostInfo>, Problem> {
+    if let Some(Path(name)) = path {
+        auth.check(auth.principal.can_see_vhost(&name), action, &name)?;
+        return Ok(vec![find(state, &name).await?]);
+    }
+    auth.check(auth.principal.can_manage(), action, "")?;
+    let mut all = listing::vhosts(&state.admin).await?;
+    all.retain(|it| auth.principal.can_see_vhost(&it.name));
+    Ok(all)
 }
 
 async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
 ) -> Result<Json<Vec<Vhost>>, Problem> {
-    auth.require_monitoring("ListVhosts")?;
-    let names = names(&state).await?;
-    Ok(Json(names.into_iter().map(|name| Vhost { name }).collect()))
+    let all = visible(&state, &auth, None, "ListVhosts").await?;
+    Ok(Json(
+        all.into_iter().map(|it| Vhost { name: it.name }).collect(),
+    ))
 }
 
 async fn one(
@@ -53,30 +76,27 @@ async fn one(
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Json<Vhost>, Problem> {
-    auth.require_monitoring("GetVhost")?;
-    if names(&state).await?.contains(&name) {
-        return Ok(Json(Vhost { name }));
-    }
-    Err(no_vhost(&name))
+    auth.check(auth.principal.can_see_vhost(&name), "GetVhost", &name)?;
+    find(&state, &name).await?;
+    Ok(Json(Vhost { name }))
 }
 
 async fn put(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<StatusCode, Problem> {
     auth.require_superadmin("CreateVhost")?;
-    let exists = names(&state).await?.contains(&name);
+    let all = listing::vhosts(&state.admin).await?;
+    let is_new = all.iter().all(|it| it.name != name);
     let request = admin_call::CreateVhost { name: name.clone() };
     let result = state.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("CreateVhost", &name);
-    let status = if exists {
-        StatusCode::NO_CONTENT
-    } else {
-        StatusCode::CREATED
-    };
-    Ok(status.into_response())
+    if is_new && let Some(creator) = &auth.login {
+        permissions::grant_all(&state, &auth, creator, &name).await?;
+    }
+    Ok(put_status(is_new))
 }
 
 async fn remove(
@@ -85,9 +105,7 @@ async fn remove(
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("DeleteVhost")?;
-    if !names(&state).await?.contains(&name) {
-        return Err(no_vhost(&name));
-    }
+    find(&state, &name).await?;
     // The engine has its own error for `/`.
     if name == state.config.fila_vhost && state.fila_vhost != VhostId::DEFAULT {
         let text =

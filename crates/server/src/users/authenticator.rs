@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::{
     Authenticated, GUEST, Principals,
+    attempts::Attempts,
     authenticated::Credential,
     identity::UserIdentity,
     password::{self, Verdict},
@@ -49,6 +50,7 @@ pub(crate) struct Authenticator {
     identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
     /// Receives upgraded password hashes.
     rehash: mpsc::Sender<Rehash>,
+    pub(crate) attempts: Attempts,
 }
 
 impl Authenticator {
@@ -69,6 +71,7 @@ impl Authenticator {
             password_cache: PasswordCache::new(Instant::now()),
             identities: Mutex::default(),
             rehash,
+            attempts: Attempts::default(),
         }
     }
 

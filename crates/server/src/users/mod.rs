@@ -9,6 +9,7 @@
 //!  shard ─► Principals ────┴──────────────── renew ◄──────────────────────┘
 //! ```
 
+mod attempts;
 mod authenticated;
 mod authenticator;
 mod certificate;

@@ -18,6 +18,9 @@ use crate::random;
 /// Maximum password length, which bounds the cost of a check.
 pub(crate) const PASSWORD_BYTES_MAX: usize = 4096;
 
+/// The algorithm of an imported hash that names none.
+pub(crate) const DEFAULT_ALGORITHM: &str = "rabbit_password_hashing_sha256";
+
 /// 19 MiB and two passes: the second of OWASP's equivalent settings (2026). A check takes about 25
 /// ms on one core.
 const MEMORY_KIB: u32 = 19 * 1024;

@@ -16,8 +16,6 @@ use crate::{
     users::{Pattern, PatternOf, password, tag_warning},
 };
 
-/// The hashing algorithm of entries that specify none.
-const DEFAULT_ALGORITHM: &str = "rabbit_password_hashing_sha256";
 /// The name prefix reserved for the broker.
 const RESERVED: &str = "amq.";
 const PREDECLARED: [&str; 6] = [
@@ -35,7 +33,7 @@ pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
     for warning in tags.iter().flatten().filter_map(|tag| tag_warning(tag)) {
         entry.note(warning);
     }
-    let algorithm = entry.text_or("hashing_algorithm", DEFAULT_ALGORITHM)?;
+    let algorithm = entry.text_or("hashing_algorithm", password::DEFAULT_ALGORITHM)?;
     let (change, password) = match entry.optional_text("password_hash")? {
         Some(hash) if hash.is_empty() => (PasswordChange::Remove, None),
         Some(hash) => {

@@ -1,0 +1,43 @@
+//! Virtual hosts.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Field, user::Tags};
+
+/// `GET /api/vhosts/{name}`. As in RabbitMQ, the metadata appears both in `metadata` and beside it.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Vhost {
+    pub name: String,
+    pub description: String,
+    pub tags: Vec<String>,
+    pub default_queue_type: String,
+    pub metadata: Metadata,
+    /// Always false.
+    pub tracing: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Metadata {
+    pub description: String,
+    pub tags: Vec<String>,
+    /// The type of a queue that is declared without `x-queue-type`: `classic` or `quorum`.
+    pub default_queue_type: String,
+}
+
+/// The request of `PUT /api/vhosts/{name}`. An absent field keeps its value.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PutVhost {
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub description: Field<Option<String>>,
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub tags: Field<Option<Tags>>,
+    #[serde(alias = "defaultqueuetype", skip_serializing_if = "Field::is_absent")]
+    pub default_queue_type: Field<Option<String>>,
+    /// Must be false.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub tracing: Field<Option<bool>>,
+}

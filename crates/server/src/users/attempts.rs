@@ -1,0 +1,35 @@
+//! Counts authentication attempts.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+};
+
+use tanda_api::broker::AuthAttempts;
+
+/// The attempts since startup, by protocol.
+#[derive(Debug, Default)]
+pub(crate) struct Attempts(Mutex<BTreeMap<&'static str, AuthAttempts>>);
+
+impl Attempts {
+    pub(crate) fn count<T, E>(&self, protocol: &'static str, outcome: &Result<T, E>) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = all.entry(protocol).or_insert_with(|| AuthAttempts {
+            protocol: protocol.to_owned(),
+            ..AuthAttempts::default()
+        });
+        counts.auth_attempts += 1;
+        counts.auth_attempts_succeeded += u64::from(outcome.is_ok());
+        counts.auth_attempts_failed += u64::from(outcome.is_err());
+    }
+
+    pub(crate) fn list(&self) -> Vec<AuthAttempts> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.values().cloned().collect()
+    }
+
+    pub(crate) fn reset(&self) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.clear();
+    }
+}
