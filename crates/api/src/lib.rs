@@ -51,6 +51,8 @@ pub mod message;
 pub mod node;
 pub mod policy;
 pub mod queue;
+pub mod rabbit_queue;
+pub mod rates;
 pub mod redrive;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Virtual hosts, queues, exchanges and bindings, as in RabbitMQ's management API.
+//! Virtual hosts, exchanges and bindings, as in RabbitMQ's management API.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,10 @@ use serde_json::Value;
 pub enum Listing<T> {
     All(Vec<T>),
     Page(Page<T>),
+    /// Either form, with only the fields that `columns` names.
+    #[serde(skip_deserializing)]
+    #[schemars(skip)]
+    Columns(Value),
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -30,26 +34,6 @@ pub struct Page<T> {
 #[serde(default)]
 pub struct Vhost {
     pub name: String,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct Queue {
-    pub name: String,
-    pub vhost: String,
-    /// `classic` or `quorum`.
-    #[serde(rename = "type")]
-    pub kind: String,
-    pub durable: bool,
-    pub auto_delete: bool,
-    pub exclusive: bool,
-    pub arguments: Value,
-    /// All messages, including those that are neither ready nor unacknowledged.
-    pub messages: u64,
-    pub messages_ready: u64,
-    pub messages_unacknowledged: u64,
-    pub message_bytes: u64,
-    pub consumers: u32,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::{
     queue::{self, Details, List, Summary},
-    topology::Queue,
+    rabbit_queue::Queue,
 };
 use tanda_text::parse_duration;
 use tokio::time::sleep;

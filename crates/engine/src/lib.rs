@@ -58,6 +58,7 @@ pub use api::ids::{
 };
 pub use api::kv::{KeyScan, KvOp, KvRequest};
 pub use api::manage;
+pub use api::meter::{Meter, Reading};
 pub use api::output::{
     DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
 };

@@ -3,7 +3,8 @@
 
 use tanda_api::{
     definitions,
-    topology::{Binding, DestinationType, Exchange, Queue},
+    rabbit_queue::Queue,
+    topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
 };
 use tanda_engine::{
@@ -98,6 +99,7 @@ pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
         messages_unacknowledged: it.counts.in_flight,
         message_bytes: it.counts.bytes,
         consumers: it.counts.active_consumers,
+        ..Queue::default()
     }
 }
 

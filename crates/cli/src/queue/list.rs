@@ -3,7 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
-use tanda_api::{queue::List, topology::Queue};
+use tanda_api::{queue::List, rabbit_queue::Queue};
 
 use crate::{
     exchange::{flags, list_path},

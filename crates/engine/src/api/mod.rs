@@ -13,6 +13,7 @@ pub(crate) mod explanation;
 pub(crate) mod ids;
 pub(crate) mod kv;
 pub mod manage;
+pub(crate) mod meter;
 pub(crate) mod output;
 pub(crate) mod policy;
 pub(crate) mod publish;

@@ -42,6 +42,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     limits::routes,
     overview::routes,
     permissions::routes,
+    super::queue_list::routes,
     queues::routes,
     topology::routes,
     users::routes,

@@ -25,6 +25,7 @@ mod permissions;
 mod principal;
 mod probe;
 mod problem;
+mod queue_list;
 mod queues;
 mod routes;
 mod serve;

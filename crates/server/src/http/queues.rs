@@ -11,7 +11,7 @@ use axum::{
 use tanda_api::{
     explain::Explanation,
     queue::{Details, List, Purged, Stats},
-    topology::Queue,
+    rabbit_queue::Queue,
 };
 use tanda_engine::{
     MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,

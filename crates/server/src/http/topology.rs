@@ -1,10 +1,10 @@
-//! Queue, exchange and binding lists, at the paths of RabbitMQ's management API. Documented in
+//! Exchange and binding lists, at the paths of RabbitMQ's management API. Documented in
 //! `docs/http-api.md`.
 
 use std::sync::Arc;
 
 use axum::extract::{Path, RawQuery, State};
-use tanda_api::topology::{Binding, Exchange, Listing, Queue};
+use tanda_api::topology::{Binding, Exchange, Listing};
 use tanda_engine::{BindingInfo, Destination, VhostInfo};
 
 use super::{
@@ -21,12 +21,6 @@ type VhostPath = Option<Path<String>>;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
-        .get("/api/queues", "List queues", queues)
-        .error_object();
-    routes
-        .get("/api/queues/{vhost}", "List queues", queues)
-        .error_object();
-    routes
         .get("/api/exchanges", "List exchanges", exchanges)
         .error_object();
     routes
@@ -38,24 +32,6 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/bindings/{vhost}", "List bindings", bindings)
         .error_object();
-}
-
-async fn queues(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    vhost: VhostPath,
-    query: RawQuery,
-) -> Answer<Listing<Queue>> {
-    let pages = Pages::read(query.0.as_deref())?;
-    let mut visible = Vec::new();
-    for VhostInfo { id, name } in vhosts(&state, vhost).await? {
-        let all = listing::queues(&state.admin, id).await?;
-        let permitted = all
-            .iter()
-            .filter(|it| auth.principal.has_any_permission(&name, &it.name));
-        visible.extend(permitted.map(|it| listing::queue_json(&name, it)));
-    }
-    Ok(Json(pages.of(visible, |it| &it.name)?))
 }
 
 async fn exchanges(

@@ -1,0 +1,58 @@
+//! A queue, as in RabbitMQ's management API.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::rates::{MessageStats, Rate};
+
+/// `GET /api/queues/{vhost}/{name}`, and an item of `GET /api/queues`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Queue {
+    pub name: String,
+    pub vhost: String,
+    /// `classic` or `quorum`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub durable: bool,
+    pub auto_delete: bool,
+    pub exclusive: bool,
+    pub arguments: Value,
+    pub node: String,
+    /// Always `running`.
+    pub state: String,
+    /// Estimated bytes of memory.
+    pub memory: u64,
+    /// The time of the last activity, in RFC 3339; absent while the queue is active.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_since: Option<String>,
+    /// All messages, including those that are neither ready nor unacknowledged.
+    pub messages: u64,
+    pub messages_details: Rate,
+    pub messages_ready: u64,
+    pub messages_ready_details: Rate,
+    pub messages_unacknowledged: u64,
+    pub messages_unacknowledged_details: Rate,
+    /// Waiting for their due time, retries included.
+    pub messages_delayed: u64,
+    /// Waiting for capacity in a throttle's bucket.
+    pub messages_throttled: u64,
+    /// Waiting for an earlier message of their ordering group.
+    pub messages_behind: u64,
+    /// Parked by a failed `on_enqueue` script, or stopped behind such a message.
+    pub messages_parked: u64,
+    pub message_bytes: u64,
+    pub message_bytes_ready: u64,
+    pub message_bytes_unacknowledged: u64,
+    /// When the oldest ready message was enqueued, in Unix seconds.
+    pub head_message_timestamp: Option<u64>,
+    /// How long ago the oldest ready message was enqueued.
+    pub oldest_message_age_ms: Option<u64>,
+    pub consumers: u32,
+    /// The share of recent time, 0 to 1, in which a consumer could take a message.
+    pub consumer_utilisation: f64,
+    /// The same as `consumer_utilisation`.
+    pub consumer_capacity: f64,
+    pub message_stats: MessageStats,
+}
