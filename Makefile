@@ -26,7 +26,7 @@ test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, 
 QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
-PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: serve::
+PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: management:: serve::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
@@ -44,9 +44,10 @@ clients: $(CLIENTS)/installed ## the clients of others that the tests drive, pin
 LAPIN := tests/clients/lapin
 
 $(CLIENTS)/installed: tests/clients/requirements.txt tests/clients/amqplib/package-lock.json \
-		$(LAPIN)/Cargo.toml $(LAPIN)/Cargo.lock $(LAPIN)/src/main.rs
+		tests/install-tools.sh $(LAPIN)/Cargo.toml $(LAPIN)/Cargo.lock $(LAPIN)/src/main.rs
 	python3 -m venv $(CLIENTS)
 	$(CLIENTS)/bin/pip install --quiet --disable-pip-version-check -r tests/clients/requirements.txt
+	tests/install-tools.sh $(CLIENTS)/bin
 	cp tests/clients/amqplib/package.json tests/clients/amqplib/package-lock.json $(CLIENTS)
 	npm ci --silent --no-audit --no-fund --prefix $(CLIENTS)
 	$(CARGO) build --quiet --locked --manifest-path $(LAPIN)/Cargo.toml --target-dir $(CLIENTS)/lapin
@@ -64,11 +65,13 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
-SCRIPTS := .ci/run packaging/dist.sh $(addprefix packaging/debian/,postinst prerm postrm)
+SCRIPTS := .ci/run tests/install-tools.sh packaging/dist.sh $(addprefix packaging/debian/,postinst prerm postrm)
 
-lint: ## format, shellcheck, clippy and documentation, warnings are errors
+lint: clients ## format, linters and documentation, warnings are errors
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
+	$(CLIENTS)/bin/ruff check --no-cache tests/management
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
 

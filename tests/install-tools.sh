@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Provides the programs that the tests drive: promtool and rabbitmqadmin in the given directory,
+# and Chromium on the PATH. A program that is already installed is used. The others come from
+# Debian's packages; those that contain a server are unpacked, not installed, so no service starts.
+set -euo pipefail
+bin=$(cd "$1" && pwd)
+
+as_root() {
+    if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo -n "$@"; fi
+}
+
+# Runs apt-get, and once more with fresh package lists if that fails.
+retry() {
+    command -v apt-get >/dev/null && { "$@" 2>/dev/null || { as_root apt-get update -q && "$@"; }; }
+}
+
+missing() {
+    echo "the tests need $1, and it cannot be installed here; install it on the PATH" >&2
+    exit 1
+}
+
+unpack() {
+    local program=$1 package=$2 found work
+    if found=$(command -v "$program") && [ "$found" != "$bin/$program" ]; then
+        ln -sf "$found" "$bin/$program"
+        return
+    fi
+    work=$(mktemp -d)
+    (cd "$work" && retry apt-get download -q "$package") || missing "$program"
+    dpkg-deb --extract "$work"/*.deb "$work/files"
+    rm -f "$bin/$program"
+    cp -L "$work/files/usr/bin/$program" "$bin/$program"
+    rm -rf "$work"
+}
+
+unpack promtool prometheus
+unpack rabbitmqadmin rabbitmq-server
+
+if [ -z "${CHROMIUM:-}" ] && ! command -v chromium >/dev/null; then
+    retry as_root env DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y -q --no-install-recommends chromium fonts-liberation ||
+        missing "chromium (or its path in CHROMIUM)"
+fi
