@@ -13,6 +13,8 @@ mod confirm;
 mod consume;
 mod credentials;
 mod definitions;
+mod demo;
+mod doctor;
 mod durations;
 mod encryption;
 mod exchange;
@@ -79,6 +81,8 @@ enum Command {
         #[command(flatten)]
         _key: credentials::UnusedKeyArgs,
     },
+    /// Check the host and the configuration for problems, without starting the broker.
+    Doctor(doctor::DoctorArgs),
     /// Create, update, inspect, purge and delete queues.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
@@ -131,6 +135,8 @@ enum Command {
     Top(top::TopArgs),
     /// Run a quick load test against a running broker.
     Bench(bench::BenchArgs),
+    /// Run a small multi-tenant load against a broker, to watch in the web UI.
+    Demo(demo::DemoArgs),
     /// Check the broker's health.
     Health(health::HealthArgs),
     /// Print a shell completion script.
@@ -150,6 +156,7 @@ fn main() -> ExitCode {
         Command::CheckConfig { args, .. } => {
             return with_no_target(&cli.target.without_key(), || check_config::run(&args));
         }
+        Command::Doctor(args) => doctor::run(&args, cli.target),
         Command::Backup(args) => block_on(backup::backup(args, cli.target)),
         Command::Restore(_) | Command::Repair(_) if cli.target.has_login_or_vhost() => {
             let text = "this command works on a whole data directory; it takes no login or --vhost";
@@ -176,6 +183,7 @@ fn main() -> ExitCode {
         Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
         Command::Top(args) => block_on(top::run(args, cli.target)),
         Command::Bench(args) => block_on(bench::run(args, cli.target)),
+        Command::Demo(args) => block_on(demo::run(args, cli.target)),
         Command::Health(args) => block_on(health::run(args, cli.target)),
         Command::Completions(args) => completions::run(&args),
         Command::ManPages { directory } => man_pages::run(&directory),

@@ -244,6 +244,10 @@ impl Target {
         Ok(HttpClient::new(address, credentials(userinfo)?, tls))
     }
 
+    pub(crate) fn http_url(&self) -> String {
+        redact_url(&self.http).into_owned()
+    }
+
     pub(crate) fn addr(&self) -> &str {
         &self.addr
     }

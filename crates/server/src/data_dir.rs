@@ -76,6 +76,25 @@ pub enum DataDirError {
     },
 }
 
+/// The layout that a broker would use for the directory at `path`, on the volume of `existing`,
+/// which is `path` or its nearest ancestor. Creates and locks nothing.
+pub(crate) fn layout_at(path: &Path, existing: &Path) -> Result<Layout, DataDirError> {
+    let identity = path.join(IDENTITY);
+    let log_id = match fs::read_to_string(&identity) {
+        Ok(text) => Some(parse(&text).map_err(|problem| DataDirError::Identity {
+            path: identity,
+            problem,
+        })?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) => return Err(failed(path, "read the identity of")(error)),
+    };
+    let shard = path.join(SHARD);
+    let measured = if shard.is_dir() { &shard } else { existing };
+    let disk = RealDisk::open(measured).map_err(failed(path, "open"))?;
+    let volume = disk.volume().map_err(failed(path, "measure"))?;
+    Ok(volume.layout(log_id.and_then(|id| stored_segment_bytes(&disk, id))))
+}
+
 impl DataDir {
     /// Locks the directory for this process, creating it if needed.
     ///

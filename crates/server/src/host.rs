@@ -14,6 +14,8 @@ const DEFAULT_MEMORY_PERCENT: u64 = 60;
 /// By default, the log cache takes at most 1/N of the memory limit.
 const CACHE_OF_LIMIT: u64 = 8;
 
+type Warn<'a> = &'a mut dyn FnMut(String);
+
 /// The host's resources.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Host {
@@ -23,17 +25,18 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Replaces automatic values in `config`. Returns the HTTP connection limit.
+    /// Replaces automatic values in `config`, and passes each warning to `warn`. Returns the HTTP
+    /// connection limit.
     ///
     /// # Errors
     /// A setting cannot work on this host.
-    pub(crate) fn fit(self, config: &mut Config) -> Result<u32, String> {
-        self.fit_memory(config);
-        self.fit_disk(config);
-        self.fit_connections(config)
+    pub(crate) fn fit(self, config: &mut Config, warn: Warn<'_>) -> Result<u32, String> {
+        self.fit_memory(config, warn);
+        self.fit_disk(config, warn);
+        self.fit_connections(config, warn)
     }
 
-    fn fit_memory(self, config: &mut Config) {
+    fn fit_memory(self, config: &mut Config, warn: Warn<'_>) {
         if config.memory_limit.0 == 0 {
             let bytes = self.memory_bytes.unwrap_or(0);
             config.memory_limit = ByteSize(bytes / 100 * DEFAULT_MEMORY_PERCENT);
@@ -45,16 +48,16 @@ impl Host {
         }
         config.memory_log_cache = ByteSize(cache.0.min(limit.0 / CACHE_OF_LIMIT));
         if is_set {
-            tracing::warn!(
+            warn(format!(
                 "memory.log_cache ({cache}) is more than half of memory.limit ({limit}) and could \
                  keep the memory alarm on, so it is lowered to {}; lower the option or raise the \
                  limit",
                 config.memory_log_cache
-            );
+            ));
         }
     }
 
-    fn fit_disk(self, config: &mut Config) {
+    fn fit_disk(self, config: &mut Config, warn: Warn<'_>) {
         let layout = self.layout;
         if !config.is_set("disk.reserve", config.disk_reserve) {
             config.disk_reserve = ByteSize(layout.reserve_bytes(config.disk_reserve.0));
@@ -66,27 +69,26 @@ impl Host {
             config.disk_alarm = ByteSize(layout.alarm_bytes(config.disk_reserve.0));
         }
         if config.disk_alarm.max(config.disk_reserve).0 > layout.room_bytes / 11 * 10 {
-            tracing::warn!(
+            warn(format!(
                 "disk.alarm ({}) or disk.reserve ({}) is too high for the {} MiB that an empty log \
                  leaves free, so the disk alarm cannot clear; lower the option or free disk space",
                 config.disk_alarm,
                 config.disk_reserve,
                 layout.room_bytes >> 20
-            );
+            ));
         }
     }
 
-    fn fit_connections(self, config: &mut Config) -> Result<u32, String> {
+    fn fit_connections(self, config: &mut Config, warn: Warn<'_>) -> Result<u32, String> {
         let (wanted, files) = (config.limits_connections_max, self.open_files_max);
         let limits = ConnectionLimits::within(files, wanted, self.layout.segments_max())?;
         if limits.messaging < wanted {
-            tracing::warn!(
+            warn(format!(
                 "the process may open only {files} files, so limits.connections_max is lowered \
                  from {wanted} to {}, and HTTP takes {} connections; raise the limit (ulimit -n, \
                  LimitNOFILE) or lower the option",
-                limits.messaging,
-                limits.http
-            );
+                limits.messaging, limits.http
+            ));
         }
         config.limits_connections_max = limits.messaging;
         Ok(limits.http)
@@ -115,7 +117,7 @@ mod tests {
                 room_bytes: 192 * MIB,
             },
         };
-        host.fit(&mut config).map(|_| config)
+        host.fit(&mut config, &mut drop).map(|_| config)
     }
 
     fn sizes(config: &Config) -> [u64; 4] {

@@ -19,6 +19,7 @@ mod connection_limit;
 mod data_dir;
 mod definitions;
 mod disk;
+pub mod doctor;
 mod embedded;
 mod freed_memory;
 mod host;

@@ -1,7 +1,7 @@
 //! Starts and stops a broker.
 
 mod recovery;
-mod sockets;
+pub(crate) mod sockets;
 mod start_error;
 
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
@@ -108,7 +108,8 @@ impl Server {
             open_files_max: open_files::limit(),
             layout: data_dir.layout().map_err(StartError::DataDir)?,
         };
-        let http_connections_max = host.fit(&mut config).map_err(StartError::Limits)?;
+        let fitted = host.fit(&mut config, &mut |warning| tracing::warn!("{warning}"));
+        let http_connections_max = fitted.map_err(StartError::Limits)?;
         let mut node = recover(&config, &data_dir, host.layout.segment_bytes, notifier)?;
         let authentication = prepare_logins(&mut node, &mut config, secret.as_ref());
         let authentication = authentication.map_err(StartError::Bootstrap)?;

@@ -10,6 +10,7 @@ mod consume;
 mod container;
 mod deploy;
 mod dist;
+mod doctor;
 mod escapes;
 mod exchanges;
 mod exit_codes;

@@ -32,6 +32,18 @@ pub(crate) fn allocate(file: &File, len_bytes: u64) -> Result<(), Errno> {
     fallocate(file, FallocateFlags::empty(), 0, len_bytes)
 }
 
+/// The name of a file system that needs care as a data directory; `None` for any other.
+pub(crate) fn file_system_name(path: &Path) -> Option<&'static str> {
+    // The numbers are those of statfs(2).
+    match rustix::fs::statfs(path).ok()?.f_type & 0x7fff_ffff {
+        0x0102_1994 => Some("tmpfs"),
+        0x0584_58f6 => Some("ramfs"),
+        0x794c_7630 => Some("overlayfs"),
+        0x6969 => Some("NFS"),
+        _ => None,
+    }
+}
+
 /// The address of a Unix socket in the abstract namespace.
 pub(crate) fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(name)

@@ -15,5 +15,6 @@ use linux as system;
 #[cfg(not(target_os = "linux"))]
 use portable as system;
 pub(crate) use system::{
-    abstract_address, allocate, memory_bytes, open_direct, open_files_ceiling, resident_bytes,
+    abstract_address, allocate, file_system_name, memory_bytes, open_direct, open_files_ceiling,
+    resident_bytes,
 };

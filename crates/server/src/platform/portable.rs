@@ -16,6 +16,10 @@ pub(crate) const fn allocate(_file: &File, _len_bytes: u64) -> Result<(), Errno>
     Err(Errno::NOSYS)
 }
 
+pub(crate) const fn file_system_name(_path: &Path) -> Option<&'static str> {
+    None
+}
+
 pub(crate) fn abstract_address(_name: &[u8]) -> io::Result<SocketAddr> {
     let text = "only Linux has abstract sockets; use a path";
     Err(io::Error::new(io::ErrorKind::Unsupported, text))
@@ -40,6 +44,7 @@ mod tests {
     #[test]
     fn what_the_system_lacks_is_unknown_or_refused() {
         assert_eq!((resident_bytes(), memory_bytes()), (None, None));
+        assert_eq!(file_system_name(Path::new("/")), None);
         assert!(abstract_address(b"name").is_err());
         assert_eq!(open_files_ceiling(None), Some(OPEN_MAX));
         assert_eq!(open_files_ceiling(Some(500)), Some(500));

@@ -33,24 +33,13 @@ pub(super) struct Socket {
 
 impl Sockets {
     pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
-        let plain = |closed: bool, addr| (!closed).then_some(addr);
-        let fila = plain(config.no_fila, config.fila);
-        let amqp = plain(config.no_amqp, config.amqp);
-        let firemq = plain(config.no_firemq, config.firemq);
-        let amaquet = plain(config.no_amaquet, config.amaquet);
-        let http = plain(config.no_http, config.http);
+        let [fila, amqp, firemq, amaquet, http] = configured(config).map(bind);
         Ok(Self {
-            fila: bind(["fila", "fila tls"], [fila, config.fila_tls_address()])?,
-            amqp: bind(["amqp", "amqp tls"], [amqp, config.amqp_tls_address()])?,
-            firemq: bind(
-                ["firemq", "firemq tls"],
-                [firemq, config.firemq_tls_address()],
-            )?,
-            amaquet: bind(
-                ["amaquet", "amaquet tls"],
-                [amaquet, config.amaquet_tls_address()],
-            )?,
-            http: bind(["http", "http tls"], [http, config.http_tls_address()])?,
+            fila: fila?,
+            amqp: amqp?,
+            firemq: firemq?,
+            amaquet: amaquet?,
+            http: http?,
         })
     }
 
@@ -67,10 +56,37 @@ impl Sockets {
     }
 }
 
-fn bind(
-    [plain, tls]: [&'static str; 2],
-    [addr, tls_addr]: [Option<SocketAddr>; 2],
-) -> Result<SocketPair, StartError> {
+/// A listener's name, and its address unless it is disabled.
+type Configured = (&'static str, Option<SocketAddr>);
+
+/// The plaintext and the TLS listener of each protocol.
+pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 5] {
+    let plain = |closed: bool, addr| (!closed).then_some(addr);
+    [
+        [
+            ("fila", plain(config.no_fila, config.fila)),
+            ("fila tls", config.fila_tls_address()),
+        ],
+        [
+            ("amqp", plain(config.no_amqp, config.amqp)),
+            ("amqp tls", config.amqp_tls_address()),
+        ],
+        [
+            ("firemq", plain(config.no_firemq, config.firemq)),
+            ("firemq tls", config.firemq_tls_address()),
+        ],
+        [
+            ("amaquet", plain(config.no_amaquet, config.amaquet)),
+            ("amaquet tls", config.amaquet_tls_address()),
+        ],
+        [
+            ("http", plain(config.no_http, config.http)),
+            ("http tls", config.http_tls_address()),
+        ],
+    ]
+}
+
+fn bind([(plain, addr), (tls, tls_addr)]: [Configured; 2]) -> Result<SocketPair, StartError> {
     Ok([Socket::bind(plain, addr)?, Socket::bind(tls, tls_addr)?])
 }
 

@@ -1,0 +1,128 @@
+//! The demo's producers and workers. On average the workers keep up, so backlogs stay small.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tanda_client::{Client, KeyPart, Message, RequestError, Subscribe, Throttle};
+use tokio::{
+    task::JoinSet,
+    time::{MissedTickBehavior, interval, sleep},
+};
+
+use super::{JOBS, ORDERS, WEBHOOKS};
+use crate::{failure::Failure, http_client::HttpClient, target::Target};
+
+const TICK: Duration = Duration::from_millis(100);
+/// The large tenant floods the queues at the start of each period.
+const PERIOD_TICKS: u64 = 400;
+const WORKERS: usize = 3;
+const JOB_TIME: Duration = Duration::from_millis(20);
+/// The small tenants, their weights, and the ticks between their jobs.
+const TENANTS: [(&str, u32, u64); 4] = [
+    ("globex", 2, 1),
+    ("initech", 1, 1),
+    ("umbrella", 1, 2),
+    ("hooli", 1, 5),
+];
+
+/// Starts the producer and the workers, each on its own connection. A task ends only on failure.
+pub(super) async fn spawn(
+    target: &Target,
+    tasks: &mut JoinSet<Result<(), Failure>>,
+) -> Result<(), Failure> {
+    tasks.spawn(produce(target.connect().await?));
+    for queue in [JOBS; WORKERS].into_iter().chain([ORDERS, WEBHOOKS]) {
+        let client = target.connect().await?;
+        let mut subscribe = client.consumer().subscribe(queue).prefetch(5);
+        if queue == WEBHOOKS {
+            let throttle = Throttle::new("tanda-demo.partner-api").at_most(5);
+            let throttle = throttle.per(Duration::from_secs(1));
+            subscribe = subscribe.throttle(throttle.keyed_by([KeyPart::header("customer")]));
+        }
+        tasks.spawn(work(subscribe));
+    }
+    Ok(())
+}
+
+async fn produce(client: Client) -> Result<(), Failure> {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    for tick in 0.. {
+        ticks.tick().await;
+        for sent in client.producer().send_batch(messages(tick)).await {
+            sent.map_err(|error| failed(&error))?;
+        }
+    }
+    Ok(())
+}
+
+fn messages(tick: u64) -> Vec<Message> {
+    let message = |queue: &str, tenant: &str, task: &str| {
+        let payload = json!({"task": task, "tenant": tenant, "tick": tick}).to_string();
+        Message::to(queue).fairness_key(tenant).payload(payload)
+    };
+    let webhook = |tenant| message(WEBHOOKS, tenant, "notify").header("customer", tenant);
+    let mut all = Vec::new();
+    if tick % PERIOD_TICKS < 30 {
+        all.extend(vec![message(JOBS, "acme", "export"); 110]);
+        all.extend(vec![webhook("acme"); 6]);
+    }
+    for (tenant, weight, ticks_apart) in TENANTS {
+        if tick.is_multiple_of(ticks_apart) {
+            all.push(message(JOBS, tenant, "resize").weight(weight));
+        }
+        if tick.is_multiple_of(ticks_apart * 10) {
+            all.push(webhook(tenant));
+            all.push(
+                message(JOBS, tenant, "remind")
+                    .weight(weight)
+                    .delay(TICK * 600),
+            );
+        }
+    }
+    let order = message(ORDERS, "acme", "charge").header("account", format!("A-{}", tick % 7));
+    all.push(if tick.is_multiple_of(100) {
+        order.header("card", "expired")
+    } else {
+        order
+    });
+    all
+}
+
+async fn work(subscribe: Subscribe) -> Result<(), Failure> {
+    let mut subscription = subscribe.open().await.map_err(|error| failed(&error))?;
+    while let Some(delivery) = subscription.next().await {
+        let delivery = delivery.map_err(|error| Failure::subscription(&error))?;
+        sleep(JOB_TIME).await;
+        let settled = match delivery.header("card") {
+            Some(_) => {
+                delivery
+                    .nack("payment declined: the card has expired")
+                    .await
+            }
+            None => delivery.ack().await,
+        };
+        settled.map_err(|error| failed(&error))?;
+    }
+    Ok(())
+}
+
+/// Publishes to the exchange at `path`; one routing key is misspelled on purpose.
+pub(super) async fn publish_events(http: &HttpClient, path: &str) -> Result<(), Failure> {
+    let keys = ["ordr.paid", "order.created", "order.paid", "order.shipped"];
+    for (number, key) in keys.into_iter().cycle().enumerate() {
+        let event = json!({
+            "routing_key": key,
+            "properties": {"content_type": "application/json", "delivery_mode": 2},
+            "payload": json!({"order": number / keys.len()}).to_string(),
+            "payload_encoding": "string",
+        });
+        http.ask(&format!("{path}/publish"), &event).await?;
+        sleep(TICK * 5).await;
+    }
+    Ok(())
+}
+
+fn failed(error: &RequestError) -> Failure {
+    Failure::request("continue the demo", error)
+}

@@ -1,0 +1,73 @@
+//! Checks of the listeners.
+
+use std::{io, net::TcpListener};
+
+use super::{Level, Report};
+use crate::{
+    config::{Authenticate, Config},
+    keys,
+    server::{StartError, sockets},
+};
+
+/// `is_running` says that a broker uses the data directory, and so presumably the ports.
+pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {
+    let all = sockets::configured(config).into_iter().flatten();
+    let enabled: Vec<_> = all.filter_map(|(name, addr)| Some((name, addr?))).collect();
+    for &(door, addr) in &enabled {
+        if let Err(source) = TcpListener::bind(addr)
+            && !(is_running && source.kind() == io::ErrorKind::AddrInUse)
+        {
+            let error = StartError::Bind { door, addr, source };
+            report.add(Level::Error, "listeners", error);
+        }
+    }
+    let state = if is_running {
+        "is free or taken by the broker"
+    } else {
+        "is free"
+    };
+    report.pass("listeners", format!("each listener's address {state}"));
+
+    let public = enabled.iter().filter(|(_, addr)| !addr.ip().is_loopback());
+    let public: Vec<&str> = public.map(|(name, _)| *name).collect();
+    check_exposure(config, &public, report);
+}
+
+fn check_exposure(config: &Config, public: &[&str], report: &mut Report) {
+    if public.is_empty() {
+        return report.pass(
+            "exposure",
+            "all listeners accept only clients on this machine",
+        );
+    }
+    let has_key =
+        config.auth_bootstrap_apikey.is_some() || config.auth_bootstrap_apikey_file.is_some();
+    let doubt = match config.auth_enabled {
+        Authenticate::True => None,
+        Authenticate::Auto if has_key || config.bind_requires_credentials() => None,
+        Authenticate::Auto => Some(", unless the data directory has had a bootstrap key"),
+        Authenticate::False => Some(""),
+    };
+    if let Some(doubt) = doubt {
+        let text = format!(
+            "other machines can reach {}, and authentication is off{doubt}. {}",
+            public.join(", "),
+            keys::how_to_require_credentials(config.auth_enabled)
+        );
+        report.add(Level::Warning, "exposure", text);
+    }
+    let plain: Vec<&str> = public
+        .iter()
+        .copied()
+        .filter(|it| !it.ends_with(" tls"))
+        .collect();
+    if !plain.is_empty() {
+        let text = format!(
+            "other machines can reach {} without TLS, so passwords and messages are readable on \
+             the network; set tls.certificate and tls.key, and use the TLS listeners",
+            plain.join(", ")
+        );
+        report.add(Level::Warning, "exposure", text);
+    }
+    report.pass("exposure", "other machines need TLS and credentials");
+}
