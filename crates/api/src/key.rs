@@ -34,3 +34,21 @@ pub struct CreatedKey {
     /// The secret, which the broker does not store.
     pub key: String,
 }
+
+/// An item of `GET /api/tanda/keys`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ApiKey {
+    pub key_id: String,
+    pub name: String,
+    pub created_at_ms: u64,
+    pub expires_at_ms: Option<u64>,
+    pub is_superadmin: bool,
+    pub grants: Vec<Grant>,
+}
+
+/// The request of `PUT /api/tanda/keys/{id}/grants`, which replaces all grants.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PutGrants {
+    pub grants: Field<Vec<Grant>>,
+}

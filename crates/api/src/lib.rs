@@ -54,8 +54,11 @@ pub mod queue;
 pub mod rabbit_queue;
 pub mod rates;
 pub mod redrive;
+pub mod session;
+pub mod store;
 #[cfg(test)]
 mod tests;
+pub mod throttle;
 pub mod topology;
 pub mod user;
 pub mod vhost;

@@ -8,7 +8,8 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ReplyTo, Request,
+    AdminCall, AdminReply, ConnId, ConnLimits, ConnRequest, Event, KvError, KvInput, KvReply,
+    KvRequest, ReplyTo, Request,
 };
 use tokio::{sync::oneshot, time::timeout};
 
@@ -91,26 +92,44 @@ impl AdminHandle {
 
     /// Sends a request and waits for the reply.
     pub(crate) async fn ask<C: AdminCall>(&self, call: C) -> Result<C::Reply, AdminError> {
-        reply_to::<C>(self.send(call.into_request()).await?)
+        let request = call.into_request();
+        let event = self.send(|reply| Request::Admin { reply, request }).await?;
+        let Event::Admin { reply, .. } = event else {
+            return Err(AdminError::Stopped);
+        };
+        reply_to::<C>(*reply)
     }
 
-    async fn send(&self, request: AdminRequest) -> Result<AdminReply, AdminError> {
+    /// Runs a key-value command that does not block.
+    pub(crate) async fn run_kv(
+        &self,
+        request: KvRequest,
+    ) -> Result<Result<KvReply, KvError>, AdminError> {
+        let command = KvInput::Command(request);
+        let event = self.send(|reply| Request::Kv(reply, command)).await?;
+        let Event::Kv { result, .. } = event else {
+            return Err(AdminError::Stopped);
+        };
+        Ok(result)
+    }
+
+    async fn send(&self, request: impl FnOnce(ReplyTo) -> Request) -> Result<Event, AdminError> {
         let (answer, receiver) = oneshot::channel();
         let token = self.register(answer).ok_or(AdminError::Busy)?;
         let reply = ReplyTo {
             conn: self.conn,
             token,
         };
-        let mut requests = vec![Request::Admin { reply, request }];
+        let mut requests = vec![request(reply)];
         self.shard.try_send(&mut requests);
         if !requests.is_empty() {
             self.pending().answers.remove(&token);
             return Err(AdminError::Busy);
         }
         match timeout(REPLY_TIMEOUT, receiver).await {
-            Ok(Ok(Event::Admin { reply, .. })) => Ok(*reply),
             Ok(Ok(Event::StorageFailed { .. })) => Err(AdminError::StorageFailed),
-            Ok(_) | Err(_) => {
+            Ok(Ok(event)) => Ok(event),
+            Ok(Err(_)) | Err(_) => {
                 self.pending().answers.remove(&token);
                 Err(AdminError::Stopped)
             }
@@ -147,7 +166,9 @@ pub(crate) fn reply_to<C: AdminCall>(reply: AdminReply) -> Result<C::Reply, Admi
 
 const fn token_of(event: &Event) -> Option<u32> {
     match event {
-        Event::Admin { token, .. } | Event::StorageFailed { token } => Some(*token),
-        Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => None,
+        Event::Admin { token, .. } | Event::Kv { token, .. } | Event::StorageFailed { token } => {
+            Some(*token)
+        }
+        Event::Queue(..) | Event::Watch(..) => None,
     }
 }

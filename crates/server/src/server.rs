@@ -251,6 +251,7 @@ impl Server {
         let api_state = |connection_limit, listeners| http::ApiState {
             principals: shard.principals(),
             authenticator,
+            sessions: http::Sessions::default(),
             shard,
             admin,
             clock,

@@ -25,3 +25,4 @@ mod scripts;
 mod support;
 mod tls;
 mod tls_files;
+mod web_ui;

@@ -67,6 +67,8 @@ admin_calls! {
     ListQueues { vhost: VhostId } = AdminRequest::ListQueues(vhost) => Queues: Vec<QueueSummary>;
     Explain { vhost: VhostId, name: String, message: Option<MessageId> }
         => Explained: Result<QueueExplanation, QueueNotFound>;
+    ThrottleStats { name: String, top_buckets: u32 }
+        => Throttle: Result<crate::ThrottleStats, crate::ThrottleNotFound>;
     Bootstrap { hash: ApiKeyHash } => Bootstrapped: Result<Bootstrapped, CreateApiKeyError>;
     CreateApiKey { new: crate::NewApiKey } = AdminRequest::CreateApiKey(Box::new(new))
         => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;

@@ -24,11 +24,11 @@ use super::{
     body::{Json, fields},
     broker, definitions,
     guard::guard,
-    health_checks, json, keys, limits, overview, permissions, probe,
+    health_checks, json, keys, limits, login, overview, permissions, probe,
     problem::{Problem, format_error},
     queues,
     routes::Routes,
-    topology, users, vhosts,
+    store, throttles, topology, users, vhosts,
 };
 
 type Answer<T> = Result<Json<T>, Problem>;
@@ -39,11 +39,14 @@ const MODULES: &[fn(&mut Routes)] = &[
     definitions::routes,
     health_checks::routes,
     keys::routes,
+    login::routes,
     limits::routes,
     overview::routes,
     permissions::routes,
     super::queue_list::routes,
     queues::routes,
+    store::routes,
+    throttles::routes,
     topology::routes,
     users::routes,
     vhosts::routes,

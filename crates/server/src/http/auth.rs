@@ -1,5 +1,6 @@
 //! Authenticates HTTP requests: an API key as `Authorization: Bearer KEY` or as the password of
-//! `Basic` with any user name, or a user's name and password with `Basic`.
+//! `Basic` with any user name, or a user's name and password with `Basic`. The web UI sends a
+//! session cookie instead.
 //!
 //! Credentials that are presented are always checked. The request then has their permissions,
 //! unless it would have full access without them: authentication is off and the `Host` is known.
@@ -20,7 +21,7 @@ use tanda_session::{
 };
 use tanda_wire::base64;
 
-use super::{ApiState, guard::UnknownHost, principal::Principal, problem::Problem};
+use super::{ApiState, cookie, guard::UnknownHost, login, principal::Principal, problem::Problem};
 use crate::{config::Config, users::GUEST};
 
 /// The health endpoint, which process supervisors can call without credentials.
@@ -47,7 +48,8 @@ pub(super) async fn authenticate(
     let mut login = None;
     let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
-        None => Err(AuthError::Rejected(CredentialError::Missing)),
+        None => login::resume(&state, peer, request.headers())
+            .ok_or(AuthError::Rejected(CredentialError::Missing)),
         Some(presented)
             if unknown_host.is_some()
                 && presented.is_default_login()
@@ -75,12 +77,20 @@ pub(super) async fn authenticate(
             request.extensions_mut().insert(auth);
             next.run(request).await
         }
+        Err(_) if presented.is_none() && login::is_optional(&request) => next.run(request).await,
         Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
             audit_denial(&state, peer, &request, error);
+            let is_ui = cookie::is_from_ui(request.headers());
+            // The UI shows its login page on 401, also under a service name.
+            let unknown_host = unknown_host.filter(|_| !is_ui || presented.is_some());
             let mut response = match unknown_host {
                 Some(host) => host.problem().into_response(),
                 None => unauthorized(error, presented.as_ref()),
             };
+            if is_ui {
+                // A `Basic` challenge would open the browser's own password prompt.
+                response.headers_mut().remove(header::WWW_AUTHENTICATE);
+            }
             // Each guess costs a new connection.
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);
@@ -264,20 +274,8 @@ impl AuthContext {
     /// Whether the credentials still have full access. Checked repeatedly while a response is
     /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {
-        let newest = self.state.principals.borrow();
-        match &self.principal {
-            Principal::Caller(Caller::Anyone, _) => true,
-            Principal::Caller(Caller::Key(key), _) => {
-                let now = self.state.clock.now();
-                let key = newest.keys.find(key.id);
-                key.is_some_and(|key| key.is_superadmin && !key.is_expired(now))
-            }
-            Principal::User { user, .. } => {
-                let now = newest.users.find(&user.name);
-                let now = now.filter(|now| now.password_version == user.password_version);
-                now.is_some_and(|now| now.has_tag("administrator"))
-            }
-        }
+        let renewed = self.principal.renew(&self.state);
+        renewed.is_some_and(|it| it.is_superadmin())
     }
 
     /// Fails with 403, and audits the denial, unless `may`.

@@ -339,7 +339,7 @@ pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanatio
     }
 }
 
-fn throttle(summary: &ThrottleSummary) -> queue::Throttle {
+pub(super) fn throttle(summary: &ThrottleSummary) -> queue::Throttle {
     let limit = |limit: &ThrottleLimit| queue::ThrottleLimit {
         max_deliveries: limit.max_deliveries,
         window_ms: limit.window_ms,

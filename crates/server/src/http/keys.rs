@@ -1,15 +1,21 @@
-//! Creates API keys. Fila manages keys too, but accepts no password, so this is how an
+//! Manages API keys. Fila manages keys too, but accepts no password, so this is how an
 //! administrator gets the first key.
 
 use std::sync::Arc;
 
-use axum::{body::Bytes, extract::State, http::StatusCode};
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    http::StatusCode,
+};
 use tanda_api::{
     Field,
-    key::{self, CreateKey, CreatedKey},
+    key::{self, CreateKey, CreatedKey, PutGrants},
+    topology::Listing,
 };
 use tanda_engine::{
-    CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError, admin_call,
+    ApiKey, ApiKeyNotFound, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError,
+    admin_call,
 };
 use tanda_session::secret::Secret;
 
@@ -17,15 +23,84 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, text},
+    pagination::Pages,
     problem::Problem,
     routes::Routes,
 };
 use crate::random;
 
+const GRANTS_EXPECTED: &str = "grants must be a list of {kind, pattern}";
+
 pub(super) fn routes(routes: &mut Routes) {
     routes
         .post("/api/tanda/keys", "Create an API key", create)
         .body::<CreateKey>();
+    routes.get("/api/tanda/keys", "List API keys", list);
+    routes.delete("/api/tanda/keys/{id}", "Revoke an API key", revoke);
+    routes
+        .put(
+            "/api/tanda/keys/{id}/grants",
+            "Set a key's grants",
+            set_grants,
+        )
+        .body::<PutGrants>();
+}
+
+async fn list(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    RawQuery(query): RawQuery,
+) -> Result<Json<Listing<key::ApiKey>>, Problem> {
+    auth.require_superadmin("ListApiKeys")?;
+    let pages = Pages::read(query.as_deref())?;
+    let table = state.authenticator.newest().keys;
+    let keys: Vec<_> = table.iter().map(|key| key_json(key)).collect();
+    Ok(Json(pages.of(keys, |key| &key.name)?))
+}
+
+fn key_json(key: &ApiKey) -> key::ApiKey {
+    let grant = |grant: &Grant| key::Grant {
+        kind: kind(grant.permission).to_owned(),
+        pattern: grant.pattern.to_string(),
+    };
+    key::ApiKey {
+        key_id: key.id.to_string(),
+        name: key.name.to_string(),
+        created_at_ms: key.created_at.0,
+        expires_at_ms: key.expires_at.map(|at| at.0),
+        is_superadmin: key.is_superadmin,
+        grants: key.grants.iter().map(grant).collect(),
+    }
+}
+
+async fn revoke(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Problem> {
+    auth.require_superadmin("RevokeApiKey")?;
+    let request = admin_call::RevokeApiKey { id };
+    let revoked = state.admin.ask(request).await?;
+    let key = revoked.map_err(|ApiKeyNotFound| no_key())?;
+    auth.audit_success("RevokeApiKey", &key.id.to_string());
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn set_grants(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    auth.require_superadmin("SetAcl")?;
+    let Field::Valid(grants) = object::<PutGrants>(&body)?.grants else {
+        return Err(bad(GRANTS_EXPECTED));
+    };
+    let grants = grants.into_iter().map(grant).collect::<Result<_, _>>()?;
+    let outcome = state.admin.ask(admin_call::SetAcl { id, grants }).await?;
+    let key = outcome.map_err(|error| grants_refused(&error))?;
+    auth.audit_success("SetAcl", &key.id.to_string());
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn create(
@@ -35,7 +110,7 @@ async fn create(
 ) -> Result<(StatusCode, Json<CreatedKey>), Problem> {
     auth.require_superadmin("CreateApiKey")?;
     let request: CreateKey = object(&body)?;
-    let grants = optional(request.grants, "grants must be a list of {kind, pattern}")?;
+    let grants = optional(request.grants, GRANTS_EXPECTED)?;
     let grants = grants.into_iter().map(grant);
     let grants = grants.collect::<Result<Vec<_>, _>>()?;
     let expires_at = optional(request.expires_at_ms, "expires_at_ms must be a Unix time")?;
@@ -70,22 +145,31 @@ fn optional<T: Default>(field: Field<T>, expected: &str) -> Result<T, Problem> {
     }
 }
 
+const fn kind(permission: Permission) -> &'static str {
+    match permission {
+        Permission::Produce => "produce",
+        Permission::Consume => "consume",
+        Permission::Admin => "admin",
+    }
+}
+
 fn grant(grant: key::Grant) -> Result<Grant, Problem> {
-    let permission = match grant.kind.as_str() {
-        "produce" => Permission::Produce,
-        "consume" => Permission::Consume,
-        "admin" => Permission::Admin,
-        other => {
-            return Err(bad(format!(
-                "a grant's kind must be produce, consume or admin, not {other:?}"
-            )));
-        }
+    let name = grant.kind;
+    let Some(permission) = Permission::ALL.into_iter().find(|it| kind(*it) == name) else {
+        return Err(bad(format!(
+            "a grant's kind must be produce, consume or admin, not {name:?}"
+        )));
     };
     let pattern = grant.pattern.into();
     Ok(Grant {
         permission,
         pattern,
     })
+}
+
+/// Does not repeat the ID, which may be a secret that was sent by mistake.
+fn no_key() -> Problem {
+    Problem::not_found("there is no API key with this ID")
 }
 
 fn key_refused(error: CreateApiKeyError) -> Problem {
@@ -105,7 +189,7 @@ fn key_refused(error: CreateApiKeyError) -> Problem {
 
 fn grants_refused(error: &SetAclError) -> Problem {
     bad(match error {
-        SetAclError::NotFound => "the key was revoked while it was being created".to_owned(),
+        SetAclError::NotFound => return no_key(),
         SetAclError::TooMany { max } => format!("a key can have at most {max} grants"),
         SetAclError::BadPattern { len, max } => {
             format!("a grant's pattern must be 1 to {max} bytes, not {len}")

@@ -10,6 +10,7 @@ mod auth;
 mod backup;
 mod body;
 mod broker;
+mod cookie;
 mod definitions;
 mod fire;
 mod guard;
@@ -17,6 +18,7 @@ mod health_checks;
 mod json;
 mod keys;
 mod limits;
+mod login;
 mod message_state;
 mod openapi;
 mod overview;
@@ -29,12 +31,16 @@ mod queue_list;
 mod queues;
 mod routes;
 mod serve;
+mod sessions;
+mod store;
+mod throttles;
 mod topology;
 mod users;
 mod vhosts;
 
 pub(crate) use fire::Fire;
 pub(crate) use serve::Server;
+pub(crate) use sessions::Sessions;
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -64,6 +70,7 @@ pub(crate) struct ApiState {
     /// The current API keys and users.
     pub(crate) principals: watch::Receiver<Principals>,
     pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) sessions: Sessions,
     pub(crate) audit: Arc<Audit>,
     /// The connection limit of the messaging listeners.
     pub(crate) fila: Arc<ConnectionLimit>,

@@ -24,6 +24,7 @@ use super::{
     activity::{Activity, RequestBody, ResponseBody},
     api,
     auth::Peer,
+    cookie::OverTls,
     fire::{self, Upgrade},
     problem::Problem,
 };
@@ -50,6 +51,7 @@ type Next = Mutex<Option<Upgrade>>;
 /// State shared by the requests of one connection.
 struct Client {
     peer: Peer,
+    tls: OverTls,
     slot: Arc<ConnectionSlot>,
     activity: Arc<Activity>,
     next: Next,
@@ -72,6 +74,7 @@ impl Server {
         }
         trim_trailing_slash(request.uri_mut());
         request.extensions_mut().insert(client.peer);
+        request.extensions_mut().insert(client.tls);
         let activity = Arc::clone(&client.activity);
         let request = request.map(|body| RequestBody { body, activity });
         let Ok(response) = self.router.call(request).await;
@@ -120,6 +123,7 @@ impl Service for Server {
     ) {
         let client = Client {
             peer: Peer(socket.peer_addr()),
+            tls: OverTls(socket.is_tls()),
             activity: Activity::new(Arc::clone(&slot)),
             slot: Arc::clone(&slot),
             next: Next::default(),

@@ -53,6 +53,10 @@ impl Socket {
         }
     }
 
+    pub(crate) const fn is_tls(&self) -> bool {
+        matches!(self.kind, Kind::Tls(_))
+    }
+
     /// `None` once the socket is disconnected.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().peer_addr().ok()

@@ -227,7 +227,7 @@ impl Authenticator {
     }
 
     /// A user's compiled permissions, shared by all of that user's connections.
-    pub(super) fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
+    pub(crate) fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
         let mut identities = self
             .identities
             .lock()

@@ -8,6 +8,7 @@ mod frames;
 mod handshake;
 mod keys;
 mod other_protocols;
+mod over_http;
 mod peer;
 mod pubsub;
 mod queues;

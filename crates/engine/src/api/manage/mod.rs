@@ -58,6 +58,7 @@ pub mod consumers;
 pub mod monitor;
 pub mod policy;
 pub mod routing;
+pub mod throttles;
 
 /// A management request.
 #[derive(Clone, Debug)]
@@ -72,6 +73,8 @@ pub enum Request {
     Policy(policy::Request),
     /// Inspects exchanges and routes.
     Routing(routing::Request),
+    /// Lists throttles.
+    Throttles(throttles::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -87,6 +90,8 @@ pub enum Reply {
     Policy(policy::Reply),
     /// See [`Request::Routing`].
     Routing(routing::Reply),
+    /// See [`Request::Throttles`].
+    Throttles(throttles::Reply),
 }
 
 impl Reply {
@@ -99,6 +104,7 @@ impl Reply {
             Self::Monitor(reply) => reply.weight_bytes(),
             Self::Policy(reply) => reply.weight_bytes(),
             Self::Routing(reply) => reply.weight_bytes(),
+            Self::Throttles(reply) => reply.weight_bytes(),
         }
     }
 }

@@ -177,6 +177,23 @@ impl Inspector<'_> {
         waiting.sum()
     }
 
+    /// At most `limit` declared throttles whose names follow `after`, by name.
+    pub(crate) fn throttles_after(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Vec<ThrottleSummary> {
+        let all = self.throttles.iter().map(|(_, it)| it);
+        let wanted = all.filter(|it| it.subscribers > 0 && Some(&*it.name) > after);
+        let mut page: Vec<_> = wanted.collect();
+        if page.len() > limit {
+            page.select_nth_unstable_by(limit, |a, b| a.name.cmp(&b.name));
+            page.truncate(limit);
+        }
+        page.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        page.iter().map(|it| it.summary(it.subscribers)).collect()
+    }
+
     /// Throttles that apply to a queue, by name.
     pub(crate) fn queue_throttles(&self, index: QueueIndex) -> Vec<ThrottleSummary> {
         let applying = self.queues.at(index).throttled.applying();

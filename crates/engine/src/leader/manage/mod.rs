@@ -5,6 +5,7 @@ mod consumers;
 mod monitor;
 mod policy;
 mod routing;
+mod throttles;
 
 use super::Cx;
 use crate::manage::Request;
@@ -17,5 +18,6 @@ pub(crate) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request:
         Request::Monitor(request) => monitor::handle(engine, cx, to, request),
         Request::Policy(request) => policy::handle(engine, cx, to, request),
         Request::Routing(request) => routing::handle(engine, cx, to, request),
+        Request::Throttles(request) => throttles::handle(engine, cx, to, request),
     }
 }

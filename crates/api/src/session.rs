@@ -1,0 +1,37 @@
+//! Browser sessions, and what the caller may do.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// `GET /api/tanda/session`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Session {
+    /// `null` when the caller must log in.
+    pub account: Option<Account>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Account {
+    pub kind: AccountKind,
+    /// The name of the user or API key; empty for an anonymous caller.
+    pub name: String,
+    /// May manage users, virtual hosts, API keys and definitions.
+    pub is_administrator: bool,
+    /// May read broker-wide information.
+    pub can_monitor: bool,
+    pub can_set_policies: bool,
+    /// The virtual host in which the grants of API keys apply.
+    pub grants_vhost: String,
+}
+
+string_enum! { AccountKind { Anonymous, User, Key } }
+
+/// `GET /api/tanda/vhosts/{vhost}/access/{name}`: the caller's permissions on a name.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Access {
+    pub configure: bool,
+    pub write: bool,
+    pub read: bool,
+    /// May publish to a queue of this name through the default exchange.
+    pub publish_to_queue: bool,
+}

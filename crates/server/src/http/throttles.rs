@@ -1,0 +1,82 @@
+//! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
+//! access.
+
+use std::{collections::HashMap, sync::Arc};
+
+use axum::extract::{Path, Query, State};
+use tanda_api::throttle::{Bucket, ThrottleList, ThrottleState};
+use tanda_engine::{BucketStats, ThrottleNotFound, admin_call, manage::throttles::ListThrottles};
+
+use super::{ApiState, auth::AuthContext, body::Json, json, problem::Problem, routes::Routes};
+
+const PAGE_SIZE: usize = 100;
+const BUCKETS_MAX: u32 = 100;
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/tanda/throttles", "List throttles", list)
+        .query(&[("cursor", "The `next_cursor` of the previous page")]);
+    routes.get(
+        "/api/tanda/throttles/{name}",
+        "Show a throttle and its busiest buckets",
+        show,
+    );
+}
+
+async fn list(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Query(query): Query<HashMap<String, String>>,
+) -> Result<Json<ThrottleList>, Problem> {
+    auth.require_monitoring("ListThrottles")?;
+    let request = ListThrottles {
+        after: query.get("cursor").cloned(),
+        limit: PAGE_SIZE + 1,
+    };
+    let mut throttles = state.admin.ask(request).await?;
+    let has_more = throttles.len() > PAGE_SIZE;
+    throttles.truncate(PAGE_SIZE);
+    let last = throttles.last().filter(|_| has_more);
+    Ok(Json(ThrottleList {
+        next_cursor: last.map(|it| it.name.clone()),
+        throttles: throttles.iter().map(json::throttle).collect(),
+    }))
+}
+
+async fn show(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path(name): Path<String>,
+) -> Result<Json<ThrottleState>, Problem> {
+    auth.require_monitoring("ThrottleStats")?;
+    let request = admin_call::ThrottleStats {
+        name: name.clone(),
+        top_buckets: BUCKETS_MAX,
+    };
+    let stats = state
+        .admin
+        .ask(request)
+        .await?
+        .map_err(|ThrottleNotFound| {
+            Problem::not_found(format!("there is no throttle named {name:?}"))
+        })?;
+    Ok(Json(ThrottleState {
+        throttle: json::throttle(&stats.summary),
+        queue_count: stats.queues.len(),
+        queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
+        active_buckets: stats.active_buckets,
+        buckets_at_limit: stats.buckets_at_limit,
+        waiting: stats.waiting,
+        buckets: stats.buckets.into_iter().map(bucket).collect(),
+    }))
+}
+
+fn bucket(stats: BucketStats) -> Bucket {
+    Bucket {
+        shared: stats.shared,
+        values: stats.values,
+        counted: stats.counted,
+        waiting: stats.waiting,
+        next_capacity_at_ms: Some(stats.next_room_at.0).filter(|at| *at > 0),
+    }
+}

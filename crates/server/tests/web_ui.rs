@@ -1,0 +1,200 @@
+//! Browser sessions, and the routes that only the web UI uses.
+
+use std::io::{Read, Write};
+
+use serde_json::{Value, json};
+use tanda_wire::fila::consume::{Consume, ThrottleDeclaration, ThrottleLimit};
+
+use crate::support::{TempDir, TestServer, dial};
+
+const ROOT: &str = "the-first-key-of-this-test-0123456789";
+const ANNA: &str = "Authorization: Basic YW5uYTpzZWNyZXQ=";
+
+fn start(dir: &TempDir) -> TestServer {
+    let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+    put_anna(
+        &server,
+        &json!({"password": "secret", "tags": ["management"]}),
+    );
+    server
+}
+
+fn as_root(server: &TestServer, request: &str, body: &Value) -> (u16, Value) {
+    let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}");
+    server.http_with(&head, &body.to_string())
+}
+
+fn put_anna(server: &TestServer, user: &Value) {
+    assert!(as_root(server, "PUT /api/users/anna", user).0 < 300);
+}
+
+/// The head of the response to a request under a service name.
+fn head(server: &TestServer, request: &str, headers: &str) -> String {
+    let mut stream = dial(server.address("http"));
+    let fixed = "HTTP/1.1\r\nHost: broker:80\r\nConnection: close";
+    let request = format!("{request} {fixed}\r\n{headers}\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer.split_once("\r\n\r\n").unwrap().0.to_owned()
+}
+
+fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+    let mut lines = head.lines();
+    lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+}
+
+/// A browser that has logged in.
+struct Browser<'a> {
+    server: &'a TestServer,
+    cookie: String,
+}
+
+impl<'a> Browser<'a> {
+    fn log_in(server: &'a TestServer, credentials: &str) -> Self {
+        let head = head(server, "POST /api/tanda/session", credentials);
+        let cookie = header(&head, "set-cookie").expect(&head);
+        assert!(cookie.ends_with("; HttpOnly; SameSite=Strict"), "{cookie}");
+        let cookie = format!("Cookie: {}", cookie.split(';').next().unwrap());
+        Self { server, cookie }
+    }
+
+    fn send(&self, request: &str) -> (u16, Value) {
+        let fixed = "HTTP/1.1\r\nHost: broker:80\r\nX-Tanda-UI: 1";
+        let head = format!("{request} {fixed}\r\n{}", self.cookie);
+        self.server.http(&head)
+    }
+
+    fn account(&self) -> Value {
+        self.send("GET /api/tanda/session").1["account"].take()
+    }
+}
+
+#[test]
+fn a_session_follows_its_user_and_ends_with_the_credentials() {
+    let dir = TempDir::new();
+    let server = start(&dir);
+    let browser = Browser::log_in(&server, ANNA);
+    assert_eq!(browser.account()["name"], "anna");
+    assert_eq!(browser.send("GET /api/tanda/node").0, 403);
+    put_anna(&server, &json!({"tags": ["monitoring"]}));
+    assert_eq!(browser.send("GET /api/tanda/node").0, 200);
+    assert_eq!(browser.send("POST /api/tanda/session").0, 400);
+    put_anna(&server, &json!({"password": "another"}));
+    assert_eq!(browser.account(), Value::Null);
+    assert_eq!(browser.send("GET /api/tanda/node").0, 401);
+
+    let anna = json!({"password": "secret", "tags": ["monitoring"]});
+    put_anna(&server, &anna);
+    let browser = Browser::log_in(&server, ANNA);
+    assert_eq!(browser.send("DELETE /api/tanda/session").0, 204);
+    assert_eq!(browser.account(), Value::Null);
+
+    let browser = Browser::log_in(&server, ANNA);
+    assert_eq!(
+        as_root(&server, "DELETE /api/users/anna", &json!({})).0,
+        204
+    );
+    put_anna(&server, &anna);
+    assert_eq!(browser.account(), Value::Null);
+}
+
+#[test]
+fn a_cookie_needs_the_header_and_a_write_needs_the_same_origin() {
+    let dir = TempDir::new();
+    let server = start(&dir);
+    let cookie = Browser::log_in(&server, &format!("Authorization: Bearer {ROOT}")).cookie;
+    let status = |headers: &str| head(&server, "PUT /api/vhosts/new", headers)[9..12].to_owned();
+    assert_eq!(status(&cookie), "403");
+    let from = |origin| format!("{cookie}\r\nX-Tanda-UI: 1\r\nOrigin: {origin}");
+    assert_eq!(status(&from("http://broker:81")), "403");
+    assert_eq!(status(&from("http://broker:80")), "201");
+}
+
+#[test]
+fn a_refused_login_sets_no_cookie_and_opens_no_browser_prompt() {
+    let dir = TempDir::new();
+    let server = start(&dir);
+    put_anna(&server, &json!({"tags": []}));
+    for credentials in [
+        "Authorization: Bearer wrong",
+        // guest:guest, which is refused under a service name.
+        "Authorization: Basic Z3Vlc3Q6Z3Vlc3Q=",
+        ANNA,
+    ] {
+        let headers = format!("X-Tanda-UI: 1\r\n{credentials}");
+        let head = head(&server, "POST /api/tanda/session", &headers);
+        assert!(head.starts_with("HTTP/1.1 40"), "{head}");
+        assert_eq!(header(&head, "set-cookie"), None);
+    }
+    let mut stream = dial(server.address("http"));
+    let request = "GET /api/whoami HTTP/1.1\r\nHost: localhost\r\nX-Tanda-UI: 1\r\n\r\n";
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 401") && !answer.contains("Basic realm"));
+}
+
+#[test]
+fn keys_are_listed_granted_and_revoked_by_an_administrator() {
+    let dir = TempDir::new();
+    let server = start(&dir);
+    let (_, key) = as_root(&server, "POST /api/tanda/keys", &json!({"name": "app"}));
+    let (id, secret) = (
+        key["key_id"].as_str().unwrap(),
+        key["key"].as_str().unwrap(),
+    );
+    let browser = Browser::log_in(&server, &format!("Authorization: Bearer {secret}"));
+    let list = "GET /api/tanda/keys?name=app";
+    let grant = format!("PUT /api/tanda/keys/{id}/grants");
+    let revoke = format!("DELETE /api/tanda/keys/{id}");
+    let throttles = ["GET /api/tanda/throttles", "GET /api/tanda/throttles/a"];
+    for request in [list, &grant, &revoke].into_iter().chain(throttles) {
+        assert_eq!(browser.send(request).0, 403, "{request}");
+    }
+    let grants = json!([{"kind": "consume", "pattern": "a*"}]);
+    assert_eq!(as_root(&server, &grant, &json!({})).0, 400);
+    assert_eq!(as_root(&server, &grant, &json!({"grants": grants})).0, 204);
+    let (_, keys) = as_root(&server, list, &json!({}));
+    assert_eq!(keys[0]["grants"], grants);
+    assert!(!keys.to_string().contains(secret));
+    let (_, access) = browser.send("GET /api/tanda/vhosts/%2F/access/abc");
+    assert_eq!([&access["read"], &access["write"]], [true, false]);
+    assert_eq!(as_root(&server, &revoke, &json!({})).0, 204);
+    assert_eq!(as_root(&server, &revoke, &json!({})).0, 404);
+    assert_eq!(browser.account(), Value::Null);
+}
+
+#[test]
+fn throttles_are_listed_with_their_buckets() {
+    let dir = TempDir::new();
+    let server = TestServer::start(dir.path(), &[]);
+    let mut peer = server.connect();
+    peer.create_queue("q");
+    for _ in 0..3 {
+        peer.enqueue("q", b"hello");
+    }
+    let throttle = ThrottleDeclaration {
+        name: "a/b",
+        limits: vec![ThrottleLimit {
+            max_deliveries: 1,
+            window_ms: 3_600_000,
+        }],
+        ..ThrottleDeclaration::default()
+    };
+    let consume = Consume {
+        queue: "q",
+        throttles: vec![throttle],
+        ..Consume::default()
+    };
+    peer.ask(5, &consume);
+    peer.answer();
+    let (_, list) = server.get("/api/tanda/throttles");
+    assert_eq!(list["throttles"][0]["name"], "a/b");
+    let (_, rest) = server.get("/api/tanda/throttles?cursor=a%2Fb");
+    assert_eq!(rest["throttles"], json!([]));
+    let (_, state) = server.get("/api/tanda/throttles/a%2Fb");
+    assert_eq!(state["queues"], json!(["q"]));
+    assert_eq!(state["buckets"][0]["counted"], json!([1]));
+    assert_eq!(server.get("/api/tanda/throttles/other").0, 404);
+}
