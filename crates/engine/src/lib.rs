@@ -52,6 +52,7 @@ pub use api::counts::QueueCounts;
 pub use api::dead_letter::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
 };
+pub use api::dead_letter_cause::{DeadLetterCause, DeadLetterReason};
 pub use api::explanation::{MessageStatus, QueueExplanation};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,

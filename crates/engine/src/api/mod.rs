@@ -9,6 +9,7 @@ pub(crate) mod config;
 pub(crate) mod content;
 pub(crate) mod counts;
 pub(crate) mod dead_letter;
+pub(crate) mod dead_letter_cause;
 pub(crate) mod explanation;
 pub(crate) mod ids;
 pub(crate) mod kv;

@@ -18,6 +18,8 @@ mod bit {
     pub(super) const ATTRIBUTES: u8 = 64;
     /// A replacement content follows.
     pub(super) const CONTENT: u8 = 128;
+    /// A combination that no script result has: only the content is replaced.
+    pub(super) const REWRITTEN: u8 = FAILED | CONTENT;
 }
 
 /// The extra recorded state of an unclassified message.
@@ -64,6 +66,8 @@ pub(crate) enum Classified<'a> {
     Failed(FailedTry),
     /// The message is classified.
     Done(ClassifiedFields<'a>),
+    /// The content has new attributes: its offset in the record, and its bytes.
+    Rewritten(usize, &'a [u8]),
 }
 
 /// A failed classification attempt.
@@ -109,6 +113,12 @@ pub(crate) fn add_classified(
             let (flags, at) = done.encode(out);
             offset = at;
             flags
+        }
+        Classified::Rewritten(_, content) => {
+            put_len(out, content.len());
+            offset = Some(out.len());
+            out.extend_from_slice(content);
+            bit::REWRITTEN
         }
     };
     if let Some(byte) = out.get_mut(flags_at) {
@@ -173,6 +183,11 @@ impl<'a> Classified<'a> {
         let flags = reader.u8()?;
         let has = |bit: u8| flags & bit != 0;
         let position = reader.u64()?;
+        if flags == bit::REWRITTEN {
+            let len = reader.u32()?;
+            let offset = reader.offset();
+            return Ok((position, Self::Rewritten(offset, reader.bytes(len)?)));
+        }
         if has(bit::FAILED) {
             let failed = FailedTry {
                 version: reader.u64()?,

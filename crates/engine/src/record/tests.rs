@@ -94,7 +94,7 @@ fn classifications_round_trip_and_truncated_ones_are_errors() {
         ];
         let content = match entries[1].1 {
             Classified::Done(done) => done.content,
-            Classified::Failed(_) => None,
+            Classified::Failed(_) | Classified::Rewritten(..) => None,
         };
         Ok((kind, count, content, format!("{entries:?}")))
     }

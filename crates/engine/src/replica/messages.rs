@@ -245,7 +245,8 @@ impl MessageReplay<'_> {
             if let Classified::Done(ClassifiedFields {
                 content: Some((offset, _)),
                 ..
-            }) = entry
+            })
+            | Classified::Rewritten(offset, _) = entry
             {
                 self.add(index, slot, at.of(offset));
             }

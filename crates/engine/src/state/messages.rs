@@ -98,6 +98,9 @@ impl MessageChange<'_> {
             Self::Classified(slot, Classified::Done(fields)) => {
                 queue.classify(slot, fields, segments)
             }
+            Self::Classified(slot, Classified::Rewritten(_, content)) => {
+                queue.rewrite(slot, content, segments)
+            }
             Self::Removed(slot, time) => {
                 let entry = queue.remove(slot);
                 if !entry.flags.has(Flags::TRANSIENT) {

@@ -36,6 +36,8 @@ pub(crate) struct Message {
     pub(crate) weight: u32,
     pub(crate) group: Option<String>,
     pub(crate) bytes: u64,
+    /// The content has the attribute with a dead letter's cause.
+    pub(crate) has_cause: bool,
     pub(crate) failures: u32,
     /// `None` = lost by a fast queue's restart.
     pub(crate) deliveries: Option<u32>,

@@ -100,6 +100,7 @@ impl Model {
             weight: new.weight.max(1),
             group: new.group.clone(),
             bytes: new.bytes,
+            has_cause: false,
             failures: 0,
             deliveries: Some(0),
             redrives: 0,
@@ -273,7 +274,10 @@ impl Model {
     pub(crate) fn dead_letter(&mut self, name: &str, dead: &[MessageId]) {
         let tie = self.tie;
         for id in dead {
-            let message = self.queue(name).unwrap().take_out(*id, tie);
+            let mut message = self.queue(name).unwrap().take_out(*id, tie);
+            // The attribute count, two lengths, the name and the reason.
+            message.bytes += if message.has_cause { 0 } else { 8 };
+            message.has_cause = true;
             let dead_letters = self.queue(&format!("{name}.dlq")).unwrap();
             dead_letters.put(message, false, None, tie);
         }

@@ -210,7 +210,7 @@ impl DeadLetter {
             found.retain(|index| !forwards(index));
             return Some(DeadLetterProblem::Limit);
         };
-        self.attributes = copies.attributes();
+        self.attributes = copies.attributes(self.cause.as_deref());
         match (routed, found.len()) {
             (0, _) => Some(DeadLetterProblem::NoRoute),
             (_, 0) => Some(DeadLetterProblem::Cycle),

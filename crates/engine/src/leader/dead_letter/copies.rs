@@ -4,7 +4,8 @@
 //! to it has n! paths. Each dead letter therefore carries a copy count and stops multiplying at a
 //! limit. A rejection resets the count, since it costs the client a request.
 
-use crate::Content;
+use crate::record::put_short;
+use crate::{Content, DeadLetterCause};
 
 /// Maximum number of copies that may be dead-lettered again.
 const COPIES_MAX: usize = 10_000;
@@ -12,9 +13,6 @@ const COPIES_MAX: usize = 10_000;
 const CYCLE_COPIES_MAX: u16 = 100;
 /// Maximum consecutive dead-letterings without a rejection; each one grows the headers.
 const DEATHS_MAX: usize = 100;
-
-/// The start of a list of one attribute with an empty name, which no script can set.
-const ATTRIBUTE_START: [u8; 4] = [0, 1, 0, 0];
 
 /// The number of copies of a dead-lettered message. Only copies in queues with a dead-letter
 /// exchange count, since the others cannot multiply.
@@ -61,13 +59,20 @@ impl Copies {
 
     /// The attributes that follow a dead letter's content. They also show that the broker wrote
     /// the history in its headers, and consumers never see them.
-    pub(super) const fn attributes(self) -> [u8; 9] {
-        let ([a, b, c, d], [high, low]) = (ATTRIBUTE_START, self.0.to_be_bytes());
-        [a, b, c, d, 0, 3, b'd', high, low]
+    pub(super) fn attributes(self, cause: Option<&[u8]>) -> Vec<u8> {
+        let [high, low] = self.0.to_be_bytes();
+        let mut out = vec![0, 1 + u8::from(cause.is_some())];
+        put_short(&mut out, b"");
+        put_short(&mut out, &[b'd', high, low]);
+        if let Some(cause) = cause {
+            put_short(&mut out, DeadLetterCause::ATTRIBUTE);
+            put_short(&mut out, cause);
+        }
+        out
     }
 }
 
-/// Whether these are the attributes of a dead letter.
+/// Whether these are the attributes of a dead letter: no script can set an empty name.
 pub(crate) fn marks_dead_letter(attributes: &[u8]) -> bool {
-    attributes.starts_with(&ATTRIBUTE_START)
+    matches!(attributes, [_, _, 0, 0, ..])
 }

@@ -4,7 +4,7 @@
 //! (`mc:record_death`, `mc_amqpl:death_table`): `x-death` with one table per queue and reason,
 //! newest first, plus `x-first-death-*` and `x-last-death-*`.
 
-use crate::Millis;
+use crate::{DeadLetterReason, Millis};
 
 /// Why a message was dead-lettered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +22,15 @@ pub(crate) enum Reason {
 impl Reason {
     /// The value used in headers.
     pub(crate) const fn name(self) -> &'static str {
+        self.public().name()
+    }
+
+    pub(crate) const fn public(self) -> DeadLetterReason {
         match self {
-            Self::Rejected => "rejected",
-            Self::Expired => "expired",
-            Self::MaxLength => "maxlen",
-            Self::DeliveryLimit => "delivery_limit",
+            Self::Rejected => DeadLetterReason::Rejected,
+            Self::Expired => DeadLetterReason::Expired,
+            Self::MaxLength => DeadLetterReason::MaxLength,
+            Self::DeliveryLimit => DeadLetterReason::DeliveryLimit,
         }
     }
 

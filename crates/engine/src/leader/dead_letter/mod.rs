@@ -11,6 +11,7 @@
 
 pub(crate) mod address;
 pub(crate) mod amqp;
+pub(crate) mod causes;
 pub(crate) mod copies;
 pub(crate) mod death;
 pub(crate) mod fire;
@@ -26,7 +27,7 @@ use death::History;
 
 use self::death::Reason;
 use crate::record::put_long;
-use crate::{Content, Form, MessageId, Millis};
+use crate::{Content, DeadLetterCause, Form, MessageId, Millis};
 
 /// The header with a message's fairness key.
 const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
@@ -72,7 +73,9 @@ pub(crate) struct DeadLetter {
     /// Without [`Self::attributes`].
     pub(crate) content: Vec<u8>,
     /// Appended to the content when it is stored.
-    pub(crate) attributes: [u8; 9],
+    pub(crate) attributes: Vec<u8>,
+    /// The attribute with the consumer's last error, if it gave one.
+    cause: Option<Vec<u8>>,
     /// The copy count before routing.
     copies: Copies,
     /// Routing keys.
@@ -134,11 +137,14 @@ impl DeadLetter {
         put_long(&mut bytes, payload);
         let replaced = death.routing_key.map(|key| vec![key.to_owned()]);
         let fairness_key = content.header(FAIRNESS_KEY).unwrap_or_default();
+        let cause = content.attribute(DeadLetterCause::ATTRIBUTE);
+        let cause = cause.filter(|_| death.reason == Reason::DeliveryLimit);
         Self {
             form,
             fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
             content: bytes,
-            attributes: copies.attributes(),
+            attributes: copies.attributes(cause),
+            cause: cause.map(<[u8]>::to_vec),
             copies,
             keys: replaced.unwrap_or(keys),
             persistent,

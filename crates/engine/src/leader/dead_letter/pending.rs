@@ -71,6 +71,10 @@ pub(crate) struct PendingDeadLetters {
     pub(crate) waiting: Waiting,
     /// Dead letters since startup that did not reach all their target queues.
     pub(crate) dropped: u64,
+    /// The reason of the newest dead letter since startup.
+    pub(crate) last_reason: Option<Reason>,
+    /// Why the newest dropped dead letter was dropped.
+    pub(crate) last_drop: Option<DeadLetterProblem>,
     /// Whether the queue is in the engine's work list.
     listed: bool,
 }
@@ -136,6 +140,7 @@ impl Engine {
         if queue.dead_letters.is_none() {
             return self.remove_all(cx, index, slots);
         }
+        queue.pending_dead_letters.last_reason = Some(reason);
         for slot in slots {
             queue.set_dead_lettering(*slot);
             queue.pending_dead_letters.line.push_back((*slot, reason));
@@ -342,10 +347,12 @@ impl Engine {
         work: &mut usize,
     ) -> Result<(), DeadLetterProblem> {
         self.finish_store(cx);
-        let bytes = self.content_of(cx, index, slot);
-        let bytes = bytes.ok_or(DeadLetterProblem::Storage)?;
-        *work += bytes.len() / WORK_BYTES;
         let queue = self.state.queues.at(index);
+        let mut bytes = Vec::new();
+        if !queue.read_whole(cx, slot, &mut bytes).is_read() {
+            return Err(DeadLetterProblem::Storage);
+        }
+        *work += bytes.len() / WORK_BYTES;
         let entry = *queue.entries.at(slot);
         let source = Source {
             index,
@@ -392,7 +399,9 @@ impl Engine {
         count: u64,
     ) {
         if fate == DeadLetterFate::Dropped {
-            self.state.queues.at_mut(index).pending_dead_letters.dropped += count;
+            let pending = &mut self.state.queues.at_mut(index).pending_dead_letters;
+            pending.dropped += count;
+            pending.last_drop = Some(problem);
         }
         let identity = &self.state.queues.at(index).identity();
         let report = DeadLetterReport {
@@ -403,18 +412,6 @@ impl Engine {
             count,
         };
         self.dead_lettering.reports.add(identity.id, report);
-    }
-
-    /// Reads the content of a message being dead-lettered.
-    fn content_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> Option<bytes::Bytes> {
-        let queue = self.state.queues.at(index);
-        let entry = queue.entries.at(slot);
-        if entry.flags.has(Flags::TRANSIENT) {
-            return queue.transient.of(entry).map(bytes::Bytes::copy_from_slice);
-        }
-        let mut bytes = Vec::new();
-        let read = cx.journal.read_content(entry.at, entry.len, &mut bytes);
-        read.is_read().then(|| bytes.into())
     }
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.

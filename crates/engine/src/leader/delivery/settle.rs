@@ -4,6 +4,7 @@ use super::moves::{Move, Retry};
 use super::records::Timed;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::dead_letter::causes::Causes;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::leases::Lease;
 use crate::leader::script::hooks::Failing;
@@ -12,7 +13,7 @@ use crate::record::{Kind, MoveReason, POSITIONS_MAX};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::{
-    DeliveryDurability, Engine, FailureReason, Lsn, MessageId, Millis, Ordering, ReplyTo,
+    DeadLetterReason, DeliveryDurability, Engine, FailureReason, Lsn, Millis, Ordering, ReplyTo,
     SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
 };
 
@@ -21,6 +22,7 @@ use crate::{
 pub(crate) struct SettleScratch {
     acked: Vec<Slot>,
     dead: Vec<Slot>,
+    pub(crate) causes: Causes,
     /// Rejected messages of a queue with a dead-letter exchange; `spent` holds those over the
     /// delivery limit.
     rejected: Vec<Slot>,
@@ -57,6 +59,7 @@ impl Engine {
             results: Vec::with_capacity(batch.items.len()),
             answer: ReplyBuilder::new(reply),
         };
+        self.pass.settle.causes.begin_step();
         let mut after = Lsn::ZERO;
         let mut rest = batch.items.as_slice();
         while let Some(first) = rest.first() {
@@ -114,7 +117,7 @@ impl Engine {
                     results.push(Ok(Millis(0)));
                     continue;
                 }
-                results.push(self.settle_one(cx.now, index, item, &mut scratch));
+                results.push(self.settle_one(cx.now, index, item, data, &mut scratch));
             }
             self.finish_settle(cx, index, &mut scratch);
         }
@@ -138,6 +141,7 @@ impl Engine {
         now: Millis,
         index: QueueIndex,
         item: &SettleItem,
+        data: &[u8],
         scratch: &mut SettleScratch,
     ) -> SettleResult {
         if let Settlement::Refused(error) = item.settlement {
@@ -171,9 +175,16 @@ impl Engine {
             {
                 queue.leases.remove(item.id);
                 scratch.spent.push(lease.slot);
+                if let Settlement::Fail { error, .. } = item.settlement
+                    && error.len > 0
+                    && queue.dead_letters.is_some()
+                {
+                    let reason = DeadLetterReason::DeliveryLimit;
+                    scratch.causes.push(lease.slot, reason, error.of(data));
+                }
             }
             Settlement::Fail {
-                error: _,
+                error,
                 retry_after_ms,
             } => {
                 let delay_ms = retry_after_ms.or_else(|| lease.reclaim.then_some(0));
@@ -182,10 +193,15 @@ impl Engine {
                         scratch.failed.push(position, due);
                         scratch.any_requeued = true;
                     }
-                    None => self.set_dead(index, lease, item.id, scratch),
+                    None => {
+                        let reason = DeadLetterReason::MaxAttempts;
+                        self.set_dead(index, lease.slot, reason, error.of(data), scratch);
+                    }
                 }
             }
-            Settlement::Reject => self.set_dead(index, lease, item.id, scratch),
+            Settlement::Reject => {
+                self.set_dead(index, lease.slot, DeadLetterReason::Rejected, &[], scratch)
+            }
             Settlement::Requeue | Settlement::Unsent { .. } => {
                 self.requeue(index, lease.slot, LeaseChange::Requeued);
                 scratch.requeued.extend(position);
@@ -252,27 +268,26 @@ impl Engine {
         self.on_settled(lease.consumer, lease.slot);
     }
 
-    /// Sends a message to the dead-letter queue or exchange, or drops it if there is neither.
-    pub(crate) fn push_dead(&self, index: QueueIndex, slot: Slot, scratch: &mut SettleScratch) {
+    /// Ends a message's lease, if it has one, and sends the message to the dead-letter queue or
+    /// exchange, or drops it if there is neither.
+    pub(crate) fn set_dead(
+        &mut self,
+        index: QueueIndex,
+        slot: Slot,
+        reason: DeadLetterReason,
+        error: &[u8],
+        scratch: &mut SettleScratch,
+    ) {
+        let queue = self.state.queues.at_mut(index);
+        queue.leases.remove(queue.state.entries.at(slot).id);
         if self.state.queues.dead_letters_of(index).is_some() {
+            scratch.causes.push(slot, reason, error);
             scratch.dead.push(slot);
         } else if self.state.queues.at(index).dead_letters.is_some() {
             scratch.rejected.push(slot);
         } else {
             scratch.acked.push(slot);
         }
-    }
-
-    /// Ends the lease and dead-letters the message.
-    fn set_dead(
-        &mut self,
-        index: QueueIndex,
-        lease: Lease,
-        id: MessageId,
-        scratch: &mut SettleScratch,
-    ) {
-        self.state.queues.at_mut(index).leases.remove(id);
-        self.push_dead(index, lease.slot, scratch);
     }
 
     pub(crate) fn finish_settle(
@@ -286,6 +301,7 @@ impl Engine {
             self.write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
         scratch.extended = Timed::default();
+        self.store_causes(cx, index, &mut scratch.causes);
         self.remove_all(cx, index, &scratch.acked);
         scratch.acked.clear();
         self.dead_letter_messages(cx, index, &scratch.rejected, Reason::Rejected);
@@ -311,6 +327,7 @@ impl Engine {
     /// Fails at most `budget` expired leases. Reclaim-grace leases end without counting a failure.
     pub(crate) fn expire_leases(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
         let mut scratch = core::mem::take(&mut self.pass.settle);
+        scratch.causes.begin_step();
         let mut any_requeued = false;
         for _ in 0..budget {
             let queue = self.state.queues.at_mut(index);
@@ -353,7 +370,13 @@ impl Engine {
                     scratch.failed.push(position, due);
                     any_requeued = true;
                 }
-                None => self.set_dead(index, lease, id, &mut scratch),
+                None => self.set_dead(
+                    index,
+                    slot,
+                    DeadLetterReason::LeaseExpired,
+                    &[],
+                    &mut scratch,
+                ),
             }
         }
         self.finish_settle(cx, index, &mut scratch);

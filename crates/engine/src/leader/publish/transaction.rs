@@ -277,7 +277,7 @@ impl Engine {
                 // `on_failure` is skipped, because its result would arrive after the commit.
                 let declared = self.state.queues.at(*index).config().amqp.is_some();
                 let item = &item.on_queue_of(declared);
-                results.push(self.settle_one(cx.now, *index, item, &mut scratch));
+                results.push(self.settle_one(cx.now, *index, item, &batch.data, &mut scratch));
             }
             self.finish_settle(cx, *index, &mut scratch);
             self.atomic.note_touched(*index);

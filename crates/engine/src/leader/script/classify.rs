@@ -100,7 +100,7 @@ pub(super) fn unreadable_try(now: Millis) -> NextTry {
 
 /// The `Classified` record under construction.
 #[derive(Debug, Default)]
-pub(super) struct ClassifiedRecord {
+pub(crate) struct ClassifiedRecord {
     record: Vec<u8>,
     count: u32,
     /// Messages with new contents, and the offsets of these in the record.
@@ -174,7 +174,7 @@ impl Engine {
         self.add_classified(cx, index, slot, entry, out);
     }
 
-    fn add_classified(
+    pub(crate) fn add_classified(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -199,7 +199,7 @@ impl Engine {
     }
 
     /// Appends the record and updates its messages' content locations.
-    pub(super) fn finish_classified(
+    pub(crate) fn finish_classified(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,

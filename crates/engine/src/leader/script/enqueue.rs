@@ -9,15 +9,16 @@ use super::replies::ReplyBuilder;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::dead_letter::causes::Causes;
 use crate::leader::delivery::moves::Move;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::{BatchItem, LastTarget, routes_of};
 use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
 use crate::{
-    CallContent, Classification, Engine, EnqueueCall, MessageId, PublishBatch, PublishError,
-    PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault, ScriptJob,
-    ScriptTask, Span,
+    CallContent, Classification, DeadLetterReason, Engine, EnqueueCall, MessageId, PublishBatch,
+    PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault,
+    ScriptJob, ScriptTask, Span,
 };
 
 /// Memory overhead per waiting message.
@@ -272,6 +273,13 @@ impl Engine {
         if let Some(to) = self.state.queues.dead_letters_of(index)
             && !slots.is_empty()
         {
+            let (queue, mut causes) = (self.state.queues.at(index), Causes::default());
+            for slot in &slots {
+                let parked = queue.parking.get(queue.entries.at(*slot).position);
+                let error = parked.map_or("", |it| &it.error);
+                causes.push(*slot, DeadLetterReason::Unclassified, error.as_bytes());
+            }
+            self.store_causes(cx, index, &mut causes);
             let how = Move {
                 from: index,
                 to,

@@ -10,8 +10,8 @@ use crate::leader::delivery::settle::SettleScratch;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
-    Decision, Engine, FailureCall, Millis, QueueId, ScriptFault, ScriptOutcome, ScriptTask,
-    SettleError,
+    DeadLetterReason, Decision, Engine, FailureCall, FailureReason, Millis, QueueId, ScriptFault,
+    ScriptOutcome, ScriptTask, SettleError,
 };
 
 impl Engine {
@@ -73,6 +73,7 @@ impl Engine {
         results: Vec<Result<Option<Decision>, ScriptFault>>,
     ) {
         let mut scratch = core::mem::take(&mut self.pass.settle);
+        scratch.causes.begin_step();
         let mut results = results.into_iter();
         let mut deferred_replies = Vec::new();
         for item in items {
@@ -127,9 +128,14 @@ impl Engine {
             }
             Some(Decision::DeadLetter) => None,
         };
+        let reason = match (decision, failing.reason) {
+            (Some(_), _) => DeadLetterReason::OnFailure,
+            (None, FailureReason::Nack) => DeadLetterReason::MaxAttempts,
+            (None, FailureReason::LeaseExpired) => DeadLetterReason::LeaseExpired,
+        };
         match due {
             Some(due) => scratch.push_failed(position, due),
-            None => self.push_dead(index, slot, scratch),
+            None => self.set_dead(index, slot, reason, &failing.error, scratch),
         }
         true
     }

@@ -189,18 +189,34 @@ impl QueueState {
             entry.flags = entry.flags.with(Flags::DEDUP);
             self.dedup.insert(key, old.id);
         }
-        let Some((_, content)) = fields.content else {
-            return;
-        };
+        if let Some((_, content)) = fields.content {
+            self.replace_content(slot, content, segments);
+        }
+    }
+
+    pub(in crate::state) fn rewrite(
+        &mut self,
+        slot: Slot,
+        content: &[u8],
+        segments: &mut SegmentRefs,
+    ) {
+        self.preserve(slot);
+        let entry = self.entries.at_mut(slot);
+        entry.flags = entry.flags.with(Flags::ATTRIBUTES);
+        self.replace_content(slot, content, segments);
+    }
+
+    fn replace_content(&mut self, slot: Slot, content: &[u8], segments: &mut SegmentRefs) {
+        let old = *self.entries.at(slot);
         let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
         self.bytes = self.bytes - u64::from(old.len) + u64::from(len);
-        if is_transient {
+        if old.flags.has(Flags::TRANSIENT) {
             self.drop_body(&old);
             self.entries.at_mut(slot).len = len;
             self.keep_body(slot, &Bytes::copy_from_slice(content));
         } else {
             segments.remove(old.at, old.len);
-            entry.len = len;
+            self.entries.at_mut(slot).len = len;
         }
     }
 
