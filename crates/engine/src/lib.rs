@@ -63,6 +63,8 @@ pub use api::meter::{Meter, Reading};
 pub use api::output::{
     DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
 };
+pub use api::parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
+pub use api::parameter::{ParameterKey, VhostMetadata};
 pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
 pub use api::publish::{PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
 pub use api::queue_config::{
@@ -85,6 +87,7 @@ pub use api::subscribe::{
     Take,
 };
 pub use api::throttle::{MissingThrottleKey, ThrottleSpec};
+pub use api::throttle_args::{ThrottleArgumentError, parse_throttles};
 pub use api::throttle_limit::ThrottleLimit;
 pub use api::throttle_stats::{BucketStats, ThrottleNotFound, ThrottleStats, ThrottleSummary};
 pub use api::topology::{

@@ -1,23 +1,11 @@
 //! Parses consumer arguments from AMQP field tables.
 //!
 //! `x-priority` is a number; higher is served first. `x-consumer-timeout` is the time in
-//! milliseconds to settle a delivery. `x-throttles` is an array of tables, one per throttle:
-//!
-//! ```text
-//! { "name": text, "key": [header name, ...], "max_deliveries": n, "window_ms": n,
-//!   "when_key_missing": "shared" | "unthrottled" }
-//! ```
-//!
-//! For several limits, use `limits`: an array of tables with `max_deliveries` and `window_ms`. The
-//! engine checks that the values are consistent.
+//! milliseconds to settle a delivery. The engine parses and validates `x-throttles`.
 
-use tanda_engine::{KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
+use tanda_engine::{ThrottleArgumentError, ThrottleSpec, parse_throttles};
 use tanda_wire::amqp::{Table, Value};
-
 use tanda_wire::cursor::DecodeError;
-
-/// Bounds parsing; the engine rejects more anyway.
-const THROTTLES_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ArgumentError {
@@ -79,106 +67,10 @@ pub(crate) fn throttles(arguments: Table<'_>) -> Result<Vec<ThrottleSpec>, Argum
     let Some(value) = value else {
         return Ok(Vec::new());
     };
-    let Value::Array(items) = value else {
-        return Err(invalid("it must be an array of tables"));
-    };
-    let mut specs = Vec::new();
-    for item in items {
-        let item = item?;
-        let Value::Table(table) = item.value else {
-            return Err(invalid("it must be an array of tables"));
-        };
-        if specs.len() == THROTTLES_MAX {
-            return Err(invalid("too many throttles"));
+    parse_throttles(value).map_err(|error| match error {
+        ThrottleArgumentError::Layout(error) => ArgumentError::Layout(error),
+        ThrottleArgumentError::Invalid(reason) => {
+            ArgumentError::Invalid(format!("invalid arg 'x-throttles': {reason}"))
         }
-        specs.push(spec(table)?);
-    }
-    Ok(specs)
-}
-
-fn spec(table: Table<'_>) -> Result<ThrottleSpec, ArgumentError> {
-    let name = text(table.find(b"name")?).ok_or_else(|| invalid("each throttle needs a name"))?;
-    let missing = match text(table.find(b"when_key_missing")?).as_deref() {
-        None | Some("shared") => MissingThrottleKey::SharedBucket,
-        Some("unthrottled") => MissingThrottleKey::Unthrottled,
-        Some(_) => {
-            return Err(invalid(
-                "when_key_missing must be \"shared\" or \"unthrottled\"",
-            ));
-        }
-    };
-    let mut limits = Vec::new();
-    if let Some(value) = table.find(b"limits")? {
-        for table in tables(value)? {
-            limits.push(limit(table)?);
-        }
-    } else {
-        limits.push(limit(table)?);
-    }
-    let mut key = Vec::new();
-    match table.find(b"key")? {
-        None => {}
-        Some(Value::Array(names)) => {
-            for item in names {
-                let item = item?;
-                key.push(part(Some(item.value))?);
-            }
-        }
-        Some(value) => key.push(part(Some(value))?),
-    }
-    Ok(ThrottleSpec {
-        name,
-        limits,
-        key,
-        missing,
     })
-}
-
-fn part(value: Option<Value<'_>>) -> Result<KeyPart, ArgumentError> {
-    let name = text(value).ok_or_else(|| invalid("key must be an array of header names"))?;
-    Ok(KeyPart {
-        kind: KeyKind::Header,
-        name,
-    })
-}
-
-fn tables(value: Value<'_>) -> Result<Vec<Table<'_>>, ArgumentError> {
-    let Value::Array(items) = value else {
-        return Err(invalid("limits must be an array of tables"));
-    };
-    let mut tables = Vec::new();
-    for item in items {
-        let item = item?;
-        let Value::Table(table) = item.value else {
-            return Err(invalid("limits must be an array of tables"));
-        };
-        if tables.len() == THROTTLES_MAX {
-            return Err(invalid("too many limits"));
-        }
-        tables.push(table);
-    }
-    Ok(tables)
-}
-
-fn limit(table: Table<'_>) -> Result<ThrottleLimit, ArgumentError> {
-    let number = |key: &[u8]| -> Result<Option<u64>, ArgumentError> {
-        let value = table.find(key)?.and_then(|value| value.as_i64());
-        Ok(value.and_then(|number| u64::try_from(number).ok()))
-    };
-    match (number(b"max_deliveries")?, number(b"window_ms")?) {
-        (Some(max_deliveries), Some(window_ms)) => Ok(ThrottleLimit {
-            window_ms,
-            max_deliveries,
-        }),
-        _ => Err(invalid("a limit needs max_deliveries and window_ms")),
-    }
-}
-
-fn text(value: Option<Value<'_>>) -> Option<String> {
-    let bytes = value?.as_long_string()?;
-    core::str::from_utf8(bytes).ok().map(str::to_owned)
-}
-
-fn invalid(reason: &str) -> ArgumentError {
-    ArgumentError::Invalid(format!("invalid arg 'x-throttles': {reason}"))
 }

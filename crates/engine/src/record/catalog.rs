@@ -1,6 +1,7 @@
 //! Records that change the catalog: everything but messages, key-value data and throttles.
 
 use super::api_keys::ApiKeyRecord;
+use super::parameter::ParameterRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
 use super::topology::{TopologyRecord, put_exchanges, read_exchanges};
@@ -34,6 +35,7 @@ pub(crate) enum CatalogRecord {
     ApiKey(ApiKeyRecord),
     User(UserRecord),
     Topology(TopologyRecord),
+    Parameter(ParameterRecord),
 }
 
 impl CatalogRecord {
@@ -44,6 +46,7 @@ impl CatalogRecord {
             Self::ApiKey(record) => record.encode(out, now),
             Self::User(record) => record.encode(out, now),
             Self::Topology(record) => record.encode(out, now),
+            Self::Parameter(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
                 dead_letters,
@@ -125,6 +128,7 @@ impl CatalogRecord {
             Kind::Vhost => Self::Topology(TopologyRecord::decode_vhost(reader)?),
             Kind::Exchange => Self::Topology(TopologyRecord::decode_exchange(reader)?),
             Kind::Binding => Self::Topology(TopologyRecord::decode_binding(reader)?),
+            Kind::Parameter => Self::Parameter(ParameterRecord::decode(reader)?),
             kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
         })
     }
@@ -139,6 +143,12 @@ impl From<ApiKeyRecord> for CatalogRecord {
 impl From<UserRecord> for CatalogRecord {
     fn from(record: UserRecord) -> Self {
         Self::User(record)
+    }
+}
+
+impl From<ParameterRecord> for CatalogRecord {
+    fn from(record: ParameterRecord) -> Self {
+        Self::Parameter(record)
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod image;
+pub(crate) mod parameter;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod reader;
@@ -83,6 +84,8 @@ pub(crate) enum Kind {
     Atomic = 27,
     /// Changes to a virtual host's key-value store.
     Keys = tanda_kv::RECORD_KIND,
+    /// A policy or another parameter was set or cleared.
+    Parameter = 29,
 }
 
 impl Kind {
@@ -116,6 +119,7 @@ impl Kind {
             26 => Self::Permission,
             27 => Self::Atomic,
             tanda_kv::RECORD_KIND => Self::Keys,
+            29 => Self::Parameter,
             _ => return None,
         })
     }

@@ -198,6 +198,7 @@ impl Replica {
             | Kind::Permission
             | Kind::Vhost
             | Kind::Exchange
+            | Kind::Parameter
             | Kind::Binding => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;

@@ -9,6 +9,7 @@
 
 pub(crate) mod api_keys;
 pub(crate) mod messages;
+pub(crate) mod parameters;
 pub(crate) mod queue;
 pub(crate) mod queues;
 pub(crate) mod settings;
@@ -20,6 +21,7 @@ use tanda_kv::Keyspaces;
 
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
+use self::parameters::Parameters;
 use self::queue::entries::{NIL, Slot};
 use self::queues::{QueueRole, Queues};
 use self::settings::Settings;
@@ -36,6 +38,7 @@ use crate::{EngineConfig, Lsn, ReplayError};
 pub(crate) struct State<Q> {
     pub(crate) queues: Queues<Q>,
     pub(crate) settings: Settings,
+    pub(crate) parameters: Parameters,
     pub(crate) api_keys: ApiKeys,
     pub(crate) users: Users,
     pub(crate) topology: Topology,
@@ -55,6 +58,7 @@ impl<Q: QueueRole> State<Q> {
         Self {
             queues: Queues::new(config),
             settings: Settings::default(),
+            parameters: Parameters::default(),
             api_keys: ApiKeys::new(&hasher),
             users: Users::new(),
             topology: Topology::new(&hasher),
@@ -98,8 +102,10 @@ impl<Q: QueueRole> State<Q> {
                 }
                 if let Some(deleted_vhost) = self.topology.apply(record) {
                     self.users.forget_vhost(&deleted_vhost);
+                    self.forget_lost_parameters();
                 }
             }
+            CatalogRecord::Parameter(record) => self.parameters.apply(record),
             CatalogRecord::Config { key, value } => self.settings.set(key, value),
             CatalogRecord::Shard {
                 next_queue_id,
@@ -110,6 +116,11 @@ impl<Q: QueueRole> State<Q> {
                 self.settings.set_rebalancing(rebalancing, pause_ends_at);
             }
         }
+    }
+
+    fn forget_lost_parameters(&mut self) {
+        self.parameters
+            .retain_vhosts(|vhost| self.topology.vhost_name(vhost).is_some());
     }
 
     /// Checks the state that replay produced, and repairs references to records that a salvaged
@@ -125,6 +136,7 @@ impl<Q: QueueRole> State<Q> {
         }
         self.topology
             .forget_lost(|id, vhost| self.queues.can_be_bound(id, vhost));
+        self.forget_lost_parameters();
         self.keyspaces.start(end)
     }
 
@@ -133,6 +145,7 @@ impl<Q: QueueRole> State<Q> {
         State {
             queues: self.queues.into_role(),
             settings: self.settings,
+            parameters: self.parameters,
             api_keys: self.api_keys,
             users: self.users,
             topology: self.topology,
@@ -143,6 +156,7 @@ impl<Q: QueueRole> State<Q> {
     /// Approximate memory of everything but the queues.
     pub(crate) fn catalog_bytes(&self) -> usize {
         self.settings.memory_bytes()
+            + self.parameters.memory_bytes()
             + self.api_keys.memory_bytes()
             + self.users.memory_bytes()
             + self.topology.memory_bytes()
@@ -152,6 +166,8 @@ impl<Q: QueueRole> State<Q> {
     pub(crate) fn assert_invariants(&self) {
         self.api_keys.assert_invariants();
         self.users.assert_invariants();
+        self.parameters
+            .assert_invariants(|vhost| self.topology.vhost_name(vhost).is_some());
         self.keyspaces.assert_invariants();
         self.topology
             .assert_invariants(|id, vhost| self.queues.can_be_bound(id, vhost));

@@ -16,8 +16,9 @@ use super::settings::Settings;
 use super::topology::snapshot::Cursor;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
+use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
-use crate::{ApiKeyId, Lsn, Millis, QueueId};
+use crate::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
 
 /// A snapshot in progress.
 #[derive(Debug)]
@@ -40,6 +41,8 @@ enum Stage {
     /// API keys after this one.
     ApiKeys(ApiKeyId),
     Topology(Cursor),
+    /// Parameters after this one.
+    Parameters(Option<ParameterKey>),
     /// Users after this one.
     Users(Option<Arc<str>>),
     Keyspaces(tanda_kv::SnapshotCursor),
@@ -101,7 +104,11 @@ impl SnapshotProgress {
                     let mut budget = left.saturating_add(1);
                     let next = cursor.advance(&state.topology, &mut budget, encoder(now, out));
                     left = left.min(budget);
-                    next.map_or(Stage::Users(None), Stage::Topology)
+                    next.map_or(Stage::Parameters(None), Stage::Topology)
+                }
+                Stage::Parameters(after) => {
+                    let record = state.parameters.record_after(after);
+                    record.map_or(Stage::Users(None), |it| self.parameter(it, &mut left, out))
                 }
                 Stage::Users(after) => {
                     match state.users.snapshot(after.as_deref(), encoder(now, out)) {
@@ -152,6 +159,15 @@ impl SnapshotProgress {
         last.map_or(Stage::ApiKeyCounters, |key| {
             Stage::Config(Some(key.clone()))
         })
+    }
+
+    fn parameter(&self, it: ParameterRecord, left: &mut usize, out: &mut Vec<Vec<u8>>) -> Stage {
+        let next = Stage::Parameters(Some(it.key.clone()));
+        let record = CatalogRecord::Parameter(it).to_bytes(self.now);
+        // A value may be as large as a thousand message images.
+        *left = left.saturating_sub(record.len() / 64);
+        out.push(record);
+        next
     }
 
     fn queue<Q: QueueRole>(

@@ -8,6 +8,7 @@ use super::api_keys::ApiKeyAdmin;
 use super::bindings::BindingAdmin;
 use super::cluster::ClusterAdmin;
 use super::exchanges::ExchangeAdmin;
+use super::parameters::ParameterAdmin;
 use super::runtime_config::ConfigAdmin;
 use super::users::UserAdmin;
 use super::vhosts::VhostAdmin;
@@ -83,7 +84,7 @@ impl Engine {
     }
 
     /// Commits a decision's records and returns its reply.
-    pub(super) fn execute<T>(&mut self, cx: &mut Cx<'_>, decision: Decision<T>) -> T {
+    pub(crate) fn execute<T>(&mut self, cx: &mut Cx<'_>, decision: Decision<T>) -> T {
         for record in decision.records {
             let CatalogRecord::Topology(change) = &record else {
                 self.commit(cx, record);
@@ -97,7 +98,7 @@ impl Engine {
         decision.reply
     }
 
-    pub(super) fn try_execute<T, E>(
+    pub(crate) fn try_execute<T, E>(
         &mut self,
         cx: &mut Cx<'_>,
         decision: Result<Decision<T>, E>,
@@ -200,7 +201,7 @@ impl Engine {
                 let topology = &self.state.topology;
                 self.routes.traffic.on_vhost_deleted(topology, *vhost);
             }
-            CatalogRecord::Topology(_) => {}
+            CatalogRecord::Topology(_) | CatalogRecord::Parameter(_) => {}
             CatalogRecord::Queue(_)
             | CatalogRecord::Config { .. }
             | CatalogRecord::Shard { .. }
@@ -227,7 +228,7 @@ impl Engine {
         }
     }
 
-    pub(super) const fn vhost_admin(&self) -> VhostAdmin<'_> {
+    pub(crate) const fn vhost_admin(&self) -> VhostAdmin<'_> {
         VhostAdmin {
             topology: &self.state.topology,
             limits: &self.config.limits,
@@ -249,6 +250,14 @@ impl Engine {
             topology: &self.state.topology,
             queues: &self.state.queues,
             limits: &self.config.limits,
+            space: self.space,
+        }
+    }
+
+    pub(crate) const fn parameter_admin(&self) -> ParameterAdmin<'_> {
+        ParameterAdmin {
+            parameters: &self.state.parameters,
+            topology: &self.state.topology,
             space: self.space,
         }
     }

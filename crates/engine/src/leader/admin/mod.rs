@@ -9,8 +9,8 @@ pub(crate) mod exchanges;
 pub(crate) mod find;
 pub(crate) mod inspect;
 pub(crate) mod jobs;
+pub(crate) mod parameters;
 pub(crate) mod runtime_config;
-
 pub(crate) mod users;
 pub(crate) mod validate;
 pub(crate) mod vhosts;

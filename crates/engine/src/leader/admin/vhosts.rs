@@ -7,7 +7,7 @@ use crate::state::topology::Topology;
 use crate::state::topology::exchange::NAME_BYTES_MAX;
 use crate::{Limits, TopologyCode, TopologyError, VhostId, VhostInfo};
 
-pub(super) struct VhostAdmin<'a> {
+pub(crate) struct VhostAdmin<'a> {
     pub(super) topology: &'a Topology,
     pub(super) limits: &'a Limits,
     pub(super) space: Space,
@@ -19,7 +19,7 @@ impl VhostAdmin<'_> {
         found.ok_or_else(|| not_found(name))
     }
 
-    pub(super) fn list(&self) -> Vec<VhostInfo> {
+    pub(crate) fn list(&self) -> Vec<VhostInfo> {
         let all = self.topology.vhosts().iter();
         let mut all: Vec<_> = all
             .map(|(id, name)| VhostInfo {

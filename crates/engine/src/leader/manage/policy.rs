@@ -1,9 +1,52 @@
 //! Policies and other parameters.
 
 use crate::leader::Cx;
-use crate::manage::policy::Request;
+use crate::manage::policy::{ClearPolicy, ListPolicies, Reply, Request, SetPolicy};
 use crate::{Engine, ReplyTo};
 
-pub(super) fn handle(_engine: &mut Engine, _cx: &mut Cx<'_>, _to: ReplyTo, request: Request) {
-    match request {}
+pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+    let admin = engine.parameter_admin();
+    let reply = match request {
+        Request::SetPolicy(SetPolicy {
+            vhost,
+            kind,
+            policy,
+        }) => {
+            let decision =
+                (policy.check(kind)).and_then(|()| admin.set_policy(vhost, kind, &policy));
+            Reply::SetPolicy(engine.try_execute(cx, decision))
+        }
+        Request::ClearPolicy(ClearPolicy { vhost, kind, name }) => {
+            let decision = admin.clear(kind.key(vhost, &name));
+            Reply::ClearPolicy(engine.execute(cx, decision))
+        }
+        Request::ListPolicies(ListPolicies { vhost, kind }) => {
+            let all = engine.state.parameters.policies();
+            let selected = all.filter(|it| it.1 == kind && vhost.is_none_or(|id| id == it.0));
+            Reply::ListPolicies(selected.map(|(id, _, policy)| (id, policy)).collect())
+        }
+        Request::SetVhostMetadata(it) => {
+            let decision = admin.set_metadata(it.vhost, &it.metadata);
+            Reply::SetVhostMetadata(engine.try_execute(cx, decision).map(drop))
+        }
+        Request::ListVhostMetadata(_) => {
+            let all = engine.vhost_admin().list().into_iter();
+            let all = all.map(|vhost| {
+                let metadata = engine.state.parameters.metadata(vhost.id);
+                (vhost, metadata)
+            });
+            Reply::ListVhostMetadata(all.collect())
+        }
+        Request::SetParameter(it) => {
+            let decision = admin.set(it.key, it.value);
+            Reply::SetParameter(engine.try_execute(cx, decision))
+        }
+        Request::ClearParameter(it) if it.key.is_reserved() => Reply::ClearParameter(false),
+        Request::ClearParameter(it) => {
+            let decision = admin.clear(it.key);
+            Reply::ClearParameter(engine.execute(cx, decision))
+        }
+        Request::ListParameters(it) => Reply::ListParameters(admin.list(it.vhost)),
+    };
+    engine.answer(cx, to, reply.into());
 }

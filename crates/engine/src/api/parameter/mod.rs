@@ -1,0 +1,47 @@
+//! Parameters: policies, virtual host metadata and values that the engine only stores.
+
+pub(crate) mod definition;
+pub(crate) mod pattern;
+pub(crate) mod policy;
+
+use crate::{QueueKind, VhostId};
+
+/// The component that holds a virtual host's metadata, under the empty name.
+pub(crate) const VHOST_COMPONENT: &str = "vhost";
+
+/// Identifies a parameter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ParameterKey {
+    /// The virtual host, with which the parameter is deleted; `None` for a global parameter.
+    pub vhost: Option<VhostId>,
+    /// The feature that the parameter belongs to; empty for a global parameter.
+    pub component: String,
+    /// The name.
+    pub name: String,
+}
+
+impl ParameterKey {
+    pub(crate) fn of_metadata(vhost: VhostId) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: VHOST_COMPONENT.to_owned(),
+            name: String::new(),
+        }
+    }
+
+    /// Whether the engine interprets the value, which then has typed requests.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.component == VHOST_COMPONENT || policy::PolicyKind::of(self).is_some()
+    }
+}
+
+/// A virtual host's description and defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VhostMetadata {
+    /// Free text.
+    pub description: String,
+    /// Free labels.
+    pub tags: Vec<String>,
+    /// The type of queues that are declared without `x-queue-type`; `None` = classic.
+    pub default_queue_type: Option<QueueKind>,
+}

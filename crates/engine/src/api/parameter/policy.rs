@@ -1,0 +1,163 @@
+//! Policies, which set the options of all queues and exchanges whose names match a pattern.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::definition::Definition;
+use super::pattern::Pattern;
+use crate::api::policy::arguments::refused;
+use crate::{ParameterKey, TopologyError, VhostId};
+
+const NAME_BYTES_MAX: usize = 255;
+
+/// A policy or an operator policy.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// The name, unique in its virtual host and kind.
+    pub name: String,
+    /// A regular expression that may match anywhere in the name of a queue or exchange.
+    pub pattern: String,
+    /// The objects that the policy can match.
+    pub apply_to: ApplyTo,
+    /// Of the matching policies, only the one with the highest priority applies.
+    pub priority: i64,
+    /// The keys and values: an AMQP field table without its length prefix.
+    pub definition: Bytes,
+}
+
+impl Policy {
+    /// Validates the policy by itself.
+    ///
+    /// # Errors
+    /// The name, the pattern, a key or a value is invalid.
+    pub fn check(&self, kind: PolicyKind) -> Result<(), TopologyError> {
+        self.compile(kind).map(drop)
+    }
+
+    /// The keys that Tanda accepts for compatibility with RabbitMQ and does not use.
+    #[must_use]
+    pub fn keys_without_effect(&self) -> Vec<&'static str> {
+        let definition = Definition::parse(&self.definition, PolicyKind::Regular);
+        definition.map(|it| it.unused_keys()).unwrap_or_default()
+    }
+
+    pub(crate) fn compile(&self, kind: PolicyKind) -> Result<(Pattern, Definition), TopologyError> {
+        let len = self.name.len();
+        if len == 0 || len > NAME_BYTES_MAX {
+            return Err(refused(format!(
+                "a policy name must have 1 to {NAME_BYTES_MAX} bytes, but this one has {len}"
+            )));
+        }
+        let invalid = |problem| self.invalid(kind, problem);
+        if kind == PolicyKind::Operator && self.apply_to == ApplyTo::Exchanges {
+            let problem = "it cannot apply to exchanges; use a policy instead";
+            return Err(invalid(problem.to_owned()));
+        }
+        Ok((
+            Pattern::new(&self.pattern).map_err(invalid)?,
+            Definition::parse(&self.definition, kind).map_err(invalid)?,
+        ))
+    }
+
+    pub(crate) fn invalid(&self, kind: PolicyKind, problem: String) -> TopologyError {
+        let kind = kind.component().replace('_', " ");
+        refused(format!("invalid {kind} '{}': {problem}", self.name))
+    }
+}
+
+/// Whether a policy belongs to the users of a virtual host or to its operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PolicyKind {
+    /// A policy.
+    Regular,
+    /// An operator policy, which caps the limits of policies and arguments.
+    Operator,
+}
+
+impl PolicyKind {
+    pub(crate) fn of(key: &ParameterKey) -> Option<Self> {
+        let mut both = [Self::Regular, Self::Operator].into_iter();
+        both.find(|kind| kind.component() == key.component)
+    }
+
+    pub(crate) fn key(self, vhost: VhostId, name: &str) -> ParameterKey {
+        ParameterKey {
+            vhost: Some(vhost),
+            component: self.component().to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    const fn component(self) -> &'static str {
+        match self {
+            Self::Regular => "policy",
+            Self::Operator => "operator_policy",
+        }
+    }
+}
+
+/// The objects that a policy can match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ApplyTo {
+    /// Queues and exchanges.
+    #[default]
+    All,
+    /// Exchanges.
+    Exchanges,
+    /// Queues of every type.
+    Queues,
+    /// Classic queues, and queues created through Fila.
+    ClassicQueues,
+    /// Quorum queues.
+    QuorumQueues,
+    /// Streams, which Tanda does not have.
+    Streams,
+}
+
+impl ApplyTo {
+    /// All values.
+    pub const ALL: [Self; 6] = [
+        Self::All,
+        Self::Exchanges,
+        Self::Queues,
+        Self::ClassicQueues,
+        Self::QuorumQueues,
+        Self::Streams,
+    ];
+
+    /// The value of `apply-to`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::All => "all",
+            Self::Exchanges => "exchanges",
+            Self::Queues => "queues",
+            Self::ClassicQueues => "classic_queues",
+            Self::QuorumQueues => "quorum_queues",
+            Self::Streams => "streams",
+        }
+    }
+
+    /// Parses a value of `apply-to`.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
+}
+
+/// The policies of one queue or exchange. The default means that none matches.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AppliedPolicy {
+    /// The name of the policy.
+    pub policy: Option<Arc<str>>,
+    /// The name of the operator policy.
+    pub operator_policy: Option<Arc<str>>,
+    /// Both definitions merged: an AMQP field table without its length prefix.
+    pub definition: Bytes,
+    /// Keys whose change cannot take effect yet: `ordering-key` until the queue is empty, and
+    /// `throttles` while a consumer declares the same name with another key.
+    pub pending: Vec<&'static str>,
+    /// Keys that do not apply to this object, or that one of its arguments overrides.
+    pub without_effect: Vec<&'static str>,
+}

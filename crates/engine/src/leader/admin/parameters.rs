@@ -1,0 +1,133 @@
+//! Validates changes to the parameter store.
+
+use bytes::Bytes;
+
+use super::catalog::Decision;
+use crate::api::policy::arguments::refused;
+use crate::leader::Space;
+use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy};
+use crate::state::parameters::Parameters;
+use crate::state::topology::Topology;
+use crate::{
+    ParameterKey, Policy, PolicyKind, TopologyCode, TopologyError, VhostId, VhostMetadata,
+};
+
+const NAME_BYTES_MAX: usize = 255;
+const VALUE_BYTES_MAX: usize = 64 << 10;
+/// Per virtual host, and for the global parameters, so that one cannot use up the store.
+const SCOPE_PARAMETERS_MAX: usize = 1_000;
+const SCOPE_BYTES_MAX: usize = 2 << 20;
+const PARAMETERS_MAX: usize = 20_000;
+const PARAMETER_BYTES_MAX: usize = 64 << 20;
+
+pub(crate) struct ParameterAdmin<'a> {
+    pub(super) parameters: &'a Parameters,
+    pub(super) topology: &'a Topology,
+    pub(super) space: Space,
+}
+
+/// The reply says whether the parameter is new.
+type Stored = Result<Decision<bool>, TopologyError>;
+
+impl ParameterAdmin<'_> {
+    /// Stores a valid policy. A full broker accepts it too, since a limit may end the shortage.
+    pub(crate) fn set_policy(&self, vhost: VhostId, kind: PolicyKind, policy: &Policy) -> Stored {
+        self.put(kind.key(vhost, &policy.name), encode_policy(policy))
+    }
+
+    pub(crate) fn set_metadata(&self, vhost: VhostId, metadata: &VhostMetadata) -> Stored {
+        self.check_space()?;
+        self.put(ParameterKey::of_metadata(vhost), encode_metadata(metadata))
+    }
+
+    pub(crate) fn set(&self, key: ParameterKey, value: String) -> Stored {
+        let (component, name) = (key.component.len(), key.name.len());
+        if name == 0 || name.max(component) > NAME_BYTES_MAX {
+            return Err(refused(format!(
+                "a parameter needs a name of 1 to {NAME_BYTES_MAX} bytes and a component of at \
+                 most as many, but they have {name} and {component}"
+            )));
+        }
+        if key.is_reserved() {
+            return Err(refused(format!(
+                "the component '{}' is reserved; set a policy or update the virtual host instead",
+                key.component
+            )));
+        }
+        self.check_space()?;
+        self.put(key, value.into())
+    }
+
+    /// The reply says whether the parameter existed.
+    pub(crate) fn clear(&self, key: ParameterKey) -> Decision<bool> {
+        if self.parameters.get(&key).is_none() {
+            return Decision::unchanged(false);
+        }
+        Decision::new([ParameterRecord { key, value: None }], true)
+    }
+
+    pub(crate) fn list(&self, vhost: Option<VhostId>) -> Vec<(ParameterKey, String)> {
+        let all = self.parameters.of(vhost);
+        all.filter(|(key, _)| !key.is_reserved())
+            .map(|(key, value)| (key.clone(), String::from_utf8_lossy(value).into_owned()))
+            .collect()
+    }
+
+    fn check_space(&self) -> Result<(), TopologyError> {
+        if self.space.is_full {
+            let text = self.space.shortage.to_owned();
+            return Err(TopologyError::new(TopologyCode::Storage, text));
+        }
+        Ok(())
+    }
+
+    fn put(&self, key: ParameterKey, value: Bytes) -> Stored {
+        if (key.vhost).is_some_and(|vhost| self.topology.vhost_name(vhost).is_none()) {
+            let text = "the virtual host no longer exists".to_owned();
+            return Err(TopologyError::new(TopologyCode::NotFound, text));
+        }
+        let len = value.len();
+        if len > VALUE_BYTES_MAX {
+            return Err(refused(format!(
+                "a parameter may have at most {VALUE_BYTES_MAX} bytes, but this one has {len}"
+            )));
+        }
+        let old = self.parameters.get(&key);
+        if old == Some(&value) {
+            return Ok(Decision::unchanged(false));
+        }
+        let (is_new, growth) = (old.is_none(), len.saturating_sub(old.map_or(0, Bytes::len)));
+        let scope = || self.parameters.of(key.vhost).map(|(_, value)| value.len());
+        let (count, bytes) = (scope().count(), scope().sum::<usize>());
+        let all = self.parameters;
+        let limits = [
+            (
+                count,
+                usize::from(is_new),
+                SCOPE_PARAMETERS_MAX,
+                "per virtual host",
+            ),
+            (bytes, growth, SCOPE_BYTES_MAX, "bytes per virtual host"),
+            (all.len(), usize::from(is_new), PARAMETERS_MAX, "in all"),
+            (
+                all.memory_bytes(),
+                growth,
+                PARAMETER_BYTES_MAX,
+                "bytes in all",
+            ),
+        ];
+        let mut limits = limits.into_iter();
+        if let Some((.., max, what)) =
+            limits.find(|(used, more, max, _)| *more > 0 && used + more > *max)
+        {
+            let text = format!(
+                "cannot store '{}': policies and parameters are limited to {max} {what}; delete \
+                 some first",
+                key.name
+            );
+            return Err(TopologyError::new(TopologyCode::ResourceError, text));
+        }
+        let value = Some(value);
+        Ok(Decision::new([ParameterRecord { key, value }], is_new))
+    }
+}

@@ -1,0 +1,103 @@
+//! The `Parameter` record, and the values of the components that the engine interprets
+//! (docs/formats/records.md).
+
+use bytes::Bytes;
+
+use super::reader::Reader;
+use super::{Kind, begin, put_long, put_short};
+use crate::{
+    ApplyTo, Millis, ParameterKey, Policy, QueueId, QueueKind, ReplayError, VhostId, VhostMetadata,
+};
+
+const HAS_VHOST: u8 = 1;
+const HAS_VALUE: u8 = 2;
+
+/// A parameter was set, or cleared with `None`.
+#[derive(Clone, Debug)]
+pub(crate) struct ParameterRecord {
+    pub(crate) key: ParameterKey,
+    pub(crate) value: Option<Bytes>,
+}
+
+impl ParameterRecord {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>, now: Millis) {
+        begin(out, Kind::Parameter, QueueId(0), now);
+        let vhost = self.key.vhost;
+        out.push(vhost.map_or(0, |_| HAS_VHOST) | self.value.as_ref().map_or(0, |_| HAS_VALUE));
+        if let Some(vhost) = vhost {
+            out.extend_from_slice(&vhost.0.to_be_bytes());
+        }
+        put_short(out, self.key.component.as_bytes());
+        put_short(out, self.key.name.as_bytes());
+        if let Some(value) = &self.value {
+            put_long(out, value);
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+        let flags = reader.u8()?;
+        if flags & !(HAS_VHOST | HAS_VALUE) != 0 {
+            return Err(reader.problem(&format!("flags {flags} of a parameter are unknown")));
+        }
+        let vhost = (flags & HAS_VHOST != 0).then(|| reader.u32());
+        let key = ParameterKey {
+            vhost: vhost.transpose()?.map(VhostId),
+            component: reader.short()?.to_owned(),
+            name: reader.short()?.to_owned(),
+        };
+        let value = (flags & HAS_VALUE != 0).then(|| reader.long_bytes());
+        let value = value.transpose()?.map(Bytes::copy_from_slice);
+        Ok(Self { key, value })
+    }
+}
+
+pub(crate) fn encode_policy(policy: &Policy) -> Bytes {
+    let mut out = Vec::new();
+    put_short(&mut out, policy.pattern.as_bytes());
+    put_short(&mut out, policy.apply_to.name().as_bytes());
+    out.extend_from_slice(&policy.priority.to_be_bytes());
+    put_long(&mut out, &policy.definition);
+    out.into()
+}
+
+pub(crate) fn decode_policy(name: &str, value: &Bytes) -> Option<Policy> {
+    let mut reader = Reader::new(value);
+    Some(Policy {
+        name: name.to_owned(),
+        pattern: reader.short().ok()?.to_owned(),
+        apply_to: ApplyTo::from_name(reader.short().ok()?)?,
+        priority: reader.u64().ok()?.cast_signed(),
+        definition: value.slice_ref(reader.long_bytes().ok()?),
+    })
+}
+
+pub(crate) fn encode_metadata(metadata: &VhostMetadata) -> Bytes {
+    let mut out = vec![match metadata.default_queue_type {
+        None => 0,
+        Some(QueueKind::Classic) => 1,
+        Some(QueueKind::Quorum) => 2,
+    }];
+    put_long(&mut out, metadata.description.as_bytes());
+    out.extend_from_slice(&(metadata.tags.len() as u64).to_be_bytes());
+    for tag in &metadata.tags {
+        put_long(&mut out, tag.as_bytes());
+    }
+    out.into()
+}
+
+pub(crate) fn decode_metadata(value: &[u8]) -> Option<VhostMetadata> {
+    let mut reader = Reader::new(value);
+    let default_queue_type = match reader.u8().ok()? {
+        0 => None,
+        1 => Some(QueueKind::Classic),
+        2 => Some(QueueKind::Quorum),
+        _ => return None,
+    };
+    let description = reader.long().ok()?.to_owned();
+    let tags = (0..reader.u64().ok()?).map(|_| reader.long().ok().map(str::to_owned));
+    Some(VhostMetadata {
+        description,
+        tags: tags.collect::<Option<_>>()?,
+        default_queue_type,
+    })
+}

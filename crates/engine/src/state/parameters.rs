@@ -1,0 +1,98 @@
+//! The parameter store: values by virtual host, component and name.
+
+use core::ops::Bound::{Excluded, Unbounded};
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy};
+use crate::{ParameterKey, Policy, PolicyKind, VhostId, VhostMetadata};
+
+/// The memory of an entry besides its key and value.
+const ENTRY_BYTES: usize = 160;
+
+#[derive(Debug, Default)]
+pub(crate) struct Parameters {
+    values: BTreeMap<ParameterKey, Bytes>,
+    bytes: usize,
+}
+
+impl Parameters {
+    pub(crate) fn len(&self) -> usize {
+        self.values.len()
+    }
+
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn get(&self, key: &ParameterKey) -> Option<&Bytes> {
+        self.values.get(key)
+    }
+
+    /// The parameters of a virtual host, or the global ones.
+    pub(crate) fn of(
+        &self,
+        vhost: Option<VhostId>,
+    ) -> impl Iterator<Item = (&ParameterKey, &Bytes)> {
+        let first = ParameterKey {
+            vhost,
+            ..ParameterKey::default()
+        };
+        let from = self.values.range(first..);
+        from.take_while(move |(key, _)| key.vhost == vhost)
+    }
+
+    pub(crate) fn policies(&self) -> impl Iterator<Item = (VhostId, PolicyKind, Policy)> {
+        self.values.iter().filter_map(|(key, value)| {
+            let (vhost, kind) = (key.vhost?, PolicyKind::of(key)?);
+            Some((vhost, kind, decode_policy(&key.name, value)?))
+        })
+    }
+
+    pub(crate) fn metadata(&self, vhost: VhostId) -> VhostMetadata {
+        let value = self.get(&ParameterKey::of_metadata(vhost));
+        value.and_then(|it| decode_metadata(it)).unwrap_or_default()
+    }
+
+    pub(crate) fn apply(&mut self, ParameterRecord { key, value }: ParameterRecord) {
+        if let Some(old) = self.values.remove(&key) {
+            self.bytes -= memory_of(&key, &old);
+        }
+        if let Some(value) = value {
+            self.bytes += memory_of(&key, &value);
+            self.values.insert(key, value);
+        }
+    }
+
+    /// Deletes the parameters of virtual hosts that do not exist.
+    pub(super) fn retain_vhosts(&mut self, exists: impl Fn(VhostId) -> bool) {
+        self.values.retain(|key, value| {
+            let stays = key.vhost.is_none_or(&exists);
+            self.bytes -= if stays { 0 } else { memory_of(key, value) };
+            stays
+        });
+    }
+
+    /// The record of the next parameter, for a snapshot.
+    pub(super) fn record_after(&self, after: Option<ParameterKey>) -> Option<ParameterRecord> {
+        let from = after.map_or(Unbounded, Excluded);
+        let (key, value) = self.values.range((from, Unbounded)).next()?;
+        Some(ParameterRecord {
+            key: key.clone(),
+            value: Some(value.clone()),
+        })
+    }
+
+    pub(super) fn assert_invariants(&self, exists: impl Fn(VhostId) -> bool) {
+        let bytes = self.values.iter().map(|(key, value)| memory_of(key, value));
+        assert_eq!(bytes.sum::<usize>(), self.bytes, "memory of parameters");
+        for key in self.values.keys() {
+            assert!(key.vhost.is_none_or(&exists), "virtual host of {key:?}");
+        }
+    }
+}
+
+fn memory_of(key: &ParameterKey, value: &[u8]) -> usize {
+    ENTRY_BYTES + key.component.len() + key.name.len() + value.len()
+}
