@@ -9,19 +9,29 @@ use serde_json::Value;
 
 use crate::{
     Error,
-    topology::{Binding, Exchange, Vhost},
+    policy::{GlobalParameter, Parameter, Policy},
+    queue::{DeliveryDurability, KeyPart, MaxLength, Ordering, Retry, ScriptFailure},
+    topology::{Binding, Exchange},
     user::{Permission, TopicPermission},
+    vhost::Metadata,
 };
 
-/// `GET /api/definitions`. With `/{vhost}`, it has no virtual hosts, users or permissions.
+/// `GET /api/definitions`. With `/{vhost}`, it has only the objects of that virtual host.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Export {
+    /// The version of RabbitMQ whose format this is.
+    pub rabbitmq_version: String,
+    /// The same as `rabbitmq_version`. RabbitMQ selects the default password hash by it.
+    pub rabbit_version: String,
     pub product_name: String,
     pub product_version: String,
     /// Only with `/{vhost}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub original_vhost_name: Option<String>,
+    /// Only with `/{vhost}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vhosts: Option<Vec<Vhost>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,9 +40,20 @@ pub struct Export {
     pub permissions: Option<Vec<Permission>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_permissions: Option<Vec<TopicPermission>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub global_parameters: Option<Vec<GlobalParameter>>,
+    /// The operator policies.
+    pub parameters: Vec<Parameter>,
+    pub policies: Vec<Policy>,
     pub exchanges: Vec<Exchange>,
     pub queues: Vec<Queue>,
     pub bindings: Vec<Binding>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Vhost {
+    pub name: String,
+    pub metadata: Metadata,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -53,6 +74,30 @@ pub struct Queue {
     pub durable: bool,
     pub auto_delete: bool,
     pub arguments: Value,
+    /// Only for a queue that was created over Fila or Amaquet. RabbitMQ ignores this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fila: Option<FilaSettings>,
+}
+
+/// The settings of a Fila queue, named as in [`crate::queue::Config`]. An absent field or a zero
+/// selects the broker's default.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FilaSettings {
+    pub visibility_timeout_ms: u64,
+    pub ordering: Option<Ordering>,
+    pub dedup_key: Option<Vec<KeyPart>>,
+    pub dedup_window_ms: u64,
+    /// Lua source code.
+    pub on_enqueue: Option<String>,
+    /// Lua source code.
+    pub on_failure: Option<String>,
+    pub script_failure: Option<ScriptFailure>,
+    pub park_dead_letter_after: u32,
+    pub retry: Retry,
+    pub delivery_durability: Option<DeliveryDurability>,
+    pub reclaim_grace_ms: u64,
+    pub max_length: Option<MaxLength>,
 }
 
 /// The response of `POST /api/definitions`.
@@ -69,4 +114,7 @@ pub struct ImportReport {
     /// Present when an entry failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
+    /// The failed entries in one text, where RabbitMQ's tools look for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }

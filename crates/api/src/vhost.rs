@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Field, user::Tags};
+use crate::user::Tags;
 
 /// `GET /api/vhosts/{name}`. As in RabbitMQ, the metadata appears both in `metadata` and beside it.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -23,21 +23,20 @@ pub struct Vhost {
 pub struct Metadata {
     pub description: String,
     pub tags: Vec<String>,
-    /// The type of a queue that is declared without `x-queue-type`: `classic` or `quorum`.
-    pub default_queue_type: String,
+    /// The type of a queue that is declared without `x-queue-type`: `classic` or `quorum`. Absent
+    /// if it is not set, which means `classic`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default_queue_type: Option<String>,
 }
 
 /// The request of `PUT /api/vhosts/{name}`. An absent field keeps its value.
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutVhost {
-    #[serde(skip_serializing_if = "Field::is_absent")]
-    pub description: Field<Option<String>>,
-    #[serde(skip_serializing_if = "Field::is_absent")]
-    pub tags: Field<Option<Tags>>,
-    #[serde(alias = "defaultqueuetype", skip_serializing_if = "Field::is_absent")]
-    pub default_queue_type: Field<Option<String>>,
-    /// Must be false.
-    #[serde(skip_serializing_if = "Field::is_absent")]
-    pub tracing: Field<Option<bool>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tags: Option<Tags>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default_queue_type: Option<String>,
 }

@@ -1,5 +1,4 @@
-//! `tanda definitions ...`: virtual hosts, users, permissions, exchanges, queues and bindings as
-//! one JSON document.
+//! `tanda definitions ...`: the broker's topology, users and policies as one JSON document.
 
 use std::{
     fs,
@@ -17,10 +16,12 @@ use crate::{
     http_client::{decode, segment},
     note::note,
     output::Output,
-    table::counted,
+    table::grouped,
     target::{Target, TargetArgs},
 };
 
+const PATH: &str = "/api/definitions";
+const DRY_RUN_PATH: &str = "/api/tanda/definitions/dry-run";
 /// The broker syncs its log for each entry, and stops the import when the client disconnects.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
@@ -37,6 +38,9 @@ pub(crate) enum DefinitionsCommand {
 pub(crate) struct ImportArgs {
     /// JSON definitions file; - reads standard input
     file: PathBuf,
+    /// Report what the import would do, without changing anything
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -56,7 +60,8 @@ pub(crate) async fn run(command: DefinitionsCommand, before: TargetArgs) -> Resu
 
 async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let path = path(&mut target);
+    let base = if args.dry_run { DRY_RUN_PATH } else { PATH };
+    let path = path(base, &mut target);
     let document = read(&args.file)?;
     let mut http = target.http()?;
     http.timeout = IMPORT_TIMEOUT;
@@ -66,12 +71,17 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     if target.json {
         out.document(&answer)?;
     } else {
-        if report.imported.is_empty() {
+        if args.dry_run {
+            out.line("dry run: nothing was changed")?;
+        } else if report.imported.is_empty() {
             out.line("nothing was imported")?;
         }
         for (list, count) in report.imported {
-            let one = list.trim_end_matches('s').replace('_', " ");
-            out.line(counted(count, &one))?;
+            let mut name = list.replace('_', " ");
+            if count == 1 {
+                name = name.trim_end_matches('s').replace("policie", "policy");
+            }
+            out.line(format_args!("{} {name}", grouped(count)))?;
         }
     }
     out.flush()?;
@@ -83,7 +93,11 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     if report.rejected.is_empty() {
         return Ok(());
     }
-    let text = "some entries were refused; correct them and import the document again";
+    let text = if args.dry_run {
+        "an import would refuse some entries; correct them first"
+    } else {
+        "some entries were refused; correct them and import the document again"
+    };
     Err(Failure::Refused(text.to_owned()))
 }
 
@@ -103,7 +117,7 @@ fn read(path: &Path) -> Result<Value, Failure> {
 
 async fn export(args: ExportArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let path = path(&mut target);
+    let path = path(PATH, &mut target);
     let document = target.http()?.read(&path).await?;
     let mut out = Output::new();
     out.document(&document)?;
@@ -111,9 +125,9 @@ async fn export(args: ExportArgs, before: TargetArgs) -> Result<(), Failure> {
 }
 
 /// The API path for the virtual host given by `--vhost`, or for the whole broker.
-fn path(target: &mut Target) -> String {
+fn path(base: &str, target: &mut Target) -> String {
     match target.take_vhost() {
-        Some(vhost) => format!("/api/definitions/{}", segment(&vhost)),
-        None => "/api/definitions".to_owned(),
+        Some(vhost) => format!("{base}/{}", segment(&vhost)),
+        None => base.to_owned(),
     }
 }

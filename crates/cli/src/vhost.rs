@@ -2,7 +2,10 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tanda_api::topology::Vhost;
+use tanda_api::{
+    user::Tags,
+    vhost::{PutVhost, Vhost},
+};
 
 use crate::{
     confirm::ConfirmArgs,
@@ -15,8 +18,10 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VhostCommand {
-    /// Create a virtual host; does nothing if it exists.
+    /// Create a virtual host, or update it if it exists.
     Add(AddArgs),
+    /// Change a virtual host's metadata; options that are not given keep their value.
+    Update(AddArgs),
     /// Delete a virtual host with all its queues, exchanges, messages and permissions.
     Delete(DeleteArgs),
     /// List the virtual hosts.
@@ -27,8 +32,27 @@ pub(crate) enum VhostCommand {
 pub(crate) struct AddArgs {
     /// Virtual host name
     name: String,
+    /// Free text that describes the virtual host
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Comma-separated labels; '' removes all
+    #[arg(long)]
+    tags: Option<String>,
+    /// The type of a queue that is declared without x-queue-type; existing queues keep theirs
+    #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum"], ignore_case = true)]
+    default_queue_type: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
+}
+
+impl AddArgs {
+    fn body(&self) -> PutVhost {
+        PutVhost {
+            description: self.description.clone(),
+            tags: self.tags.clone().map(Tags::CommaSeparated),
+            default_queue_type: self.default_queue_type.clone(),
+        }
+    }
 }
 
 #[derive(Args, Debug)]
@@ -50,6 +74,7 @@ pub(crate) struct ListArgs {
 pub(crate) async fn run(command: VhostCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
         VhostCommand::Add(args) => add(args, before).await,
+        VhostCommand::Update(args) => update(args, before).await,
         VhostCommand::Delete(args) => delete(args, before).await,
         VhostCommand::List(args) => list(args, before).await,
     }
@@ -60,12 +85,28 @@ fn path(name: &str) -> String {
 }
 
 async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+    let body = args.body();
     let target = args.target.or(before);
     let name = args.name;
-    target.http()?.put(&path(&name), &json!({})).await?;
+    target.http()?.put(&path(&name), &body).await?;
     let sentence =
         format!("virtual host {name} is ready; grant access with `tanda permission set --vhost`");
     done(target.json, &json!({ "name": name }), &sentence)
+}
+
+async fn update(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+    let body = args.body();
+    if json!(body) == json!({}) {
+        let text = "nothing to change: pass --description, --tags or --default-queue-type";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let target = args.target.or(before);
+    let (api, path) = (target.http()?, path(&args.name));
+    // The request below would create a virtual host whose name is misspelled.
+    api.read(&path).await?;
+    api.put(&path, &body).await?;
+    let sentence = format!("updated virtual host {}", args.name);
+    done(target.json, &api.read(&path).await?, &sentence)
 }
 
 async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -93,9 +134,15 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         out.document(&vhosts)?;
         return out.flush();
     }
-    let mut table = Table::new(&["VHOST"], &[]);
+    let mut table = Table::new(&["VHOST", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION"], &[]);
     for vhost in decode::<Vec<Vhost>>(&vhosts)? {
-        table.row([vhost.name]);
+        let tags = vhost.tags.join(", ");
+        table.row([
+            vhost.name,
+            vhost.default_queue_type,
+            tags,
+            vhost.description,
+        ]);
     }
     out.table(&table)?;
     out.flush()

@@ -2,7 +2,6 @@
 //! management API.
 
 use tanda_api::{
-    definitions,
     rabbit_queue::Queue,
     topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
@@ -100,17 +99,6 @@ pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
         message_bytes: it.counts.bytes,
         consumers: it.counts.active_consumers,
         ..Queue::default()
-    }
-}
-
-/// A queue, as it appears in definitions.
-pub(crate) fn queue_definition(vhost: Option<&str>, it: &QueueInfo) -> definitions::Queue {
-    definitions::Queue {
-        name: it.name.clone(),
-        vhost: vhost.map(str::to_owned),
-        durable: it.durable,
-        auto_delete: it.auto_delete,
-        arguments: arguments_json(&it.args),
     }
 }
 

@@ -8,6 +8,7 @@
     reason = "a test stops at the first surprise"
 )]
 
+mod administration;
 mod amaquet;
 mod configuration;
 mod deployment;

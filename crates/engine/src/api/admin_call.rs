@@ -61,6 +61,8 @@ macro_rules! admin_calls {
 admin_calls! {
     CheckScripts { on_enqueue: Option<String>, on_failure: Option<String> }
         => ScriptsChecked: Result<(), CheckScriptsError>;
+    CreateQueue { spec: crate::QueueSpec } = AdminRequest::CreateQueue(Box::new(spec))
+        => Created: Result<String, crate::CreateQueueError>;
     PurgeQueue { vhost: VhostId, name: String } => Purged: Result<u64, PurgeQueueError>;
     QueueStats { vhost: VhostId, name: String } => Stats: Result<crate::QueueStats, QueueNotFound>;
     InspectQueue { vhost: VhostId, name: String } => Inspected: Result<QueueDetails, QueueNotFound>;

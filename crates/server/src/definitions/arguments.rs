@@ -100,6 +100,21 @@ fn plain(scalar: &Json) -> Value<'_> {
     }
 }
 
+/// Some generators write every number as a float: `60000.0`.
+pub(super) fn whole_floats_to_integers(value: &mut Json) {
+    match value {
+        Json::Array(items) => items.iter_mut().for_each(whole_floats_to_integers),
+        Json::Object(fields) => fields.values_mut().for_each(whole_floats_to_integers),
+        Json::Number(number) if number.is_f64() => {
+            let text = number.as_f64().unwrap_or_default().to_string();
+            if let Ok(integer) = text.parse::<i64>() {
+                *value = integer.into();
+            }
+        }
+        Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => {}
+    }
+}
+
 /// Decodes a field table to JSON. Types that JSON lacks map to the closest type; unreadable entries
 /// are omitted.
 pub(crate) fn decode(raw: &[u8]) -> Json {

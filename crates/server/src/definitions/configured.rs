@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use tanda_engine::{NewUser, PasswordChange, VhostId, admin_call};
 
-use super::{Broker, Definitions, Item, ReadUser, load, target::unanswered};
+use super::{Broker, Definitions, Item, MetadataChange, ReadUser, load, target::unanswered};
 use crate::{
     admin_handle::AdminHandle,
     config::{ConfiguredPassword, ConfiguredUser},
@@ -53,7 +53,7 @@ pub(crate) async fn ensure_users(
             );
             definitions.vhosts.push(Item {
                 label: label.clone(),
-                value: permissions.vhost.clone(),
+                value: (permissions.vhost.clone(), MetadataChange::default()),
             });
             let value = permissions.clone();
             definitions.permissions.push(Item { label, value });

@@ -6,35 +6,74 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
+use tanda_api::definitions::Export;
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Lsn, Millis, NewUser,
-    NullJournal, PasswordChange, Replica, ReplyTo, Request, User, UserRequest, UserTable,
+    NullJournal, PasswordChange, Replica, ReplyTo, Request, ScriptOutcome, User, UserRequest,
+    UserTable,
+};
+use tanda_script::Host;
+
+use super::{
+    Definitions, ReadUser,
+    load::load_into,
+    read,
+    report::Report,
+    target::{Target, unanswered},
+};
+use crate::{
+    admin_handle::{AdminError, reply_to},
+    config::Config,
+    script::check,
+    settings,
 };
 
-use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
-use crate::admin_handle::{AdminError, reply_to};
-
 const NOW: Millis = Millis(0);
+
+/// Reports what an import would do to a broker whose definitions are `current`. This blocks.
+///
+/// # Errors
+/// If the in-memory engine fails, which is a bug.
+pub(crate) fn dry_run(
+    config: &Config,
+    current: &Export,
+    definitions: Definitions,
+) -> Result<Report, String> {
+    let mut copy = DryRun::of(config)?;
+    let current = serde_json::to_vec(current).map_err(|error| error.to_string())?;
+    copy.load(read(&current, None)?).map_err(unanswered)?;
+    copy.load(definitions).map_err(unanswered)
+}
 
 /// An engine whose records are discarded.
 pub(super) struct DryRun {
     engine: Engine,
     journal: NullJournal,
+    script_limits: tanda_script::Limits,
     users: Option<Arc<UserTable>>,
     /// Set when the real broker has a data directory, whose objects this engine lacks.
     pub(super) is_incomplete: bool,
 }
 
 impl DryRun {
+    /// An empty broker with the limits of `config`.
+    pub(super) fn of(config: &Config) -> Result<Self, String> {
+        Self::new(settings::node(config, 0).engine, settings::scripts(config))
+    }
+
     /// # Errors
     /// When the engine does not start, which is a bug.
-    pub(super) fn new(config: EngineConfig) -> Result<Self, String> {
+    pub(super) fn new(
+        config: EngineConfig,
+        script_limits: tanda_script::Limits,
+    ) -> Result<Self, String> {
         let mut journal = NullJournal(Lsn(0));
         let started = Engine::start(Replica::new(config), NOW, &mut journal);
         let engine = started.map_err(|error| error.problem)?;
         Ok(Self {
             engine,
             journal,
+            script_limits,
             users: None,
             is_incomplete: false,
         })
@@ -76,6 +115,14 @@ impl DryRun {
         let mut out = Vec::new();
         self.engine
             .handle(NOW, &mut self.journal, request, &mut out);
+        let mut jobs = Vec::new();
+        self.engine.take_script_jobs(&mut jobs);
+        for job in jobs {
+            let outcome = ScriptOutcome::Checked(check(&Host::new(self.script_limits), &job));
+            let job = Box::new(job);
+            let done = Request::ScriptDone { job, outcome };
+            self.engine.handle(NOW, &mut self.journal, done, &mut out);
+        }
         while self.engine.run(NOW, &mut self.journal, &mut out) {}
         self.users = self.engine.take_users().or_else(|| self.users.take());
         out.into_iter().find_map(|output| {

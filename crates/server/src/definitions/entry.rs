@@ -2,6 +2,7 @@
 //! reported.
 
 use serde_json::{Map, Value};
+use tanda_api::user::Tags;
 
 use super::{report::quote, unsupported};
 
@@ -12,7 +13,7 @@ pub(super) type Object = Map<String, Value>;
 pub(super) enum Rejection {
     Invalid(String),
     /// Left out on purpose; not a failure.
-    Skipped(&'static str),
+    Skipped(String),
 }
 
 impl From<String> for Rejection {
@@ -95,18 +96,44 @@ impl Entry {
             .ok_or_else(|| format!("{key:?} must be true or false"))
     }
 
-    pub(super) fn arguments(&mut self) -> Result<Object, String> {
-        match self.take("arguments") {
+    /// An array of strings, or one comma-separated string.
+    pub(super) fn tags(&mut self) -> Result<Option<Vec<String>>, String> {
+        let Some(value) = self.take("tags") else {
+            return Ok(None);
+        };
+        let tags = serde_json::from_value(value).map(|it: Tags| Some(it.to_vec()));
+        tags.map_err(|_type| "\"tags\" must be a string or an array of strings".to_owned())
+    }
+
+    /// Replaces a field that is an object with the fields of that object.
+    pub(super) fn flatten(&mut self, key: &str) -> Result<(), String> {
+        for (key, value) in self.object(key)? {
+            self.fields.entry(key).or_insert(value);
+        }
+        Ok(())
+    }
+
+    /// An absent object is empty.
+    pub(super) fn object(&mut self, key: &str) -> Result<Object, String> {
+        match self.take(key) {
             None => Ok(Object::new()),
             Some(Value::Object(object)) => Ok(object),
             // Erlang encodes an empty object as an empty array.
             Some(Value::Array(items)) if items.is_empty() => Ok(Object::new()),
-            Some(_) => Err("\"arguments\" must be an object".to_owned()),
+            Some(_) => Err(format!("{key:?} must be an object")),
         }
     }
 
     pub(super) fn note(&mut self, note: String) {
         self.notes.push(note);
+    }
+
+    /// Fails if a field has not been read.
+    pub(super) fn deny_unread(&self, known: &str) -> Result<(), String> {
+        let mut unread = self.fields.iter().filter(|(_, value)| !value.is_null());
+        unread.next().map_or(Ok(()), |(key, _)| {
+            Err(format!("unknown field {key:?}; the fields are {known}"))
+        })
     }
 
     /// Returns the notes, plus one for each setting in an unread field.

@@ -2,28 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use tanda_api::{
-    definitions::{Export, User},
-    topology::Vhost,
+use tanda_api::definitions::{Export, Queue, User, Vhost};
+use tanda_engine::{
+    Destination, PolicyKind, QueueInfo, QueueKind, QueueOrigin, VhostId, VhostInfo, VhostMetadata,
+    admin_call,
+    manage::policy::{ListPolicies, ListVhostMetadata},
 };
-use tanda_engine::{Destination, QueueOrigin, VhostInfo};
 
+use super::{RABBITMQ_VERSION, arguments, fila, global, metadata, policy};
 use crate::{
     admin_handle::{AdminError, AdminHandle},
     listing,
     users::{Principals, password},
 };
 
-/// Exports virtual hosts, users with their password hashes, permissions, exchanges, queues and
-/// bindings, in the format that [`super::read()`] reads.
+/// Exports the whole broker, with password hashes, in the format that [`super::read()`] reads.
 ///
 /// # Errors
 /// If the broker does not reply.
 pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<Export, AdminError> {
-    let vhosts = listing::vhosts(admin).await?;
     let mut document = empty();
-    for vhost in &vhosts {
-        add_vhost(admin, vhost, &mut document).await?;
+    let mut vhosts = Vec::new();
+    for (vhost, metadata) in admin.ask(ListVhostMetadata {}).await? {
+        add_vhost(admin, &vhost, &metadata, &mut document).await?;
+        let (name, metadata) = (vhost.name, metadata::to_json(&metadata));
+        vhosts.push(Vhost { name, metadata });
     }
     let permissions = newest
         .users
@@ -33,9 +36,9 @@ pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<E
         .users
         .iter()
         .flat_map(|user| listing::topics_json(user));
-    let vhosts = vhosts.into_iter().map(|it| Vhost { name: it.name });
     Ok(Export {
-        vhosts: Some(vhosts.collect()),
+        vhosts: Some(vhosts),
+        global_parameters: Some(global::list(admin).await?),
         users: Some(users(newest)),
         permissions: Some(permissions.collect()),
         topic_permissions: Some(topics.collect()),
@@ -43,8 +46,8 @@ pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<E
     })
 }
 
-/// The exchanges, queues and bindings of one virtual host. As in RabbitMQ, the entries do not name
-/// it, so that they can be imported into another.
+/// Exports one virtual host. As in RabbitMQ, the entries do not name it, so that they can be
+/// imported into another.
 ///
 /// # Errors
 /// When the broker does not answer.
@@ -52,31 +55,52 @@ pub(crate) async fn export_vhost(
     admin: &AdminHandle,
     vhost: &VhostInfo,
 ) -> Result<Export, AdminError> {
+    let mut all = admin.ask(ListVhostMetadata {}).await?.into_iter();
+    let metadata = all.find(|(it, _)| it.id == vhost.id);
+    let metadata = metadata.map(|(_, it)| it).unwrap_or_default();
     let mut document = Export {
+        metadata: Some(metadata::to_json(&metadata)),
         original_vhost_name: Some(vhost.name.clone()),
         ..empty()
     };
-    add_vhost(admin, vhost, &mut document).await?;
+    add_vhost(admin, vhost, &metadata, &mut document).await?;
     Ok(document)
 }
 
 fn empty() -> Export {
     Export {
+        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
+        rabbit_version: RABBITMQ_VERSION.to_owned(),
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
         ..Export::default()
     }
 }
 
-/// Adds the durable exchanges, the durable queues declared over AMQP or FireMQ, and the bindings
-/// between them, so that everything in the document can be imported again.
+/// Adds the policies, the durable exchanges and queues, and the bindings between them,
+/// so that everything in the document can be imported again.
 async fn add_vhost(
     admin: &AdminHandle,
     vhost: &VhostInfo,
+    metadata: &VhostMetadata,
     document: &mut Export,
 ) -> Result<(), AdminError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
+    let list = |kind| {
+        admin.ask(ListPolicies {
+            vhost: Some(vhost.id),
+            kind,
+        })
+    };
+    for (_, it) in list(PolicyKind::Regular).await? {
+        document.policies.push(policy::to_json(name, &it));
+    }
+    for (_, it) in list(PolicyKind::Operator).await? {
+        document
+            .parameters
+            .push(policy::to_parameter(policy::to_json(name, &it)));
+    }
     let mut ends = BTreeSet::new();
     for it in listing::exchanges(admin, vhost.id).await? {
         let is_built_in = it.name.is_empty() || it.name.starts_with("amq.");
@@ -88,9 +112,10 @@ async fn add_vhost(
         }
     }
     for it in listing::queues(admin, vhost.id).await? {
-        let is_declared = it.origin == QueueOrigin::Declared;
-        if is_declared && it.durable && !it.exclusive {
-            document.queues.push(listing::queue_definition(name, &it));
+        if it.durable && !it.exclusive {
+            document
+                .queues
+                .extend(queue(admin, vhost.id, name, metadata, &it).await?);
             ends.insert(Destination::Queue(it.name));
         }
     }
@@ -102,6 +127,47 @@ async fn add_vhost(
         }
     }
     Ok(())
+}
+
+/// A queue's entry. A dead-letter queue has none, because it is created with its parent.
+async fn queue(
+    admin: &AdminHandle,
+    vhost: VhostId,
+    vhost_name: Option<&str>,
+    metadata: &VhostMetadata,
+    it: &QueueInfo,
+) -> Result<Option<Queue>, AdminError> {
+    let fila = match it.origin {
+        QueueOrigin::Declared => None,
+        QueueOrigin::DeadLetters => return Ok(None),
+        QueueOrigin::Created => {
+            let name = it.name.clone();
+            let Ok(details) = admin.ask(admin_call::InspectQueue { vhost, name }).await? else {
+                return Ok(None);
+            };
+            Some(fila::export(&details.config))
+        }
+    };
+    let mut arguments = arguments::decode(&it.args);
+    // Without the argument, an import would give the queue the default type of its virtual host.
+    let needs_type = it.kind != QueueKind::Classic || metadata.default_queue_type.is_some();
+    if needs_type
+        && fila.is_none()
+        && let Some(arguments) = arguments.as_object_mut()
+    {
+        arguments.insert(
+            "x-queue-type".to_owned(),
+            metadata::kind_name(it.kind).into(),
+        );
+    }
+    Ok(Some(Queue {
+        name: it.name.clone(),
+        vhost: vhost_name.map(str::to_owned),
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        arguments,
+        fila,
+    }))
 }
 
 fn users(newest: &Principals) -> Vec<User> {

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
-use crate::{config::Config, settings};
+use crate::config::Config;
 
 /// What startup would report about the definitions file.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
         let path = path.display();
         format!("cannot load {path} (load_definitions): {problem}")
     })?;
-    let mut dry_run = DryRun::new(settings::node(config, 0).engine)?;
+    let mut dry_run = DryRun::of(config)?;
     dry_run.is_incomplete = fs::read_dir(&config.data_dir).is_ok_and(|mut it| it.next().is_some());
     let first = config.default_user.clone().unwrap_or_default();
     dry_run.add_user(&first.name);

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{
     AdminCall, BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
-    PermissionError, PutUserError, TopologyCode, TopologyError, VhostId, admin_call,
+    PermissionError, PolicyKind, QueueSpec, TopologyError, VhostId, admin_call,
+    manage::policy::{ListVhostMetadata, SetPolicy, SetVhostMetadata},
 };
 
 use super::{
-    Broker, Definitions, Failed, InVhost, Item, ReadUser,
-    policy::Policy,
+    Broker, Definitions, Failed, InVhost, Item, Queue, ReadUser,
+    fila::FilaQueue,
+    metadata::MetadataChange,
+    refusal::{Outcome, Refusal},
     report::{Report, quote},
     target::Target,
 };
@@ -46,11 +49,28 @@ pub(super) async fn load_into(
     import.restrict(definitions.topic_permissions).await?;
     import.grant(definitions.permissions).await?;
     import.revoke_failed().await?;
+    for Item { label, value } in definitions.global_parameters {
+        let outcome = import.change(value).await?;
+        import.record("global_parameters", &label, outcome);
+    }
+    // Policies come before the topology, so that no new queue receives messages without them.
+    for (list, kind, items) in [
+        (
+            "operator_policies",
+            PolicyKind::Operator,
+            definitions.operator_policies,
+        ),
+        ("policies", PolicyKind::Regular, definitions.policies),
+    ] {
+        let set = |vhost, policy| SetPolicy {
+            vhost,
+            kind,
+            policy,
+        };
+        import.declare(list, items, set).await?;
+    }
     let exchange = |vhost, it| admin_call::DeclareExchange {
         spec: ExchangeSpec { vhost, ..it },
-    };
-    let queue = |vhost, it| admin_call::DeclareQueue {
-        spec: DeclareQueue { vhost, ..it },
     };
     let binding = |vhost, it| admin_call::Bind {
         spec: BindingSpec { vhost, ..it },
@@ -58,11 +78,10 @@ pub(super) async fn load_into(
     import
         .declare("exchanges", definitions.exchanges, exchange)
         .await?;
-    import.declare("queues", definitions.queues, queue).await?;
+    import.queues(definitions.queues).await?;
     import
         .declare("bindings", definitions.bindings, binding)
         .await?;
-    import.report_policies(definitions.policies).await?;
     Ok(import.report)
 }
 
@@ -75,13 +94,34 @@ struct Import<'a, T> {
 }
 
 impl<T: Target> Import<'_, T> {
-    async fn vhosts(&mut self, items: Vec<Item<String>>) -> Result<(), AdminError> {
-        for Item { label, value: name } in items {
-            let outcome = self.change(admin_call::CreateVhost { name }).await?;
+    async fn vhosts(
+        &mut self,
+        items: Vec<Item<InVhost<MetadataChange>>>,
+    ) -> Result<(), AdminError> {
+        let mut created = Vec::new();
+        for item in items {
+            let name = item.value.0.clone();
+            match self.change(admin_call::CreateVhost { name }).await? {
+                Ok(()) => created.push(item),
+                failed => _ = self.record("vhosts", &item.label, failed),
+            }
+        }
+        let mut current = BTreeMap::new();
+        for (vhost, metadata) in self.target.ask(ListVhostMetadata {}).await? {
+            self.vhosts.insert(vhost.name.clone(), vhost.id);
+            current.insert(vhost.name, (vhost.id, metadata));
+        }
+        for Item { label, value } in created {
+            let mut outcome = Ok(());
+            if let Some((vhost, before)) = current.get_mut(&value.0) {
+                let (vhost, metadata) = (*vhost, value.1.apply(before.clone()));
+                if metadata != *before {
+                    before.clone_from(&metadata);
+                    outcome = self.change(SetVhostMetadata { vhost, metadata }).await?;
+                }
+            }
             self.record("vhosts", &label, outcome);
         }
-        let all = self.target.ask(admin_call::ListVhosts {}).await?;
-        self.vhosts = all.into_iter().map(|it| (it.name, it.id)).collect();
         Ok(())
     }
 
@@ -180,7 +220,7 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         list: &'static str,
         items: Vec<Item<InVhost<S>>>,
-        request: fn(VhostId, S) -> C,
+        request: impl Fn(VhostId, S) -> C,
     ) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let (vhost, spec) = value;
@@ -193,25 +233,32 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn report_policies(&mut self, mut policies: Vec<Policy>) -> Result<(), AdminError> {
-        policies.sort_by(|a, b| a.vhost.cmp(&b.vhost));
-        for policies in policies.chunk_by(|a, b| a.vhost == b.vhost) {
-            let (mut queues, mut exchanges) = (Vec::new(), Vec::new());
-            if let Some(&vhost) = policies.first().and_then(|it| self.vhosts.get(&it.vhost)) {
-                let found = self.target.ask(admin_call::ListQueuesOf { vhost }).await?;
-                queues = found.unwrap_or_default();
-                let found = self.target.ask(admin_call::ListExchanges { vhost }).await?;
-                exchanges = found.unwrap_or_default();
-            }
-            for policy in policies {
-                self.report
-                    .skipped
-                    .push(policy.describe(&queues, &exchanges));
-                // Each policy is matched against every name, on a thread that also serves clients.
-                tokio::task::yield_now().await;
-            }
+    async fn queues(&mut self, items: Vec<Item<InVhost<Queue>>>) -> Result<(), AdminError> {
+        for Item { label, value } in items {
+            let outcome = match (self.vhosts.get(&value.0), value.1) {
+                (None, _) => Err(PermissionError::VhostNotFound.into()),
+                (Some(&vhost), Queue::Fila(queue)) => self.fila_queue(vhost, &queue).await?,
+                (Some(&vhost), Queue::Declared(it)) => {
+                    let spec = DeclareQueue { vhost, ..it };
+                    self.change(admin_call::DeclareQueue { spec }).await?
+                }
+            };
+            self.record("queues", &label, outcome);
         }
         Ok(())
+    }
+
+    async fn fila_queue(&mut self, vhost: VhostId, it: &FilaQueue) -> Result<Outcome, AdminError> {
+        let name = it.spec.name.clone();
+        let found = self.target.ask(admin_call::InspectQueue { vhost, name });
+        if let Ok(current) = found.await? {
+            return Ok(it.check_same(&current.config).map_err(Refusal::Invalid));
+        }
+        let spec = QueueSpec {
+            vhost,
+            ..it.spec.clone()
+        };
+        self.change(admin_call::CreateQueue { spec }).await
     }
 
     async fn change<R, E: Into<Refusal>>(
@@ -236,51 +283,5 @@ impl<T: Target> Import<'_, T> {
             }
         }
         true
-    }
-}
-
-type Outcome = Result<(), Refusal>;
-
-/// Why the engine refused an entry.
-enum Refusal {
-    /// The entry refers to an object that does not exist.
-    Missing(String),
-    Invalid(String),
-}
-
-impl From<TopologyError> for Refusal {
-    fn from(error: TopologyError) -> Self {
-        if error.code == TopologyCode::NotFound {
-            Self::Missing(error.text)
-        } else {
-            Self::Invalid(error.text)
-        }
-    }
-}
-
-impl From<PutUserError> for Refusal {
-    fn from(error: PutUserError) -> Self {
-        Self::Invalid(match error {
-            PutUserError::Invalid { problem } => problem,
-            PutUserError::TooMany { max } => format!("limits.users_max ({max}) is reached"),
-            PutUserError::Storage => "the broker is out of memory or storage".to_owned(),
-        })
-    }
-}
-
-impl From<PermissionError> for Refusal {
-    fn from(error: PermissionError) -> Self {
-        match error {
-            PermissionError::UserNotFound => Self::Missing("there is no such user".to_owned()),
-            PermissionError::VhostNotFound => {
-                Self::Missing("there is no such virtual host".to_owned())
-            }
-            PermissionError::Invalid { problem } | PermissionError::TooMany { problem } => {
-                Self::Invalid(problem)
-            }
-            PermissionError::Storage => {
-                Self::Invalid("the broker is out of memory or storage".to_owned())
-            }
-        }
     }
 }

@@ -1,5 +1,5 @@
-//! Definitions: virtual hosts, users, permissions, exchanges, queues and bindings in one JSON
-//! document, as RabbitMQ exports and imports them.
+//! Definitions: virtual hosts, users, permissions, policies, exchanges, queues and bindings in one
+//! JSON document, as RabbitMQ exports and imports them.
 //!
 //! `read` turns a document into [`Definitions`] and `load` applies them. Existing objects stay, so
 //! the same document can be loaded again. A bad entry fails alone, and everything that is not
@@ -11,10 +11,14 @@ mod document;
 mod dry_run;
 mod entry;
 mod export;
+mod fila;
 mod file;
+pub(crate) mod global;
 mod load;
-mod policy;
+pub(crate) mod metadata;
+pub(crate) mod policy;
 mod read;
+mod refusal;
 mod report;
 mod target;
 #[cfg(test)]
@@ -24,21 +28,24 @@ mod unsupported;
 pub(crate) use arguments::decode as arguments_json;
 pub(crate) use configured::{ensure_users, ensure_vhost};
 pub use document::parse_definitions;
+pub(crate) use dry_run::dry_run;
 pub(crate) use export::{export, export_vhost};
 pub(crate) use file::load_file;
 pub use file::{DefinitionsCheck, check_definitions};
 pub(crate) use load::load;
 pub(crate) use read::read;
+pub(crate) use report::Report;
 pub(crate) use target::Broker;
 
 use std::collections::BTreeSet;
 
 use tanda_engine::{
     BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
+    Policy, manage::policy::SetParameter,
 };
 
-use policy::Policy;
-use report::Report;
+use fila::FilaQueue;
+use metadata::MetadataChange;
 
 /// The version of RabbitMQ whose formats Tanda follows.
 pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
@@ -46,14 +53,16 @@ pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
 /// The valid entries of a document, and what is known about the others.
 #[derive(Debug, Default)]
 pub(crate) struct Definitions {
-    vhosts: Vec<Item<String>>,
+    vhosts: Vec<Item<(String, MetadataChange)>>,
     users: Vec<Item<ReadUser>>,
     permissions: Vec<Item<NewVhostPermissions>>,
     topic_permissions: Vec<Item<NewTopicPermissions>>,
     exchanges: Vec<Item<InVhost<ExchangeSpec>>>,
-    queues: Vec<Item<InVhost<DeclareQueue>>>,
+    queues: Vec<Item<InVhost<Queue>>>,
     bindings: Vec<Item<InVhost<BindingSpec>>>,
-    policies: Vec<Policy>,
+    policies: Vec<Item<InVhost<Policy>>>,
+    operator_policies: Vec<Item<InVhost<Policy>>>,
+    global_parameters: Vec<Item<SetParameter>>,
     failed: Failed,
     report: Report,
 }
@@ -67,6 +76,13 @@ struct Item<T> {
 
 /// An object with the name of its virtual host, whose id is not known yet.
 type InVhost<T> = (String, T);
+
+/// A queue entry.
+#[derive(Debug)]
+enum Queue {
+    Declared(DeclareQueue),
+    Fila(Box<FilaQueue>),
+}
 
 /// A user entry.
 #[derive(Debug)]

@@ -1,99 +1,83 @@
-//! Policies are not supported. The report names the queues and exchanges that each would affect.
+//! Converts policies and operator policies from and to JSON.
 
-use serde_json::Value;
-use tanda_engine::{ExchangeInfo, QueueInfo, QueueKind};
+use serde_json::json;
+use tanda_api::policy::{self, Parameter};
+use tanda_engine::{ApplyTo, Policy, PolicyKind};
 
-use super::{entry::Entry, report::quote};
-use crate::users::Pattern;
+use super::{
+    arguments,
+    entry::{Entry, Object},
+};
 
-/// Maximum number of names in one message.
-const NAMES_MAX: usize = 50;
+/// The parameter component under which RabbitMQ lists operator policies.
+pub(crate) const OPERATOR_COMPONENT: &str = "operator_policy";
 
-/// A policy or operator policy of a document.
-#[derive(Debug)]
-pub(super) struct Policy {
-    pub(super) vhost: String,
-    list: &'static str,
-    name: String,
-    pattern: Option<String>,
-    apply_to: String,
-    /// The keys of its definition.
-    keys: Vec<String>,
+/// Reads the body of a request.
+///
+/// # Errors
+/// If the policy is invalid, or the body has an unknown field.
+pub(crate) fn from_body(name: String, kind: PolicyKind, body: Object) -> Result<Policy, String> {
+    let mut entry = Entry::new(body);
+    // The path has them, but some clients send them too.
+    entry.take("name");
+    entry.take("vhost");
+    let policy = read(name, kind, &mut entry)?;
+    entry.deny_unread("pattern, definition, priority and apply-to")?;
+    Ok(policy)
 }
 
-impl Policy {
-    /// Reads the valid fields, for the report only; the policy is never applied.
-    pub(super) fn read(list: &'static str, entry: &mut Entry) -> Self {
-        let vhost = entry.peek("vhost").unwrap_or("/").to_owned();
-        let name = entry.peek("name").unwrap_or_default().to_owned();
-        // An operator policy is exported as a parameter, whose value holds the rule.
-        if let Some(Value::Object(rule)) = entry.take("value") {
-            *entry = Entry::new(rule);
-        }
-        let definition = entry.take("definition");
-        let keys = definition.iter().filter_map(Value::as_object).flatten();
-        Self {
-            vhost,
-            list,
-            name,
-            pattern: entry.peek("pattern").map(str::to_owned),
-            apply_to: entry.peek("apply-to").unwrap_or("all").to_owned(),
-            keys: keys.map(|(key, _)| key.clone()).collect(),
-        }
-    }
+pub(super) fn read(name: String, kind: PolicyKind, entry: &mut Entry) -> Result<Policy, String> {
+    let apply_to = entry.optional_text("apply-to")?.filter(|it| !it.is_empty());
+    let apply_to = apply_to.map_or(Ok(ApplyTo::All), |text| {
+        ApplyTo::from_name(&text.to_ascii_lowercase()).ok_or_else(|| {
+            let known = ApplyTo::ALL.map(ApplyTo::name).join(", ");
+            format!("\"apply-to\" must be one of {known}, not {text:?}")
+        })
+    })?;
+    let mut priority = entry.take("priority").unwrap_or_else(|| 0.into());
+    arguments::whole_floats_to_integers(&mut priority);
+    let number = priority
+        .as_i64()
+        .or_else(|| priority.as_str()?.parse().ok());
+    let mut definition = entry.object("definition")?;
+    definition
+        .values_mut()
+        .for_each(arguments::whole_floats_to_integers);
+    let policy = Policy {
+        name,
+        pattern: entry.text("pattern")?,
+        apply_to,
+        priority: number
+            .ok_or_else(|| format!("\"priority\" must be an integer, not {priority}"))?,
+        definition: arguments::encode(&definition)?,
+    };
+    policy.check(kind).map_err(|error| error.text)?;
+    Ok(policy)
+}
 
-    /// The report's message, given the objects of the policy's virtual host.
-    pub(super) fn describe(&self, queues: &[QueueInfo], exchanges: &[ExchangeInfo]) -> String {
-        let affected = match self.pattern.as_deref() {
-            None => Err("it has no pattern".to_owned()),
-            // Unlike in a permission, an empty pattern matches every name.
-            Some("") => Pattern::new(".*"),
-            Some(pattern) => Pattern::new(pattern),
-        };
-        let affected = affected.map_or_else(
-            |problem| format!("unknown objects ({problem})"),
-            |pattern| self.affected(&pattern, queues, exchanges),
-        );
-        let (list, name, vhost) = (self.list, quote(&self.name), quote(&self.vhost));
-        format!(
-            "{list} {name} is not supported and is not applied: in virtual host {vhost} it \
-             would set {} on {affected}; declare queues and exchanges with these arguments instead",
-            quoted(self.keys.iter()).as_deref().unwrap_or("nothing")
-        )
-    }
-
-    fn affected(
-        &self,
-        pattern: &Pattern,
-        queues: &[QueueInfo],
-        exchanges: &[ExchangeInfo],
-    ) -> String {
-        let applies = |kinds: &[&str]| self.apply_to == "all" || kinds.contains(&&*self.apply_to);
-        let queues = queues.iter().filter(|queue| match queue.kind {
-            QueueKind::Classic => applies(&["queues", "classic_queues"]),
-            QueueKind::Quorum => applies(&["queues", "quorum_queues"]),
-        });
-        let exchanges = exchanges.iter().filter(|_| applies(&["exchanges"]));
-        let matches = |name: &&String| !name.is_empty() && pattern.matches(name);
-        let queues = quoted(queues.map(|it| &it.name).filter(matches));
-        let exchanges = quoted(exchanges.map(|it| &it.name).filter(matches));
-        match (queues, exchanges) {
-            (None, None) => "no existing queue or exchange".to_owned(),
-            (Some(queues), None) => format!("the queues {queues}"),
-            (None, Some(exchanges)) => format!("the exchanges {exchanges}"),
-            (Some(queues), Some(exchanges)) => {
-                format!("the queues {queues} and the exchanges {exchanges}")
-            }
-        }
+pub(crate) fn to_json(vhost: Option<&str>, it: &Policy) -> policy::Policy {
+    let definition = arguments::decode(&it.definition);
+    policy::Policy {
+        vhost: vhost.map(str::to_owned),
+        name: it.name.clone(),
+        pattern: it.pattern.clone(),
+        apply_to: it.apply_to.name().to_owned(),
+        priority: it.priority,
+        definition: definition.as_object().cloned().unwrap_or_default(),
     }
 }
 
-/// `"a", "b" and 7 more`; `None` without names.
-fn quoted<'a>(mut names: impl Iterator<Item = &'a String>) -> Option<String> {
-    let listed = names.by_ref().take(NAMES_MAX);
-    let listed: Vec<_> = listed.map(|name| quote(name)).collect();
-    match names.count() {
-        0 => (!listed.is_empty()).then(|| listed.join(", ")),
-        more => Some(format!("{} and {more} more", listed.join(", "))),
+/// An operator policy as a parameter.
+pub(crate) fn to_parameter(it: policy::Policy) -> Parameter {
+    Parameter {
+        vhost: it.vhost,
+        component: OPERATOR_COMPONENT.to_owned(),
+        name: it.name,
+        value: json!({
+            "pattern": it.pattern,
+            "apply-to": it.apply_to,
+            "priority": it.priority,
+            "definition": it.definition,
+        }),
     }
 }

@@ -3,12 +3,13 @@
 mod objects;
 
 use serde_json::Value;
+use tanda_engine::PolicyKind;
 
 use super::{
     Definitions, Failed, Item,
     document::parse_definitions,
     entry::{Entry, Object, Rejection},
-    policy::Policy,
+    metadata::MetadataChange,
     report::{Report, quote},
     unsupported,
 };
@@ -27,9 +28,15 @@ const DESCRIPTIVE_KEYS: [&str; 8] = [
 /// Top-level keys with the settings of the virtual host, in an export of a single one.
 const VHOST_KEYS: [&str; 4] = ["metadata", "description", "limits", "default_queue_type"];
 /// Lists that an import into one virtual host leaves out, as RabbitMQ does.
-const BROKER_LISTS: [&str; 4] = ["vhosts", "users", "permissions", "topic_permissions"];
+const BROKER_LISTS: [&str; 5] = [
+    "vhosts",
+    "users",
+    "permissions",
+    "topic_permissions",
+    "global_parameters",
+];
 
-/// Reads a document. With `vhost`, its exchanges, queues and bindings go into that virtual host.
+/// Reads a document. With `vhost`, its policies and topology go into that virtual host.
 ///
 /// # Errors
 /// When the bytes are not a definitions document at all.
@@ -41,17 +48,23 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         failed: Failed::default(),
         report: Report::default(),
     };
-    let definitions = Definitions {
-        vhosts: reader.list("vhosts", |entry| Ok(entry.text("name")?)),
+    let mut definitions = Definitions {
+        vhosts: reader.list("vhosts", objects::vhost),
         users: reader.list("users", objects::user),
         permissions: reader.list("permissions", objects::permissions),
         topic_permissions: reader.list("topic_permissions", objects::topic_permissions),
         exchanges: reader.list("exchanges", objects::exchange),
         queues: reader.list("queues", objects::queue),
         bindings: reader.list("bindings", objects::binding),
-        policies: reader.policies_and_parameters(),
+        policies: reader.list("policies", |it| objects::policy(it, PolicyKind::Regular)),
+        operator_policies: reader.list("parameters", objects::parameter),
+        global_parameters: reader.list("global_parameters", objects::global_parameter),
         ..Definitions::default()
     };
+    let operator = |it: &mut Entry| objects::policy(it, PolicyKind::Operator);
+    let listed = reader.list("operator_policies", operator);
+    definitions.operator_policies.extend(listed);
+    definitions.vhosts.extend(reader.own_vhost());
     reader.other_keys()?;
     Ok(Definitions {
         failed: reader.failed,
@@ -121,12 +134,12 @@ impl Reader<'_> {
                 self.malformed(list, &format!("{list}[{index}]"), "must be an object");
                 continue;
             };
-            let is_broker_wide = BROKER_LISTS.contains(&list) || list == "global_parameters";
+            let is_broker_wide = BROKER_LISTS.contains(&list);
             let target = self.vhost.filter(|_| !is_broker_wide);
             let own = target.and_then(|vhost| fields.insert("vhost".to_owned(), vhost.into()));
             let entry = Entry::new(fields);
             let label = entry.label(list, index);
-            if self.vhost.is_some() && BROKER_LISTS.contains(&list) {
+            if self.vhost.is_some() && is_broker_wide {
                 let reason = "an import into one virtual host leaves this list out";
                 self.report.skipped.add(&label, reason);
                 continue;
@@ -147,30 +160,27 @@ impl Reader<'_> {
         }
     }
 
-    /// Reports the parameters. Policies are reported later, when the queues are known.
-    fn policies_and_parameters(&mut self) -> Vec<Policy> {
-        let mut policies = Vec::new();
-        for list in ["policies", "operator_policies"] {
-            let entries = self.entries(list).into_iter();
-            policies.extend(entries.map(|(_, mut entry)| Policy::read(list, &mut entry)));
+    /// The settings of the virtual host, in an export of a single one. Empty values are left out,
+    /// so that an import into another virtual host does not erase its metadata.
+    fn own_vhost(&mut self) -> Option<Item<(String, MetadataChange)>> {
+        let keys = VHOST_KEYS.into_iter();
+        let settings = keys.filter_map(|key| self.document.remove_entry(key));
+        let mut settings: Object = settings.collect();
+        if let Some(Value::Object(metadata)) = settings.get_mut("metadata") {
+            metadata.retain(|_, value| !unsupported::is_empty(value));
         }
-        for (label, mut entry) in self.entries("parameters") {
-            let skipped = &mut self.report.skipped;
-            match entry.peek("component").unwrap_or_default() {
-                "operator_policy" => policies.push(Policy::read("operator_policies", &mut entry)),
-                "vhost-limits" => {
-                    for limit in unsupported::limits(&entry.take("value").unwrap_or_default()) {
-                        skipped.add(&label, limit);
-                    }
-                }
-                other => skipped.add(&label, format!("the component {other:?} is not supported")),
-            }
+        settings.retain(|_, value| !unsupported::is_empty(value));
+        if settings.is_empty() {
+            return None;
         }
-        for (label, _) in self.entries("global_parameters") {
-            let reason = "global parameters are not supported";
-            self.report.skipped.add(&label, reason);
+        let name = self.vhost.unwrap_or("/").to_owned();
+        let label = format!("virtual host {}", quote(&name));
+        let mut entry = Entry::new(settings);
+        let value = (name, objects::metadata(&mut entry));
+        for note in entry.finish() {
+            self.report.skipped.add(&label, note);
         }
-        policies
+        Some(Item { label, value })
     }
 
     /// Reports the remaining top-level keys.
@@ -186,13 +196,9 @@ impl Reader<'_> {
         }
         let rest = std::mem::take(&mut self.document).into_iter();
         let rest = rest.filter(|(key, _)| !DESCRIPTIVE_KEYS.contains(&key.as_str()));
-        let (settings, unknown): (Object, Object) =
-            rest.partition(|(key, _)| VHOST_KEYS.contains(&key.as_str()));
-        for note in unsupported::fields(&settings) {
-            self.report.skipped.add("the virtual host", note);
-        }
-        let known = "the lists are vhosts, users, permissions, topic_permissions, exchanges, \
-                     queues and bindings";
+        let unknown: Object = rest.collect();
+        let known = "the lists are vhosts, users, permissions, topic_permissions, \
+                     global_parameters, parameters, policies, exchanges, queues and bindings";
         if !self.has_list && !unknown.is_empty() {
             let keys: Vec<_> = unknown.keys().map(|key| quote(key)).collect();
             let keys = keys.join(", ");

@@ -32,6 +32,7 @@ impl Report {
             rejected: self.refused.lines(),
             skipped: self.skipped.lines(),
             error: None,
+            reason: None,
         }
     }
 }

@@ -4,7 +4,11 @@ use tanda_engine::EngineConfig;
 use super::{dry_run::DryRun, read, report::Report, target::Target};
 
 fn broker() -> DryRun {
-    DryRun::new(EngineConfig::default()).unwrap()
+    let config = EngineConfig {
+        has_script_host: true,
+        ..EngineConfig::default()
+    };
+    DryRun::new(config, tanda_script::Limits::default()).unwrap()
 }
 
 fn import_into(broker: &mut DryRun, document: &Value, vhost: Option<&str>) -> Report {
@@ -207,20 +211,19 @@ fn settings_without_effect_are_reported_without_secrets() {
             {"component": "shovel", "name": "s", "value": {"src-uri": "amqp://a:secret@h"}},
             {"component": "vhost-limits", "name": "limits", "value": {"max-connections": 3}},
         ],
-        "global_parameters": [{"name": "cluster_name", "value": "secret"}],
+        "global_parameters": [{"name": "cluster_name", "value": "c"},
+                              {"name": "mqtt", "value": "secret"}],
         "binding": [],
     }));
     assert_says(&report.refused.lines(), &[]);
     let expected = [
-        r#"vhosts "v": default_queue_type "quorum""#,
-        r#"vhosts "v": the field "description""#,
         r#"vhosts "v": the limit "max-queues" (1)"#,
         r#"users "a": the field "password""#,
         r#"users "a": the limit "max-channels" (2)"#,
         r#"queues "q": the field "durabel""#,
         r#"parameters "s": the component "shovel""#,
         r#"the limit "max-connections" (3)"#,
-        r#"global_parameters "cluster_name""#,
+        r#"global_parameters "mqtt": the parameter is stored but has no effect"#,
         r#""binding": unknown key"#,
     ];
     assert_says(&report.skipped.lines(), &expected);
@@ -228,24 +231,44 @@ fn settings_without_effect_are_reported_without_secrets() {
 }
 
 #[test]
-fn a_policy_names_the_objects_it_would_affect() {
-    let mut broker = broker();
-    import_into(&mut broker, &json!({"queues": [{"name": "w0"}]}), None);
-    let policy = |to| json!({"pattern": "^w", "apply-to": to, "definition": {"expires": 1}});
-    let document = json!({
-        "queues": [{"name": "w1", "type": "quorum"}, {"name": "other"}],
-        "exchanges": [{"name": "wx", "type": "topic"}],
-        "policies": [policy("all"), policy("quorum_queues"), policy("streams")],
-        "parameters": [{"component": "operator_policy", "name": "o", "value": policy("queues")}],
-    });
+fn a_bad_policy_fails_alone_and_keys_without_effect_are_reported() {
+    let policy = |name, definition| json!({"name": name, "pattern": "", "definition": definition});
+    let operator = |value| json!({"component": "operator_policy", "name": "o", "value": value});
+    let report = import(&json!({
+        "policies": [
+            policy("float", json!({"message-ttl": 6e4})),
+            policy("mirrored", json!({"ha-mode": "all"})),
+            policy("typo", json!({"max-lenght": 1})),
+            {"name": "no pattern", "definition": {"expires": 1}},
+            {"name": "target", "pattern": "", "apply-to": "queue", "definition": {"expires": 1}},
+            {"name": "priority", "pattern": "", "priority": 0.5, "definition": {"expires": 1}},
+        ],
+        "parameters": [
+            operator(json!({"pattern": "", "definition": {"max-length": 1}})),
+            operator(json!({"pattern": "", "definition": {"fairness-key": "a"}})),
+        ],
+    }));
+    let imported = json!({"policies": 2, "operator_policies": 1});
+    assert_eq!(json!(report.imported), imported);
+    assert_says(&report.skipped.lines(), &[r#""ha-mode" is stored but"#]);
     let expected = [
-        r#"set "expires" on the queues "w0", "w1" and the exchanges "wx";"#,
-        r#"on the queues "w1";"#,
-        "on no existing queue",
-        r#"on the queues "w0", "w1";"#,
+        "'max-lenght' is not a policy key",
+        r#""pattern" is missing"#,
+        r#"not "queue""#,
+        "must be an integer, not 0.5",
+        "'fairness-key' needs a policy",
     ];
-    let report = import_into(&mut broker, &document, None);
-    assert_says(&report.skipped.lines(), &expected);
+    assert_says(&report.refused.lines(), &expected);
+}
+
+#[test]
+fn a_virtual_host_with_invalid_metadata_is_still_created() {
+    let report = import(&json!({
+        "vhosts": [{"name": "v", "metadata": {"default_queue_type": "stream"}}],
+        "queues": [{"name": "q", "vhost": "v"}],
+    }));
+    assert_eq!(json!(report.imported), json!({"vhosts": 1, "queues": 1}));
+    assert_says(&report.skipped.lines(), &[r#"not "stream""#]);
 }
 
 #[test]
@@ -270,6 +293,56 @@ fn other_spellings_of_types_and_numbers_are_applied() {
         "queues": [{"name": "q", "arguments": {"x-queue-type": "quorum", "x-message-ttl": 60_000}}],
     });
     assert_says(&import_into(&mut broker, &plain, None).refused.lines(), &[]);
+}
+
+#[test]
+fn a_fila_queue_with_a_wrong_setting_is_not_created() {
+    let by_key = |part| json!({"ordering": {"by": "key", "key": [part]}});
+    for (settings, reason) in [
+        (json!([]), "must be an object"),
+        (json!({"lease_ms": 5}), "fila.lease_ms is not a setting"),
+        (
+            json!({"retry": {"attempts": 5}}),
+            "fila.retry.attempts is not",
+        ),
+        (json!({"retry": {"backoff": "linear"}}), "not \"linear\""),
+        (json!({"dedup_window_ms": "1m"}), "invalid type"),
+        (
+            json!({"ordering": {"by": "queue", "key": []}}),
+            "must be key",
+        ),
+        (
+            by_key(json!({"kind": "header", "nme": "a"})),
+            "key.nme is not",
+        ),
+        (
+            by_key(json!({"kind": "payload"})),
+            "for deduplication keys only",
+        ),
+        (json!({"on_enqueue": "x = 1"}), "on_enqueue"),
+    ] {
+        let report = import(&json!({"queues": [{"name": "q", "fila": settings}]}));
+        assert_says(&report.refused.lines(), &[reason]);
+    }
+    let transient = json!({"queues": [{"name": "q", "durable": false, "fila": {}}]});
+    assert_says(&import(&transient).refused.lines(), &["must be durable"]);
+}
+
+#[test]
+fn an_existing_queue_must_have_the_fila_settings_that_are_given() {
+    let mut broker = broker();
+    let queue = |name, settings| json!({"name": name, "fila": settings});
+    let first = queue(
+        "q",
+        json!({"retry": {"max_attempts": 7}, "dedup_window_ms": 0}),
+    );
+    let document = json!({"queues": [
+        first, first, queue("q", json!({})), queue("q", json!({"retry": {"max_attempts": 8}})),
+        {"name": "amqp"}, queue("amqp", json!({})),
+    ]});
+    let report = import_into(&mut broker, &document, None);
+    let expected = ["fila.retry.max_attempts differs", "declared over AMQP"];
+    assert_says(&report.refused.lines(), &expected);
 }
 
 #[test]
@@ -317,6 +390,7 @@ fn a_byte_order_mark_and_utf16_are_decoded() {
     let text = "\u{feff}{\"queues\":\r\n[{\"name\": \"größe\"}]}";
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.as_bytes(), &utf16] {
-        assert_eq!(read(bytes, None).unwrap().queues[0].value.1.name, "größe");
+        let queues = read(bytes, None).unwrap().queues;
+        assert_eq!(queues[0].label, r#"queues "größe""#);
     }
 }

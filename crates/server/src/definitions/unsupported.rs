@@ -1,5 +1,5 @@
 //! Explains the settings of a document that have no effect here. Values are not quoted, except for
-//! numeric limits and the queue type: a parameter or an unknown field can hold a password.
+//! numeric limits: a parameter or an unknown field can hold a password.
 
 use serde_json::Value;
 
@@ -9,18 +9,12 @@ use super::entry::Object;
 pub(super) fn fields(fields: &Object) -> Vec<String> {
     let mut messages = Vec::new();
     for (key, value) in fields.iter().filter(|(_, value)| !is_empty(value)) {
-        match (key.as_str(), value) {
-            ("limits", _) => messages.extend(limits(value)),
-            ("metadata", Value::Object(inner)) => messages.extend(self::fields(inner)),
-            ("default_queue_type", Value::String(kind)) => {
-                messages.extend(default_queue_type(kind));
-            }
-            _ => messages.push(format!("the field {key:?} is not supported and is ignored")),
+        if key == "limits" {
+            messages.extend(limits(value));
+        } else {
+            messages.push(format!("the field {key:?} is not supported and is ignored"));
         }
     }
-    // RabbitMQ writes some virtual host fields both inside and outside `metadata`.
-    messages.sort();
-    messages.dedup();
     messages
 }
 
@@ -44,17 +38,7 @@ pub(super) fn limits(limits: &Value) -> Vec<String> {
     }
 }
 
-fn default_queue_type(kind: &str) -> Option<String> {
-    (!["classic", "undefined"].contains(&kind)).then(|| {
-        format!(
-            "default_queue_type {kind:?} is not supported: a declaration without x-queue-type \
-             means a classic queue, and fails with 406 on a queue of another type; add \
-             x-queue-type to the declarations"
-        )
-    })
-}
-
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.is_empty(),

@@ -8,8 +8,12 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use tanda_api::{Error, definitions::Export};
+use tanda_api::{
+    Error,
+    definitions::{Export, ImportReport},
+};
 use tanda_engine::VhostInfo;
+use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{
     ApiState,
@@ -17,12 +21,9 @@ use super::{
     body::{Json, bad},
     problem::Problem,
     routes::Routes,
-    users::no_vhost,
+    vhosts,
 };
-use crate::{
-    definitions::{self, Broker},
-    listing,
-};
+use crate::definitions::{self, Broker, Definitions, Report};
 
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
@@ -34,6 +35,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .post("/api/definitions", "Import definitions", import)
         .error_object()
         .body::<Export>()
+        .returns::<ImportReport>()
         .body_limit(DOCUMENT_BYTES_MAX);
     routes.get("/api/definitions/{vhost}", "Export a virtual host", export);
     routes
@@ -43,7 +45,18 @@ pub(super) fn routes(routes: &mut Routes) {
             import,
         )
         .body::<Export>()
+        .returns::<ImportReport>()
         .body_limit(DOCUMENT_BYTES_MAX);
+    for path in [
+        "/api/tanda/definitions/dry-run",
+        "/api/tanda/definitions/dry-run/{vhost}",
+    ] {
+        routes
+            .post(path, "Try an import without changing anything", dry_run)
+            .body::<Export>()
+            .returns::<ImportReport>()
+            .body_limit(DOCUMENT_BYTES_MAX);
+    }
 }
 
 async fn export(
@@ -72,31 +85,68 @@ async fn import(
 ) -> Result<Response, Problem> {
     // Check before reading the body, so that only an administrator can use that much memory.
     auth.require_superadmin("ImportDefinitions")?;
-    let body = match Bytes::from_request(request, &()).await {
-        Ok(body) => body,
-        Err(rejection) => return Ok(rejection.into_response()),
-    };
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
-    let object = vhost.clone().unwrap_or_default();
-    // Parsing a large document and compiling its patterns would delay other connections.
-    let read = tokio::task::spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
-    let read = read.await.map_err(|_cancelled| Problem::stopped())?;
     let broker = Broker {
         admin: &state.admin,
         authenticator: &state.authenticator,
     };
-    let report = definitions::load(read.map_err(bad)?, broker).await?;
-    auth.audit_success("ImportDefinitions", &object);
+    let report = definitions::load(read(request, vhost.clone()).await?, broker).await?;
+    auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
+    Ok(respond(
+        &report,
+        "some entries were refused; the others were imported",
+    ))
+}
+
+async fn dry_run(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    vhost: Option<Path<String>>,
+    request: Request,
+) -> Result<Response, Problem> {
+    /// Each dry run holds a copy of all definitions, so only one runs at a time.
+    static RUNNING: Mutex<()> = Mutex::const_new(());
+    auth.require_superadmin("CheckDefinitions")?;
+    let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
+    let document = read(request, vhost).await?;
+    let running = RUNNING.lock().await;
+    let current = definitions::export(&state.admin, &state.authenticator.newest()).await?;
+    let report = spawn_blocking(move || {
+        let _running = running;
+        definitions::dry_run(&state.config, &current, document)
+    });
+    let report = report.await.map_err(|_cancelled| Problem::stopped())?;
+    Ok(respond(
+        &report.map_err(bad)?,
+        "an import would refuse some entries",
+    ))
+}
+
+async fn read(request: Request, vhost: Option<String>) -> Result<Definitions, Problem> {
+    let body = Bytes::from_request(request, &()).await.map_err(|error| {
+        let hint = format!("send a complete document of at most {DOCUMENT_BYTES_MAX} bytes");
+        Problem::new(error.status(), "bad_request", error.body_text(), hint)
+    })?;
+    // Parsing a large document and compiling its patterns would delay other connections.
+    let read = spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
+    read.await
+        .map_err(|_cancelled| Problem::stopped())?
+        .map_err(bad)
+}
+
+/// The report, with status 400 and the message `if_refused` when an entry failed.
+fn respond(report: &Report, if_refused: &str) -> Response {
     let mut answer = report.json();
     if report.refused.count() == 0 {
-        return Ok(Json(answer).into_response());
+        return Json(answer).into_response();
     }
+    answer.reason = Some(format!("{if_refused}: {}", answer.rejected.join("; ")));
     answer.error = Some(Error {
         code: "bad_request".to_owned(),
-        message: "some entries were refused; the others were imported".to_owned(),
+        message: if_refused.to_owned(),
         hint: "correct the entries that `refused` lists and import the document again".to_owned(),
     });
-    Ok((StatusCode::BAD_REQUEST, Json(answer)).into_response())
+    (StatusCode::BAD_REQUEST, Json(answer)).into_response()
 }
 
 /// The virtual host that the path names, if it names one.
@@ -107,7 +157,5 @@ async fn find_vhost(
     let Some(Path(name)) = name else {
         return Ok(None);
     };
-    let mut all = listing::vhosts(&state.admin).await?.into_iter();
-    let found = all.find(|it| it.name == name);
-    found.map(Some).ok_or_else(|| no_vhost(&name))
+    vhosts::find(state, &name).await.map(Some)
 }

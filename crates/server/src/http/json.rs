@@ -205,7 +205,7 @@ fn counts(counts: &QueueCounts) -> queue::Counts {
     }
 }
 
-fn config(config: &QueueConfig) -> queue::Config {
+pub(crate) fn config(config: &QueueConfig) -> queue::Config {
     let durability = match config.durability {
         DeliveryDurability::Committed => queue::DeliveryDurability::Committed,
         DeliveryDurability::Fast => queue::DeliveryDurability::Fast,

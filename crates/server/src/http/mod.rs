@@ -23,7 +23,9 @@ mod message_state;
 mod openapi;
 mod overview;
 mod pagination;
+mod parameters;
 mod permissions;
+mod policies;
 mod principal;
 mod probe;
 mod problem;
@@ -39,6 +41,7 @@ mod users;
 mod vhosts;
 
 pub(crate) use fire::Fire;
+pub(crate) use json::config as queue_config;
 pub(crate) use serve::Server;
 pub(crate) use sessions::Sessions;
 

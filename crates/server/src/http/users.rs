@@ -26,7 +26,7 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, object, text},
     limits,
-    pagination::Pages,
+    pagination::{LIST_OPTIONS, Pages},
     problem::Problem,
     routes::Routes,
 };
@@ -43,12 +43,17 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/whoami", "Show the caller", whoami)
         .error_object();
-    routes.get("/api/users", "List users", list).error_object();
-    routes.get(
-        "/api/users/without-permissions",
-        "List the users who have no permissions",
-        without_permissions,
-    );
+    routes
+        .get("/api/users", "List users", list)
+        .query(LIST_OPTIONS)
+        .error_object();
+    routes
+        .get(
+            "/api/users/without-permissions",
+            "List the users who have no permissions",
+            without_permissions,
+        )
+        .query(LIST_OPTIONS);
     routes
         .post("/api/users/bulk-delete", "Delete users", bulk_delete)
         .body::<BulkDelete>();

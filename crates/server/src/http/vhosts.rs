@@ -3,33 +3,46 @@
 use std::sync::Arc;
 
 use axum::{
-    extract::{Path, State},
+    body::Bytes,
+    extract::{Path, RawQuery, State},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use tanda_api::topology::Vhost;
-use tanda_engine::{VhostId, VhostInfo, admin_call};
+use tanda_api::{
+    topology::Listing,
+    vhost::{PutVhost, Vhost},
+};
+use tanda_engine::{
+    QueueKind, VhostId, VhostInfo, VhostMetadata, admin_call,
+    manage::policy::{ListVhostMetadata, SetVhostMetadata},
+};
 
 use super::{
     ApiState,
     auth::AuthContext,
-    body::{Json, bad, refused},
+    body::{Json, bad, object, refused},
+    pagination::{LIST_OPTIONS, Pages},
     permissions,
     problem::Problem,
     routes::Routes,
     users::{no_vhost, put_status},
 };
-use crate::listing;
+use crate::{
+    definitions::metadata::{self, MetadataChange},
+    listing,
+};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/vhosts", "List virtual hosts", list)
+        .query(LIST_OPTIONS)
         .error_object();
     routes
         .get("/api/vhosts/{name}", "Show a virtual host", one)
         .error_object();
     routes
         .put("/api/vhosts/{name}", "Create or update a virtual host", put)
+        .body::<PutVhost>()
         .error_object();
     routes
         .delete("/api/vhosts/{name}", "Delete a virtual host", remove)
@@ -64,11 +77,14 @@ pub(super) async fn visible(
 async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-) -> Result<Json<Vec<Vhost>>, Problem> {
-    let all = visible(&state, &auth, None, "ListVhosts").await?;
-    Ok(Json(
-        all.into_iter().map(|it| Vhost { name: it.name }).collect(),
-    ))
+    query: RawQuery,
+) -> Result<Json<Listing<Vhost>>, Problem> {
+    auth.check(auth.principal.can_manage(), "ListVhosts", "")?;
+    let pages = Pages::read(query.0.as_deref())?;
+    let all = state.admin.ask(ListVhostMetadata {}).await?.into_iter();
+    let visible = all.filter(|(it, _)| auth.principal.can_see_vhost(&it.name));
+    let visible = visible.map(|(it, metadata)| vhost_json(it.name, &metadata));
+    Ok(Json(pages.of(visible.collect(), |it: &Vhost| &it.name)?))
 }
 
 async fn one(
@@ -77,24 +93,56 @@ async fn one(
     Path(name): Path<String>,
 ) -> Result<Json<Vhost>, Problem> {
     auth.check(auth.principal.can_see_vhost(&name), "GetVhost", &name)?;
-    find(&state, &name).await?;
-    Ok(Json(Vhost { name }))
+    let metadata = metadata_of(&state, &name)
+        .await?
+        .ok_or_else(|| no_vhost(&name))?;
+    Ok(Json(vhost_json(name, &metadata)))
+}
+
+fn vhost_json(name: String, metadata: &VhostMetadata) -> Vhost {
+    let kind = metadata.default_queue_type.unwrap_or(QueueKind::Classic);
+    Vhost {
+        name,
+        description: metadata.description.clone(),
+        tags: metadata.tags.clone(),
+        default_queue_type: metadata::kind_name(kind).to_owned(),
+        metadata: metadata::to_json(metadata),
+        tracing: false,
+    }
+}
+
+async fn metadata_of(state: &ApiState, name: &str) -> Result<Option<VhostMetadata>, Problem> {
+    let mut all = state.admin.ask(ListVhostMetadata {}).await?.into_iter();
+    Ok(all.find(|(it, _)| it.name == name).map(|(_, it)| it))
 }
 
 async fn put(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
+    body: Bytes,
 ) -> Result<StatusCode, Problem> {
     auth.require_superadmin("CreateVhost")?;
-    let all = listing::vhosts(&state.admin).await?;
-    let is_new = all.iter().all(|it| it.name != name);
+    let change = MetadataChange::from_body(object(&body)?).map_err(bad)?;
+    let before = metadata_of(&state, &name).await?;
+    let is_new = before.is_none();
     let request = admin_call::CreateVhost { name: name.clone() };
     let result = state.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("CreateVhost", &name);
     if is_new && let Some(creator) = &auth.login {
         permissions::grant_all(&state, &auth, creator, &name).await?;
+    }
+    let before = before.unwrap_or_default();
+    let metadata = change.apply(before.clone());
+    if metadata != before {
+        let vhost = find(&state, &name).await?.id;
+        let result = state
+            .admin
+            .ask(SetVhostMetadata { vhost, metadata })
+            .await?;
+        result.map_err(|error| refused(error, || no_vhost(&name)))?;
+        auth.audit_success("SetVhostMetadata", &name);
     }
     Ok(put_status(is_new))
 }

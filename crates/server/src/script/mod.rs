@@ -26,6 +26,7 @@ use tanda_engine::{ScriptJob, ScriptOutcome};
 use tanda_script::Limits;
 
 use self::scheduler::{Lane, Scheduler};
+pub(crate) use self::work::check;
 
 /// Receives finished jobs. Must not block.
 pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;

@@ -122,7 +122,8 @@ impl Work {
     }
 }
 
-fn check(host: &Host, job: &ScriptJob) -> Result<(), String> {
+/// Loads the scripts of a job, and fails if one is invalid.
+pub(crate) fn check(host: &Host, job: &ScriptJob) -> Result<(), String> {
     let scripts = &job.scripts;
     for (kind, source) in [
         (HookKind::OnEnqueue, &scripts.on_enqueue),

@@ -5,13 +5,18 @@ use std::sync::Arc;
 use serde_json::Value;
 use tanda_engine::{
     BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
-    NewVhostPermissions, PasswordChange, PasswordHash, TopicPermissions, VhostId, VhostPermissions,
+    NewVhostPermissions, PasswordChange, PasswordHash, Policy, PolicyKind, TopicPermissions,
+    VhostId, VhostPermissions, manage::policy::SetParameter,
 };
 
 use crate::{
     definitions::{
-        InVhost, ReadUser, arguments,
+        InVhost, Queue, ReadUser, arguments,
         entry::{Entry, Object, Rejection},
+        fila::FilaQueue,
+        global,
+        metadata::MetadataChange,
+        policy, unsupported,
     },
     users::{Pattern, PatternOf, password, tag_warning},
 };
@@ -26,10 +31,54 @@ const PREDECLARED: [&str; 6] = [
     "amq.headers",
     "amq.match",
 ];
+/// Global parameters that only describe the broker, in RabbitMQ too.
+const DESCRIPTIVE_PARAMETERS: [&str; 3] =
+    [global::CLUSTER_NAME, "cluster_tags", "internal_cluster_id"];
+
+pub(super) fn vhost(entry: &mut Entry) -> Result<(String, MetadataChange), Rejection> {
+    Ok((entry.text("name")?, metadata(entry)))
+}
+
+/// Invalid metadata does not fail the virtual host, because all its objects would fail with it.
+pub(super) fn metadata(entry: &mut Entry) -> MetadataChange {
+    MetadataChange::read(entry).unwrap_or_else(|problem| {
+        entry.note(format!("the metadata is not imported: {problem}"));
+        MetadataChange::default()
+    })
+}
+
+pub(super) fn policy(entry: &mut Entry, kind: PolicyKind) -> Result<InVhost<Policy>, Rejection> {
+    let policy = policy::read(entry.text("name")?, kind, entry)?;
+    for key in policy.keys_without_effect() {
+        entry.note(format!("the key {key:?} is stored but has no effect"));
+    }
+    Ok((entry.text_or("vhost", "/")?, policy))
+}
+
+/// Of the parameters of a virtual host, only operator policies are supported.
+pub(super) fn parameter(entry: &mut Entry) -> Result<InVhost<Policy>, Rejection> {
+    let reason = match entry.text("component")?.as_str() {
+        policy::OPERATOR_COMPONENT => {
+            entry.flatten("value")?;
+            return policy(entry, PolicyKind::Operator);
+        }
+        "vhost-limits" => unsupported::limits(&entry.take("value").unwrap_or_default()).join("; "),
+        other => format!("the component {other:?} is not supported"),
+    };
+    Err(Rejection::Skipped(reason))
+}
+
+pub(super) fn global_parameter(entry: &mut Entry) -> Result<SetParameter, Rejection> {
+    let name = entry.text("name")?;
+    if !DESCRIPTIVE_PARAMETERS.contains(&name.as_str()) {
+        entry.note("the parameter is stored but has no effect".to_owned());
+    }
+    Ok(global::set(name, &entry.take("value").unwrap_or_default())?)
+}
 
 pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
     let name = entry.text("name")?;
-    let tags = entry.take("tags").map(|it| tags(&it)).transpose()?;
+    let tags = entry.tags()?;
     for warning in tags.iter().flatten().filter_map(|tag| tag_warning(tag)) {
         entry.note(warning);
     }
@@ -58,18 +107,6 @@ fn clear_password(entry: &mut Entry) -> Result<String, String> {
         return Err(format!("a password must be 1 to {max} bytes"));
     }
     Ok(text)
-}
-
-fn tags(value: &Value) -> Result<Vec<String>, String> {
-    if let Some(text) = value.as_str() {
-        let tags = text.split(',').map(str::trim).filter(|tag| !tag.is_empty());
-        return Ok(tags.map(str::to_owned).collect());
-    }
-    let owned = |tag: &Value| tag.as_str().map(str::to_owned);
-    let tags = value
-        .as_array()
-        .and_then(|it| it.iter().map(owned).collect());
-    tags.ok_or_else(|| "\"tags\" must be a string or an array of strings".to_owned())
 }
 
 pub(super) fn permissions(entry: &mut Entry) -> Result<NewVhostPermissions, Rejection> {
@@ -105,13 +142,15 @@ fn pattern(entry: &mut Entry, key: &str, of: PatternOf) -> Result<Arc<str>, Stri
 pub(super) fn exchange(entry: &mut Entry) -> Result<InVhost<ExchangeSpec>, Rejection> {
     let name = entry.text("name")?;
     if PREDECLARED.contains(&name.as_str()) {
-        return Err(Rejection::Skipped("every virtual host already has it"));
+        return Err(Rejection::Skipped(
+            "every virtual host already has it".into(),
+        ));
     }
     if name.starts_with(RESERVED) {
-        return Err(Rejection::Skipped("the prefix amq. is reserved"));
+        return Err(Rejection::Skipped("the prefix amq. is reserved".into()));
     }
     let mut kind = entry.text("type")?.to_ascii_lowercase();
-    let mut args = entry.arguments()?;
+    let mut args = entry.object("arguments")?;
     if kind == "x-delayed-message" {
         let Some(Value::String(routing)) = args.remove("x-delayed-type") else {
             let problem = "the type x-delayed-message needs the argument x-delayed-type; or use \
@@ -136,17 +175,18 @@ pub(super) fn exchange(entry: &mut Entry) -> Result<InVhost<ExchangeSpec>, Rejec
     Ok((entry.text_or("vhost", "/")?, spec))
 }
 
-pub(super) fn queue(entry: &mut Entry) -> Result<InVhost<DeclareQueue>, Rejection> {
+pub(super) fn queue(entry: &mut Entry) -> Result<InVhost<Queue>, Rejection> {
     let name = entry.text("name")?;
     if name.is_empty() {
         return Err("\"name\" is empty".to_owned().into());
     }
     if name.starts_with(RESERVED) {
         let reason = "the prefix amq. is reserved for server-named queues";
-        return Err(Rejection::Skipped(reason));
+        return Err(Rejection::Skipped(reason.into()));
     }
-    let mut args = entry.arguments()?;
-    args.values_mut().for_each(whole_float_to_integer);
+    let mut args = entry.object("arguments")?;
+    args.values_mut()
+        .for_each(arguments::whole_floats_to_integers);
     apply_queue_type(entry, &mut args)?;
     let declare = DeclareQueue {
         name,
@@ -155,15 +195,18 @@ pub(super) fn queue(entry: &mut Entry) -> Result<InVhost<DeclareQueue>, Rejectio
         args: arguments::encode(&args)?,
         ..DeclareQueue::default()
     };
-    Ok((entry.text_or("vhost", "/")?, declare))
-}
-
-/// Some generators write every number as a float: `60000.0`.
-fn whole_float_to_integer(value: &mut Value) {
-    let float = value.as_f64().filter(|_| value.is_f64());
-    if let Some(integer) = float.and_then(|it| it.to_string().parse::<i64>().ok()) {
-        *value = integer.into();
-    }
+    let queue = match entry.take("fila") {
+        None => Queue::Declared(declare),
+        Some(settings) if declare.durable && !declare.auto_delete && args.is_empty() => {
+            Queue::Fila(Box::new(FilaQueue::read(declare.name, settings)?))
+        }
+        Some(_) => {
+            let problem = "a queue with the field \"fila\" must be durable, and takes neither \
+                           auto_delete, a type nor arguments";
+            return Err(problem.to_owned().into());
+        }
+    };
+    Ok((entry.text_or("vhost", "/")?, queue))
 }
 
 /// Maps the field `type` to the argument `x-queue-type`.
@@ -181,7 +224,6 @@ fn apply_queue_type(entry: &mut Entry, args: &mut Object) -> Result<(), String> 
         Some(argument) if argument != "undefined" => entry.note(format!(
             "the type {field:?} is ignored, since the argument x-queue-type is {argument}"
         )),
-        _ if kind == "classic" => {}
         _ => drop(args.insert("x-queue-type".to_owned(), kind.into())),
     }
     Ok(())
@@ -193,11 +235,11 @@ pub(super) fn binding(entry: &mut Entry) -> Result<InVhost<BindingSpec>, Rejecti
     let is_skipped = |it: &str| it.starts_with(RESERVED) && !PREDECLARED.contains(&it);
     if source.is_empty() {
         let reason = "the default exchange routes to every queue by its name and takes no bindings";
-        return Err(Rejection::Skipped(reason));
+        return Err(Rejection::Skipped(reason.into()));
     }
     if is_skipped(&source) || is_skipped(&name) {
         let reason = "its source or destination has the reserved prefix amq. and is not imported";
-        return Err(Rejection::Skipped(reason));
+        return Err(Rejection::Skipped(reason.into()));
     }
     let kind = entry.text_or("destination_type", "queue")?;
     let destination = match kind.to_ascii_lowercase().as_str() {
@@ -213,7 +255,7 @@ pub(super) fn binding(entry: &mut Entry) -> Result<InVhost<BindingSpec>, Rejecti
         source,
         destination,
         key,
-        args: arguments::encode(&entry.arguments()?)?,
+        args: arguments::encode(&entry.object("arguments")?)?,
     };
     Ok((entry.text_or("vhost", "/")?, spec))
 }

@@ -1,0 +1,70 @@
+//! The engine's errors as the reasons in an import's report.
+
+use tanda_engine::{CreateQueueError, PermissionError, PutUserError, TopologyCode, TopologyError};
+
+const STORAGE: &str = "the broker is out of memory or storage";
+
+pub(super) type Outcome = Result<(), Refusal>;
+
+/// Why the engine refused an entry.
+pub(super) enum Refusal {
+    /// The entry refers to an object that does not exist.
+    Missing(String),
+    Invalid(String),
+}
+
+impl From<TopologyError> for Refusal {
+    fn from(error: TopologyError) -> Self {
+        if error.code == TopologyCode::NotFound {
+            Self::Missing(error.text)
+        } else {
+            Self::Invalid(error.text)
+        }
+    }
+}
+
+impl From<PutUserError> for Refusal {
+    fn from(error: PutUserError) -> Self {
+        Self::Invalid(match error {
+            PutUserError::Invalid { problem } => problem,
+            PutUserError::TooMany { max } => format!("limits.users_max ({max}) is reached"),
+            PutUserError::Storage => STORAGE.to_owned(),
+        })
+    }
+}
+
+impl From<PermissionError> for Refusal {
+    fn from(error: PermissionError) -> Self {
+        match error {
+            PermissionError::UserNotFound => Self::Missing("there is no such user".to_owned()),
+            PermissionError::VhostNotFound => {
+                Self::Missing("there is no such virtual host".to_owned())
+            }
+            PermissionError::Invalid { problem } | PermissionError::TooMany { problem } => {
+                Self::Invalid(problem)
+            }
+            PermissionError::Storage => Self::Invalid(STORAGE.to_owned()),
+        }
+    }
+}
+
+impl From<CreateQueueError> for Refusal {
+    fn from(error: CreateQueueError) -> Self {
+        Self::Invalid(match error {
+            CreateQueueError::VhostNotFound => return PermissionError::VhostNotFound.into(),
+            CreateQueueError::AlreadyExists => {
+                "the name of the queue or of its dead-letter queue is taken".to_owned()
+            }
+            CreateQueueError::ReservedName => {
+                "a name that ends in .dlq is reserved for dead-letter queues".to_owned()
+            }
+            CreateQueueError::InvalidSetting { problem, .. }
+            | CreateQueueError::ScriptRefused { problem } => problem,
+            CreateQueueError::ScriptsUnsupported => "this broker runs no scripts".to_owned(),
+            CreateQueueError::TooManyQueues { max } => {
+                format!("limits.queues_max ({max}) is reached")
+            }
+            CreateQueueError::Storage => STORAGE.to_owned(),
+        })
+    }
+}

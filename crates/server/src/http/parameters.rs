@@ -1,0 +1,237 @@
+//! Runtime parameters and global parameters, at the paths of RabbitMQ's management API.
+//!
+//! RabbitMQ accepts a parameter only for a component that it runs. Of those, Tanda has only
+//! `operator_policy`.
+
+use std::sync::Arc;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+};
+use serde::Deserialize;
+use serde_json::Value;
+use tanda_api::{
+    broker::ClusterName,
+    policy::{GlobalParameter, Parameter},
+};
+use tanda_engine::{PolicyKind, manage::policy::ClearParameter};
+
+use super::{
+    ApiState,
+    auth::AuthContext,
+    body::{Json, bad, object, refused},
+    limits,
+    overview::NODE,
+    policies::Policies,
+    problem::Problem,
+    routes::Routes,
+    users::put_status,
+};
+use crate::definitions::{
+    global::{self, CLUSTER_NAME},
+    policy::{OPERATOR_COMPONENT, to_parameter},
+};
+
+type Shared = State<Arc<ApiState>>;
+type Answer<T> = Result<Json<T>, Problem>;
+type Done = Result<StatusCode, Problem>;
+/// The component, virtual host and name.
+type Key = Path<(String, String, String)>;
+
+pub(super) fn routes(routes: &mut Routes) {
+    for path in ["", "/{component}", "/{component}/{vhost}"] {
+        routes.get(&format!("/api/parameters{path}"), "List parameters", list);
+    }
+    let path = "/api/parameters/{component}/{vhost}/{name}";
+    routes.get(path, "Show a parameter", show);
+    routes.put(path, "Set a parameter", set).body::<Parameter>();
+    routes.delete(path, "Delete a parameter", clear);
+
+    routes.get(
+        "/api/global-parameters",
+        "List global parameters",
+        list_global,
+    );
+    let path = "/api/global-parameters/{name}";
+    routes.get(path, "Show a global parameter", show_global);
+    routes
+        .put(path, "Set a global parameter", set_global)
+        .body::<GlobalParameter>();
+    routes.delete(path, "Delete a global parameter", clear_global);
+
+    let path = "/api/cluster-name";
+    routes.get(path, "Show the cluster name", show_cluster_name);
+    routes
+        .put(path, "Set the cluster name", set_cluster_name)
+        .body::<ClusterName>();
+}
+
+#[derive(Deserialize)]
+struct Scope {
+    component: Option<String>,
+    vhost: Option<String>,
+}
+
+const fn operator_policies(state: Arc<ApiState>, auth: AuthContext) -> Policies {
+    let kind = PolicyKind::Operator;
+    Policies { state, auth, kind }
+}
+
+async fn list(
+    State(state): Shared,
+    auth: AuthContext,
+    Path(scope): Path<Scope>,
+) -> Answer<Vec<Parameter>> {
+    let all = operator_policies(state, auth)
+        .list(scope.vhost.map(Path))
+        .await?;
+    let is_selected = scope.component.is_none_or(|it| it == OPERATOR_COMPONENT);
+    let selected = all.into_iter().filter(|_| is_selected);
+    Ok(Json(selected.map(to_parameter).collect()))
+}
+
+async fn show(
+    State(state): Shared,
+    auth: AuthContext,
+    Path((component, vhost, name)): Key,
+) -> Answer<Parameter> {
+    let found = operator_policies(state, auth).find(vhost, &name).await?;
+    if component != OPERATOR_COMPONENT {
+        return Err(not_found(&name));
+    }
+    Ok(Json(to_parameter(found)))
+}
+
+async fn set(
+    State(state): Shared,
+    auth: AuthContext,
+    Path((component, vhost, name)): Key,
+    body: Bytes,
+) -> Done {
+    auth.check(
+        auth.principal.can_set_policies(Some(&vhost)),
+        "SetParameter",
+        &name,
+    )?;
+    let body: Parameter = object(&body)?;
+    match (component.as_str(), body.value) {
+        (OPERATOR_COMPONENT, Value::Object(policy)) => {
+            operator_policies(state, auth)
+                .set(&vhost, name, policy)
+                .await
+        }
+        (OPERATOR_COMPONENT, _) => Err(bad("\"value\" must be an object")),
+        ("vhost-limits", _) => Err(limits::unsupported()),
+        _ => Err(bad(format!(
+            "the component {component:?} is not supported; store free values as global parameters"
+        ))),
+    }
+}
+
+async fn clear(
+    State(state): Shared,
+    auth: AuthContext,
+    Path((component, vhost, name)): Key,
+) -> Done {
+    auth.check(
+        auth.principal.can_set_policies(Some(&vhost)),
+        "ClearParameter",
+        &name,
+    )?;
+    if component != OPERATOR_COMPONENT {
+        return Err(not_found(&name));
+    }
+    operator_policies(state, auth).clear(&vhost, name).await
+}
+
+async fn list_global(State(state): Shared, auth: AuthContext) -> Answer<Vec<GlobalParameter>> {
+    auth.check(
+        auth.principal.can_set_policies(None),
+        "ListGlobalParameters",
+        "",
+    )?;
+    Ok(Json(global::list(&state.admin).await?))
+}
+
+async fn show_global(
+    state: Shared,
+    auth: AuthContext,
+    Path(name): Path<String>,
+) -> Answer<GlobalParameter> {
+    let mut all = list_global(state, auth).await?.0.into_iter();
+    all.find(|it| it.name == name)
+        .map(Json)
+        .ok_or_else(|| not_found(&name))
+}
+
+async fn set_global(
+    State(state): Shared,
+    auth: AuthContext,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Done {
+    let body: GlobalParameter = object(&body)?;
+    store(&state, &auth, name, &body.value)
+        .await
+        .map(put_status)
+}
+
+async fn clear_global(State(state): Shared, auth: AuthContext, Path(name): Path<String>) -> Done {
+    authorize(&auth, "ClearGlobalParameter", &name)?;
+    let key = global::key(name.clone());
+    if !state.admin.ask(ClearParameter { key }).await? {
+        return Err(not_found(&name));
+    }
+    auth.audit_success("ClearGlobalParameter", &name);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The name that an administrator has set, or the node's.
+pub(super) async fn cluster_name(state: &ApiState) -> Result<String, Problem> {
+    let all = global::list(&state.admin).await?;
+    let found = all.iter().find(|it| it.name == CLUSTER_NAME);
+    Ok(found
+        .and_then(|it| it.value.as_str())
+        .unwrap_or(NODE)
+        .to_owned())
+}
+
+async fn show_cluster_name(State(state): Shared, auth: AuthContext) -> Answer<ClusterName> {
+    auth.check(auth.principal.can_manage(), "GetClusterName", "")?;
+    let name = cluster_name(&state).await?;
+    Ok(Json(ClusterName { name }))
+}
+
+async fn set_cluster_name(State(state): Shared, auth: AuthContext, body: Bytes) -> Done {
+    let body: ClusterName = object(&body)?;
+    store(&state, &auth, CLUSTER_NAME.to_owned(), &body.name.into()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Sets a global parameter, and returns whether it is new.
+async fn store(
+    state: &ApiState,
+    auth: &AuthContext,
+    name: String,
+    value: &Value,
+) -> Result<bool, Problem> {
+    authorize(auth, "SetGlobalParameter", &name)?;
+    let request = global::set(name.clone(), value).map_err(bad)?;
+    let result = state.admin.ask(request).await?;
+    let is_new = result.map_err(|error| refused(error, || not_found(&name)))?;
+    auth.audit_success("SetGlobalParameter", &name);
+    Ok(is_new)
+}
+
+/// Only an administrator may change the cluster name, by either path.
+fn authorize(auth: &AuthContext, action: &str, name: &str) -> Result<(), Problem> {
+    let principal = &auth.principal;
+    let may = principal.is_superadmin() || name != CLUSTER_NAME && principal.can_set_policies(None);
+    auth.check(may, action, name)
+}
+
+fn not_found(name: &str) -> Problem {
+    Problem::not_found(format!("there is no parameter named {name:?}"))
+}

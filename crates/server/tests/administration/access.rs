@@ -1,0 +1,91 @@
+//! What each user tag may do.
+
+use serde_json::{Value, json};
+
+use super::{Api, everything, names, policy};
+
+const TAGS: [&str; 5] = [
+    "untagged",
+    "management",
+    "policymaker",
+    "monitoring",
+    "administrator",
+];
+
+/// Each tag has a user of the same name, with permissions only in the virtual host `own`.
+fn with_users() -> Api {
+    let api = Api::start();
+    for vhost in ["own", "other"] {
+        api.put(&format!("vhosts/{vhost}"), &Value::Null);
+        for kind in ["policies", "operator-policies"] {
+            api.put(
+                &format!("{kind}/{vhost}/{vhost}"),
+                &policy("", &json!({"expires": 1})),
+            );
+        }
+    }
+    for tag in TAGS {
+        api.put(
+            &format!("users/{tag}"),
+            &json!({"password": "pw", "tags": tag}),
+        );
+        api.put(&format!("permissions/own/{tag}"), &everything());
+    }
+    api
+}
+
+#[test]
+fn each_route_admits_exactly_its_tags() {
+    let api = with_users();
+    let (anyone, monitors, administrator) = (&TAGS[1..], &TAGS[3..], &TAGS[4..]);
+    let policymakers = &["policymaker", "administrator"][..];
+    for (request, admitted) in [
+        ("GET vhosts", anyone),
+        ("GET vhosts/own", anyone),
+        ("GET vhosts/other", monitors),
+        ("GET vhosts/none", monitors),
+        ("GET vhost-limits/own", anyone),
+        ("GET vhost-limits/other", monitors),
+        ("PUT vhost-limits/own/max-queues", administrator),
+        ("GET user-limits", monitors),
+        ("GET users/without-permissions", administrator),
+        ("POST users/bulk-delete", administrator),
+        ("GET vhosts/own/topic-permissions", administrator),
+        ("GET policies/own/own", anyone),
+        ("GET policies/other/other", monitors),
+        ("GET operator-policies/other", monitors),
+        ("PUT policies/own/p", policymakers),
+        ("DELETE policies/own/p", policymakers),
+        ("PUT policies/other/p", administrator),
+        ("DELETE policies/none/p", administrator),
+        ("PUT operator-policies/own/p", administrator),
+        ("DELETE operator-policies/own/p", administrator),
+        ("GET parameters/operator_policy/other", monitors),
+        ("PUT parameters/operator_policy/own/p", administrator),
+        ("DELETE parameters/operator_policy/own/p", administrator),
+        ("GET global-parameters", policymakers),
+        ("PUT global-parameters/g", policymakers),
+        ("DELETE global-parameters/g", policymakers),
+        ("PUT global-parameters/cluster_name", administrator),
+        ("PUT cluster-name", administrator),
+        ("GET cluster-name", anyone),
+        ("GET extensions", anyone),
+        ("GET deprecated-features/used", anyone),
+        ("GET feature-flags", monitors),
+        ("GET auth/attempts/tanda", monitors),
+        ("DELETE auth/attempts/tanda", administrator),
+        ("POST tanda/definitions/dry-run", administrator),
+    ] {
+        let is_admitted = |tag: &&str| {
+            api.call_as(&format!("{tag}:pw"), request, &json!({"value": {}}))
+                .0
+                != 403
+        };
+        let found: Vec<_> = TAGS.into_iter().filter(is_admitted).collect();
+        assert_eq!(found, admitted, "{request}");
+    }
+    for list in ["vhosts", "policies", "operator-policies", "parameters"] {
+        let (_, found) = api.call_as("management:pw", &format!("GET {list}"), &Value::Null);
+        assert_eq!(names(&found), ["own"], "{list}");
+    }
+}
