@@ -42,6 +42,9 @@ impl Meter {
     /// The total and the rate at `now`.
     #[must_use]
     pub fn read(&self, now: Millis) -> Reading {
+        if self.total == 0 {
+            return Reading::ZERO;
+        }
         let mut meter = *self;
         meter.add(now, 0);
         let recent = u64::from(meter.in_window) + u64::from(meter.in_window_before);
@@ -66,6 +69,12 @@ impl Meter {
 }
 
 impl Reading {
+    /// No events.
+    pub const ZERO: Self = Self {
+        total: 0,
+        rate_milli: 0,
+    };
+
     /// Events per second.
     #[must_use]
     pub fn rate(self) -> f64 {

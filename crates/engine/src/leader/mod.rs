@@ -11,6 +11,7 @@ pub(crate) mod delivery;
 pub(crate) mod inspect;
 pub(crate) mod kv;
 pub(crate) mod manage;
+pub(crate) mod monitor;
 pub(crate) mod paging;
 pub(crate) mod publish;
 pub(crate) mod queue;
@@ -33,6 +34,8 @@ use self::dead_letter::pending::DeadLettering;
 use self::delivery::PassScratch;
 use self::delivery::consumers::Consumers;
 use self::delivery::returns::Return;
+use self::monitor::Monitor;
+use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
 use self::publish::message_ids::MessageIds;
 use self::publish::store::StoreScratch;
@@ -64,6 +67,7 @@ pub struct Engine {
     agenda: Agenda,
     consumers: Consumers,
     watches: Watches,
+    monitor: Monitor,
     throttles: Throttles,
     scripts: Scripts,
     dead_lettering: DeadLettering,
@@ -164,6 +168,7 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let cx = &mut Cx { now, journal, out };
+        self.monitor.now = now;
         match request {
             Request::Conn(conn, request) => match request {
                 ConnRequest::Connect(limits) => self.consumers.connect(conn, limits),
@@ -216,6 +221,7 @@ impl Engine {
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
+        self.monitor.now = now;
         self.routes.end_step();
         self.run_ack_timers(cx);
         self.run_timers(cx);
@@ -361,6 +367,7 @@ impl Engine {
             self.list_for_scripts(index);
         }
         let queue = self.state.queues.at_mut(index);
+        Activity::on_change(queue, self.monitor.now);
         let memory = queue.memory_bytes();
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;

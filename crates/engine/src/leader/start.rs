@@ -6,6 +6,7 @@ use super::cleanup::DeletedQueues;
 use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
+use super::monitor::Monitor;
 use super::publish::message_ids::MessageIds;
 use super::publish::store::StoreScratch;
 use super::queue::Queue;
@@ -30,6 +31,7 @@ impl Engine {
     ) -> Result<Self, ReplayError> {
         let end = journal.end();
         replica.end_replay(end)?;
+        let monitor = Monitor::new(now, replica.config.hasher());
         let [a, _, _, d] = replica.config.seed;
         let mut ids = MessageIds::new(a ^ d.rotate_left(32));
         ids.start_after(replica.newest_time());
@@ -53,6 +55,7 @@ impl Engine {
             },
             ids,
             taken: TakenVersions::default(),
+            monitor,
             catalog_lsn: end,
             queue_bytes: 0,
             names_generated: 0,

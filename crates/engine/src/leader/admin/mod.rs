@@ -250,16 +250,17 @@ impl Engine {
     /// Creates or updates a queue, with its dead-letter queue if it has one.
     pub(crate) fn put_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
         let id = record.id;
-
+        let is_new = self.state.queues.index_of(id).is_none();
         let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
         let index = self.state.queues.index_or_placeholder(id);
+        let both = [Some(index), self.state.queues.dead_letters_of(index)];
+        for index in both.into_iter().flatten().filter(|_| is_new) {
+            self.monitor.on_created(self.state.queues.at_mut(index));
+        }
         // No reply waits for the record of a queue that does not survive a restart.
         if !self.state.queues.at(index).is_transient() {
             self.catalog_lsn = end;
-            for index in [Some(index), self.state.queues.dead_letters_of(index)]
-                .into_iter()
-                .flatten()
-            {
+            for index in both.into_iter().flatten() {
                 self.state.queues.at_mut(index).last_lsn = end;
             }
         }

@@ -11,6 +11,7 @@ use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::delivery::records::Timed;
 use crate::leader::publish::incoming::Incoming;
+use crate::manage::monitor::Counter;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
@@ -137,9 +138,14 @@ impl Engine {
             return;
         }
         let queue = self.state.queues.at_mut(index);
+        if reason == Reason::Expired {
+            self.monitor.count(queue, Counter::Expire, slots.len());
+        }
         if queue.dead_letters.is_none() {
             return self.remove_all(cx, index, slots);
         }
+        self.monitor
+            .on_dead_letters(queue, reason.public(), slots.len());
         queue.pending_dead_letters.last_reason = Some(reason);
         for slot in slots {
             queue.set_dead_lettering(*slot);
@@ -427,6 +433,9 @@ impl Engine {
         if self.dead_lettering.refused.len() >= REFUSED_MAX {
             return self.report(index, DeadLetterProblem::Limit, DeadLetterFate::Dropped, 1);
         }
+        let queue = self.state.queues.at_mut(index);
+        self.monitor
+            .on_dead_letters(queue, Reason::MaxLength.public(), 1);
         // Share the content when several queues reject the same message.
         let last = self.dead_lettering.refused.back().map(|it| &it.content);
         let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));

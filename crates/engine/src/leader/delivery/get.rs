@@ -9,6 +9,7 @@ use super::pop::Pop;
 use super::{Delivery, PassScratch, Picked, Recipient};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode, Lsn,
@@ -123,6 +124,12 @@ impl Engine {
             // Sent regardless of the outbound budget, but charged to it until the session reports
             // it drained.
             conn.outbound_bytes += batch.budget_bytes();
+        }
+        let queue = self.state.queues.at_mut(index);
+        match (&batch, spec.take) {
+            (None, _) => self.monitor.count(queue, Counter::GetEmpty, 1),
+            (Some(batch), Take::NoAck) => self.monitor.on_delivery(queue, Counter::GetNoAck, batch),
+            (Some(batch), _) => self.monitor.on_delivery(queue, Counter::Get, batch),
         }
         if let Some((consumer, _)) = getter {
             self.drop_idle_getter(index, consumer);

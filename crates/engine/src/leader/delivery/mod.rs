@@ -28,6 +28,7 @@ use super::queue::turns::Turn;
 use super::throttle::admit::{Admission, CONTENT_READS_MAX};
 use super::throttle::wanted::Scratch;
 use crate::api::ids::QueueIndex;
+use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{DeliveryBatch, Engine, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, SubId};
@@ -152,11 +153,18 @@ impl Engine {
         let remaining = self.state.queues.at(index).depth();
         for open in pass.batches.drain(..) {
             let (token, batch) = (open.sub.token, open.batch);
-            let mut is_one_shot = false;
+            let (mut is_one_shot, mut counter) = (false, Counter::Deliver);
             if let Some(it) = self.consumers.at_mut(open.consumer) {
                 it.batch = u32::MAX;
                 is_one_shot = it.options.once.is_some();
+                if is_one_shot {
+                    counter = Counter::Get;
+                } else if it.options.lease == LeaseMode::NoAck {
+                    counter = Counter::DeliverNoAck;
+                }
             }
+            let queue = self.state.queues.at_mut(index);
+            self.monitor.on_delivery(queue, counter, &batch);
             let event = if is_one_shot {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);

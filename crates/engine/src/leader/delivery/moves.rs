@@ -2,6 +2,7 @@
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -48,6 +49,7 @@ impl Engine {
     /// Moves messages that are leased, or already out of their lane, to the back of another queue.
     pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
         let Move { from, to, reason } = how;
+        self.count(to, Counter::Enqueue, slots.len());
         for slots in slots.chunks(POSITIONS_MAX) {
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {

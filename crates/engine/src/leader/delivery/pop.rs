@@ -10,6 +10,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::peek::PeekResult;
+use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held, LeaseMode, Millis,
@@ -139,7 +140,8 @@ impl Engine {
         self.on_undelivered(cx, conn, &batch);
     }
 
-    fn reply_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
+    fn reply_empty(&mut self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
+        self.count(index, Counter::GetEmpty, 1);
         let queue = self.state.queues.at(index);
         let (batch, remaining) = (None, queue.depth());
         let event = Event::Queue(sub.token, QueueEvent::Got(Ok(Got { batch, remaining })));

@@ -9,6 +9,7 @@ use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::leases::Lease;
 use crate::leader::script::hooks::Failing;
 use crate::leader::script::replies::{PendingItem, ReplyBuilder};
+use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
@@ -169,6 +170,7 @@ impl Engine {
                 // Remove the lease now, so that a repeated id in the batch is not found.
                 queue.leases.remove(item.id);
                 scratch.acked.push(lease.slot);
+                self.monitor.count(queue, Counter::Ack, 1);
             }
             Settlement::Requeue | Settlement::Fail { .. }
                 if queue.is_over_delivery_limit(lease.slot) =>
@@ -283,6 +285,8 @@ impl Engine {
         if self.state.queues.dead_letters_of(index).is_some() {
             scratch.causes.push(slot, reason, error);
             scratch.dead.push(slot);
+            let queue = self.state.queues.at_mut(index);
+            self.monitor.on_dead_letters(queue, reason, 1);
         } else if self.state.queues.at(index).dead_letters.is_some() {
             scratch.rejected.push(slot);
         } else {

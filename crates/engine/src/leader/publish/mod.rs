@@ -17,6 +17,7 @@ use super::queue::Queue;
 use super::routing::LastRoute;
 use super::script::replies::{ReplyBuilder, UNDECIDED};
 use crate::api::ids::QueueIndex;
+use crate::manage::monitor::Counter;
 use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::{
@@ -105,6 +106,7 @@ impl Engine {
             results.push(result);
         }
         self.finish_store(cx);
+        self.monitor.on_publish(batch, &results);
         if results.iter().any(|result| {
             matches!(
                 result,
@@ -290,6 +292,7 @@ impl Engine {
             },
         );
         let queue = self.state.queues.at_mut(index);
+        self.monitor.count(queue, Counter::Enqueue, 1);
         match &new.parked {
             None => queue.admit(slot, due),
             Some(parked) => queue.park(slot, due, parked.next, &parked.error),

@@ -82,6 +82,7 @@ impl Engine {
                 let published = engine.publish_checked(cx, publish, checked);
                 (published, engine.settle_checked(cx, settle, &mut room))
             });
+            self.monitor.on_publish(publish, &published);
             (published, settled, cx.journal.end())
         };
         let after = if publish.confirm { after } else { Lsn::ZERO };

@@ -43,6 +43,11 @@ impl Queue {
         (self.leases.len() + self.deciding.len()) as u64
     }
 
+    /// Messages that are deliverable now.
+    pub(crate) const fn ready(&self) -> u64 {
+        self.lanes.ready() + self.throttled.in_wait_lists - self.throttled()
+    }
+
     pub(crate) fn counts(&self) -> QueueCounts {
         QueueCounts {
             depth: self.depth(),
@@ -50,7 +55,7 @@ impl Queue {
             delayed: self.delayed.len() as u64,
             behind: self.groups.waiting(),
             throttled: self.throttled(),
-            ready: self.lanes.ready() + self.throttled.in_wait_lists - self.throttled(),
+            ready: self.ready(),
             active_fairness_keys: self.lanes.active(),
             active_consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
             bytes: self.bytes(),

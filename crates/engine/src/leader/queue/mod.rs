@@ -44,6 +44,7 @@ use turns::Turns;
 use tanda_base::collections::IncrementalMap;
 
 use super::dead_letter::pending::{DeadLetterRules, PendingDeadLetters};
+use super::monitor::activity::Activity;
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
 use crate::state::queue::QueueState;
@@ -117,6 +118,9 @@ pub(crate) struct Queue {
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
     pub(crate) returning: u32,
+    pub(crate) activity: Option<Box<Activity>>,
+    /// The last counted event, or the queue's creation.
+    pub(crate) active_at: Millis,
 }
 
 impl QueueRole for Queue {
@@ -158,6 +162,8 @@ impl QueueRole for Queue {
             armed: None,
             pending_body_bytes: 0,
             returning: 0,
+            activity: None,
+            active_at: Millis(0),
         };
         queue.set_lane_rules();
         queue

@@ -136,6 +136,18 @@ impl Lanes {
         }
     }
 
+    /// Like [`Self::peek_oldest`], among the first `lanes_max` lanes. It needs no heap, whose
+    /// upkeep would slow down every publish.
+    pub(crate) fn scan_for_oldest(
+        &self,
+        entries: &Entries,
+        lanes_max: u32,
+    ) -> Option<(u32, Option<Slot>)> {
+        let lanes = self.some(0, lanes_max).0.filter(|(_, it)| it.is_waiting());
+        let firsts = lanes.filter_map(|(lane, _)| Some((self.first(entries, lane)?, lane)));
+        firsts.min().map(|((_, slot), lane)| (lane, slot))
+    }
+
     /// Panics if a lane is missing from a heap.
     pub(super) fn assert_oldest(&self, entries: &Entries) {
         for subset in BOTH {

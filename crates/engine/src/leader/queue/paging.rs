@@ -33,6 +33,7 @@ impl Queue {
             + self.behind_due.memory_bytes()
             + self.parking.memory_bytes()
             + self.hooks.as_ref().map_or(0, |hooks| hooks.memory_bytes())
+            + self.activity.as_ref().map_or(0, |it| it.memory_bytes())
             + self.deciding.memory_bytes()
             + self.throttled.memory_bytes()
             + self.expiry.memory_bytes()

@@ -280,6 +280,11 @@ impl Engine {
                 causes.push(*slot, DeadLetterReason::Unclassified, error.as_bytes());
             }
             self.store_causes(cx, index, &mut causes);
+            let (queue, why) = (
+                self.state.queues.at_mut(index),
+                DeadLetterReason::Unclassified,
+            );
+            self.monitor.on_dead_letters(queue, why, slots.len());
             let how = Move {
                 from: index,
                 to,

@@ -33,6 +33,7 @@ impl Engine {
         let declared = self.declare_queue(cx, to.conn, declare);
         let (after, result) = match declared {
             Ok(index) => {
+                self.monitor.on_declared();
                 let queue = self.state.queues.at(index);
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),

@@ -105,6 +105,7 @@ impl Engine {
             if queue.runnable {
                 self.agenda.runnable.retain(|other| *other != index);
             }
+            self.monitor.on_deleted();
             self.deleted_queues.add(index, queue);
         }
         after
