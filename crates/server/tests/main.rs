@@ -21,6 +21,7 @@ mod fila_streams;
 mod firemq_web;
 mod http_api;
 mod keys;
+mod messages;
 mod monitoring;
 mod scripts;
 mod support;

@@ -39,6 +39,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     definitions::routes,
     health_checks::routes,
     keys::routes,
+    super::messages::routes,
     login::routes,
     limits::routes,
     overview::routes,

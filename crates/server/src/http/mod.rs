@@ -20,6 +20,7 @@ mod keys;
 mod limits;
 mod login;
 mod message_state;
+mod messages;
 mod openapi;
 mod overview;
 mod pagination;

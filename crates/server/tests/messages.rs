@@ -1,0 +1,162 @@
+//! Fetching, purging, peeking and redriving over HTTP.
+
+use std::io::{Read, Write};
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    TempDir, TestServer,
+    api_keys::{create_key, enter, set_acl},
+    dial,
+};
+
+const ROOT: &str = "a-bootstrap-key-that-is-long-enough-for-the-check";
+
+struct Broker {
+    server: TestServer,
+    _dir: TempDir,
+}
+
+impl Broker {
+    /// A broker with the queue `q`, which holds these messages.
+    fn with(payloads: &[&[u8]]) -> Self {
+        let dir = TempDir::new();
+        let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+        let mut peer = enter(&server, ROOT);
+        peer.create_queue("q");
+        for payload in payloads {
+            peer.enqueue("q", payload);
+        }
+        Self { server, _dir: dir }
+    }
+
+    fn call_as(&self, key: &str, request: &str, body: &Value) -> (u16, Value) {
+        let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}");
+        let body = match body {
+            Value::Null => String::new(),
+            Value::Bool(_)
+            | Value::Number(_)
+            | Value::String(_)
+            | Value::Array(_)
+            | Value::Object(_) => body.to_string(),
+        };
+        self.server.http_with(&head, &body)
+    }
+
+    fn call(&self, request: &str, body: &Value) -> Value {
+        let (status, response) = self.call_as(ROOT, request, body);
+        assert!(status < 300, "{request}: {status} {response}");
+        response
+    }
+
+    fn get(&self, queue: &str, count: u32, ackmode: &str) -> Value {
+        let body = json!({"count": count, "ackmode": ackmode, "encoding": "auto"});
+        self.call(&format!("POST /api/queues/%2F/{queue}/get"), &body)
+    }
+
+    /// The waiting and the leased messages of a queue.
+    fn counts(&self, queue: &str) -> (u64, u64) {
+        let details = self.call(&format!("GET /api/tanda/queues/{queue}"), &Value::Null);
+        let count = |name: &str| details["counts"][name].as_u64().unwrap();
+        (count("depth"), count("in_flight"))
+    }
+
+    fn key(&self, grants: &[(&str, &str)]) -> String {
+        let mut root = enter(&self.server, ROOT);
+        let key = create_key(&mut root, "app", 0, false);
+        set_acl(&mut root, &key.id, grants);
+        key.secret
+    }
+}
+
+fn column(list: &Value, name: &str) -> Value {
+    let items = list.as_array().unwrap().iter();
+    items.map(|it| it[name].clone()).collect()
+}
+
+#[test]
+fn each_ackmode_settles_as_it_says() {
+    let broker = Broker::with(&[b"a", b"b", b"c"]);
+    let first = broker.get("q", 2, "ack_requeue_true");
+    assert_eq!(column(&first, "payload"), json!(["a", "b"]));
+    assert_eq!(column(&first, "message_count"), json!([2, 1]));
+    assert_eq!(first[0]["routing_key"], "q");
+    assert_eq!(first[0]["properties"]["delivery_mode"], 2);
+    let again = broker.get("q", 9, "reject_requeue_true");
+    assert_eq!(column(&again, "redelivered"), json!([true, true, false]));
+    assert_eq!(broker.counts("q"), (3, 0));
+    assert_eq!(broker.get("q", 1, "ack_requeue_false")[0]["payload"], "a");
+    assert_eq!(
+        broker.get("q", 1, "reject_requeue_false")[0]["payload"],
+        "b"
+    );
+    assert_eq!([broker.counts("q"), broker.counts("q.dlq")], [(1, 0); 2]);
+    broker.call("DELETE /api/queues/%2F/q/contents", &Value::Null);
+    assert_eq!(broker.get("q", 1, "ack_requeue_false"), json!([]));
+}
+
+#[test]
+fn get_encodes_truncates_and_rejects_bad_options() {
+    let broker = Broker::with(&[b"hello", b"\xff\xfe\xfd"]);
+    let request = "POST /api/queues/%2F/q/get";
+    let body =
+        json!({"count": "2", "ackmode": "ack_requeue_true", "encoding": "auto", "truncate": 2});
+    let got = broker.call(request, &body);
+    assert_eq!(column(&got, "payload"), json!(["he", "//4="]));
+    assert_eq!(column(&got, "payload_bytes"), json!([5, 3]));
+    assert_eq!(
+        column(&got, "payload_encoding"),
+        json!(["string", "base64"])
+    );
+    for field in ["count", "ackmode", "encoding", "truncate"] {
+        let mut body = body.clone();
+        body[field] = json!("-1");
+        let (status, error) = broker.call_as(ROOT, request, &body);
+        assert_eq!(status, 400);
+        assert!(
+            error["reason"].as_str().unwrap().starts_with(field),
+            "{error}"
+        );
+    }
+    let missing = broker.call_as(ROOT, "POST /api/queues/%2F/none/get", &body);
+    assert_eq!(missing.0, 404);
+}
+
+#[test]
+fn an_abandoned_get_leaves_its_messages_in_the_queue() {
+    // The response is too large for the socket's buffers.
+    let large = vec![0; 512 << 10];
+    let broker = Broker::with(&[large.as_slice(); 8]);
+    let body = r#"{"count":8,"ackmode":"ack_requeue_false","encoding":"auto"}"#;
+    let mut stream = dial(broker.server.address("http"));
+    let request = format!(
+        "POST /api/queues/%2F/q/get HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+    stream.read_exact(&mut [0; 12]).unwrap();
+    drop(stream);
+    while broker.counts("q").1 > 0 {}
+    assert_eq!(broker.counts("q"), (8, 0));
+}
+
+#[test]
+fn messages_need_the_permission_to_consume() {
+    let broker = Broker::with(&[b"a"]);
+    let (producer, consumer) = (
+        broker.key(&[("produce", "*")]),
+        broker.key(&[("consume", "q")]),
+    );
+    let get = json!({"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"});
+    for (request, body) in [
+        ("POST /api/queues/%2F/q/get", &get),
+        ("DELETE /api/queues/%2F/q/contents", &Value::Null),
+    ] {
+        assert_eq!(broker.call_as(&producer, request, body).0, 403, "{request}");
+        assert!(
+            broker.call_as(&consumer, request, body).0 < 300,
+            "{request}"
+        );
+    }
+}
