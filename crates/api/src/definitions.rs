@@ -113,8 +113,16 @@ pub struct ImportReport {
     pub skipped: Vec<String>,
     /// Present when an entry failed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<Error>,
+    pub error: Option<ImportError>,
     /// The failed entries in one text, where RabbitMQ's tools look for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+}
+
+/// The `error` of a report, in the format of its route's other errors.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ImportError {
+    Code(String),
+    Object(Error),
 }

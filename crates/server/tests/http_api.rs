@@ -359,7 +359,11 @@ fn definitions_move_from_one_virtual_host_to_another() {
     assert_eq!(import(&server, "/api/definitions", &document).0, 200);
     let (_, exported) = server.get("/api/definitions/%2F");
     let missing = import(&server, "/api/definitions/none", &exported);
-    assert_eq!(code(&missing), (404, "vhost_not_found"));
+    assert_eq!((missing.0, &missing.1["error"]), (404, &json!("not_found")));
+    let nameless = json!({"queues": [{}]});
+    let (status, answer) = import(&server, "/api/definitions/%2F", &nameless);
+    assert_eq!((status, &answer["error"]), (400, &json!("bad_request")));
+    assert!(answer["reason"].as_str().unwrap().contains("is missing"));
     let (status, answer) = import(&server, "/api/definitions/a%2Fb", &exported);
     assert_eq!((status, &answer["skipped"]), (200, &json!([])));
     assert_eq!(server.get("/api/queues/a%2Fb/q").0, 200);

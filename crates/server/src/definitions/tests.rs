@@ -218,8 +218,8 @@ fn settings_without_effect_are_reported_without_secrets() {
     assert_says(&report.refused.lines(), &[]);
     let expected = [
         r#"vhosts "v": the limit "max-queues" (1)"#,
-        r#"users "a": the field "password""#,
         r#"users "a": the limit "max-channels" (2)"#,
+        r#"users "a": the field "password""#,
         r#"queues "q": the field "durabel""#,
         r#"parameters "s": the component "shovel""#,
         r#"the limit "max-connections" (3)"#,
@@ -275,9 +275,6 @@ fn a_virtual_host_with_invalid_metadata_is_still_created() {
 fn other_spellings_of_types_and_numbers_are_applied() {
     let mut broker = broker();
     let document = json!({
-        "exchanges": [
-            {"name": "x", "type": "x-delayed-message", "arguments": {"x-delayed-type": "topic"}},
-        ],
         "queues": [
             {"name": "q", "type": "rabbit_quorum_queue", "arguments": {"x-message-ttl": 6e4}},
             {"name": "s", "type": "stream"},
@@ -285,11 +282,10 @@ fn other_spellings_of_types_and_numbers_are_applied() {
         ],
     });
     let report = import_into(&mut broker, &document, None);
-    assert_says(&report.skipped.lines(), &["x-delay header"]);
+    assert_says(&report.skipped.lines(), &[]);
     assert_says(&report.refused.lines(), &["stream", "x-message-ttl"]);
     // A declaration succeeds only when it is equivalent to the existing object.
     let plain = json!({
-        "exchanges": [{"name": "x", "type": "topic"}],
         "queues": [{"name": "q", "arguments": {"x-queue-type": "quorum", "x-message-ttl": 60_000}}],
     });
     assert_says(&import_into(&mut broker, &plain, None).refused.lines(), &[]);

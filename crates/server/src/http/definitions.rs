@@ -10,7 +10,7 @@ use axum::{
 };
 use tanda_api::{
     Error,
-    definitions::{Export, ImportReport},
+    definitions::{Export, ImportError, ImportReport},
 };
 use tanda_engine::VhostInfo;
 use tokio::{sync::Mutex, task::spawn_blocking};
@@ -91,10 +91,16 @@ async fn import(
         authenticator: &state.authenticator,
     };
     let report = definitions::load(read(request, vhost.clone()).await?, broker).await?;
+    // The route of one virtual host has RabbitMQ's error format.
+    let error = match vhost {
+        Some(_) => |it: Error| ImportError::Code(it.code),
+        None => ImportError::Object,
+    };
     auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
     Ok(respond(
         &report,
         "some entries were refused; the others were imported",
+        error,
     ))
 }
 
@@ -119,6 +125,7 @@ async fn dry_run(
     Ok(respond(
         &report.map_err(bad)?,
         "an import would refuse some entries",
+        ImportError::Object,
     ))
 }
 
@@ -135,17 +142,17 @@ async fn read(request: Request, vhost: Option<String>) -> Result<Definitions, Pr
 }
 
 /// The report, with status 400 and the message `if_refused` when an entry failed.
-fn respond(report: &Report, if_refused: &str) -> Response {
+fn respond(report: &Report, if_refused: &str, error: fn(Error) -> ImportError) -> Response {
     let mut answer = report.json();
     if report.refused.count() == 0 {
         return Json(answer).into_response();
     }
     answer.reason = Some(format!("{if_refused}: {}", answer.rejected.join("; ")));
-    answer.error = Some(Error {
+    answer.error = Some(error(Error {
         code: "bad_request".to_owned(),
         message: if_refused.to_owned(),
         hint: "correct the entries that `refused` lists and import the document again".to_owned(),
-    });
+    }));
     (StatusCode::BAD_REQUEST, Json(answer)).into_response()
 }
 

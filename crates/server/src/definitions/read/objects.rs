@@ -149,20 +149,8 @@ pub(super) fn exchange(entry: &mut Entry) -> Result<InVhost<ExchangeSpec>, Rejec
     if name.starts_with(RESERVED) {
         return Err(Rejection::Skipped("the prefix amq. is reserved".into()));
     }
-    let mut kind = entry.text("type")?.to_ascii_lowercase();
-    let mut args = entry.object("arguments")?;
-    if kind == "x-delayed-message" {
-        let Some(Value::String(routing)) = args.remove("x-delayed-type") else {
-            let problem = "the type x-delayed-message needs the argument x-delayed-type; or use \
-                           an ordinary type, since the x-delay header works with every exchange";
-            return Err(problem.to_owned().into());
-        };
-        entry.note(format!(
-            "the type x-delayed-message is replaced by {routing:?}, which clients must declare \
-             too; the x-delay header works with every exchange"
-        ));
-        kind = routing.to_ascii_lowercase();
-    }
+    let kind = entry.text("type")?.to_ascii_lowercase();
+    let args = entry.object("arguments")?;
     let spec = ExchangeSpec {
         name,
         kind,
