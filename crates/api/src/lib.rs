@@ -54,6 +54,7 @@ pub mod queue;
 pub mod rabbit_queue;
 pub mod rates;
 pub mod redrive;
+pub mod routing;
 pub mod session;
 pub mod store;
 #[cfg(test)]

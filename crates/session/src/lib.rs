@@ -40,6 +40,7 @@ mod test_replies;
 mod unacked;
 
 pub use lifecycle::Lifecycle;
+pub use permits::Permits;
 pub use session::Session;
 
 /// The earlier of two deadlines, where `None` is never. It runs after every read, where the minimum

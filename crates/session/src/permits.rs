@@ -10,9 +10,11 @@ const GENERATED_NAME: &str = "amq.gen-AAAAAAAAAAAAAAAAAAAAAA";
 
 /// An identity's permissions in one virtual host.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Permits<'a> {
-    pub(crate) identity: &'a dyn Identity,
-    pub(crate) vhost: &'a str,
+pub struct Permits<'a> {
+    /// The user or API key.
+    pub identity: &'a dyn Identity,
+    /// The virtual host's name.
+    pub vhost: &'a str,
 }
 
 /// An exchange that passed the write permission check.
@@ -28,12 +30,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn authorize(
-        &self,
-        permission: Permission,
-        kind: &str,
-        name: &str,
-    ) -> Result<(), String> {
+    pub fn authorize(&self, permission: Permission, kind: &str, name: &str) -> Result<(), String> {
         let Self { identity, vhost } = self;
         let asked = if kind == "exchange" && name.is_empty() {
             "amq.default"
@@ -85,11 +82,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn authorize_exchange(
-        &self,
-        name: &str,
-        arguments: Table<'_>,
-    ) -> Result<(), String> {
+    pub fn authorize_exchange(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
         self.authorize(Permission::Configure, "exchange", name)?;
         if let Some(alternate) = text_argument(arguments, b"alternate-exchange") {
             self.authorize(Permission::Read, "exchange", name)?;
@@ -103,7 +96,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn authorize_queue(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
+    pub fn authorize_queue(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
         let name = if name.is_empty() {
             GENERATED_NAME
         } else {
@@ -134,7 +127,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn authorize_binding(&self, spec: &BindingSpec) -> Result<(), String> {
+    pub fn authorize_binding(&self, spec: &BindingSpec) -> Result<(), String> {
         match &spec.destination {
             Destination::Queue(name) => self.authorize(Permission::Write, "queue", name)?,
             Destination::Exchange(name) => self.authorize(Permission::Write, "exchange", name)?,

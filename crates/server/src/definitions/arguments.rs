@@ -11,7 +11,7 @@ const DEPTH_MAX: usize = 16;
 ///
 /// # Errors
 /// If a name is too long or the nesting too deep.
-pub(super) fn encode(object: &Map<String, Json>) -> Result<Bytes, String> {
+pub(crate) fn encode(object: &Map<String, Json>) -> Result<Bytes, String> {
     let mut out = Vec::new();
     let mut problem = None;
     let mut writer = TableWriter::new(&mut out);

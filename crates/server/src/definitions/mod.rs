@@ -25,7 +25,7 @@ mod target;
 mod tests;
 mod unsupported;
 
-pub(crate) use arguments::decode as arguments_json;
+pub(crate) use arguments::{decode as arguments_json, encode as arguments_table};
 pub(crate) use configured::{ensure_users, ensure_vhost};
 pub use document::parse_definitions;
 pub(crate) use dry_run::dry_run;

@@ -50,6 +50,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     queues::routes,
     store::routes,
     throttles::routes,
+    super::routing::routes,
     topology::routes,
     users::routes,
     vhosts::routes,

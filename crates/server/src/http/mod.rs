@@ -33,6 +33,7 @@ mod problem;
 mod queue_list;
 mod queues;
 mod routes;
+mod routing;
 mod serve;
 mod sessions;
 mod store;

@@ -21,7 +21,7 @@ const REPLY_TO: &str = "amq.rabbitmq.reply-to.";
 
 /// An API key acting as a user.
 #[derive(Debug)]
-pub(super) struct KeyIdentity {
+pub(crate) struct KeyIdentity {
     key: Arc<ApiKey>,
     name: String,
     /// The virtual host in which its grants apply.
@@ -29,7 +29,7 @@ pub(super) struct KeyIdentity {
 }
 
 impl KeyIdentity {
-    pub(super) fn new(key: &Arc<ApiKey>, vhost: Arc<str>) -> Self {
+    pub(crate) fn new(key: &Arc<ApiKey>, vhost: Arc<str>) -> Self {
         Self {
             name: key.id.to_string(),
             key: Arc::clone(key),

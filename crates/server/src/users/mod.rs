@@ -26,6 +26,7 @@ mod tags;
 pub(crate) use authenticated::{Authenticated, Renewal};
 pub(crate) use authenticator::{Authenticator, Rules};
 pub(crate) use certificate::CertificateUsers;
+pub(crate) use key_identity::KeyIdentity;
 pub(crate) use open_listeners::open_listeners_warning;
 pub(crate) use pattern::{Pattern, PatternOf};
 pub(crate) use rehash::{REHASHES_MAX, write_hashes};

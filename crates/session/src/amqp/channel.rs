@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{PublishItem, Settlement, Span};
 
+use super::checks::Found;
 use super::confirms::Confirms;
 use crate::batch;
+use crate::batch::shifted;
 use crate::permits::WritableExchange;
 use crate::unacked::{HeldMessage, Unacked};
 
@@ -101,6 +103,21 @@ pub(super) struct Partial {
     /// BCC keys, which are stored after the envelope.
     pub(super) bcc: Vec<Vec<u8>>,
     pub(super) number_key: Option<String>,
+}
+
+impl Partial {
+    /// Takes what was found in the properties, which start `base` bytes into the envelope.
+    #[inline]
+    pub(super) fn set_properties(&mut self, found: Found, base: u32) {
+        self.item = found.item;
+        self.item.fairness_key = shifted(found.item.fairness_key, base);
+        self.item.idempotency_key = found.item.idempotency_key.map(|it| shifted(it, base));
+        self.extra_keys.clear();
+        let cc = found.cc.iter().map(|key| shifted(*key, base));
+        self.extra_keys.extend(cc);
+        self.bcc = found.bcc;
+        self.number_key = found.number_key;
+    }
 }
 
 impl Channel {

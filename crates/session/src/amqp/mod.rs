@@ -42,6 +42,7 @@ mod repeat;
 mod replies;
 mod sasl;
 mod settle;
+mod single;
 mod topology;
 mod tx;
 
@@ -57,6 +58,7 @@ use crate::lifecycle::{Lifecycle, Limits};
 pub use config::AmqpConfig;
 pub use link::Amqp;
 use link::Link;
+pub use single::{MessageRefused, SingleMessage};
 
 /// Maximum frame size during the handshake. The specification says 4096, but some clients send
 /// larger properties.

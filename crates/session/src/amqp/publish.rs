@@ -14,6 +14,7 @@ use super::open::{Caller, Open};
 use super::pending::{Call, Waiting};
 use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
+use crate::permits::Permits;
 
 /// Bytes at which a batch is sent even if more input is available.
 pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
@@ -26,8 +27,8 @@ const PREALLOCATE_BYTES_MAX: u64 = 1 << 20;
 
 /// Checks topic permissions for the `CC` and `BCC` routing keys.
 #[inline]
-fn authorize_extra_keys(
-    link: &Link,
+pub(super) fn authorize_extra_keys(
+    permits: Permits<'_>,
     channel: &Channel,
     found: &Found,
     properties: &[u8],
@@ -39,7 +40,6 @@ fn authorize_extra_keys(
     let cc = found.cc.iter().map(|key| key.of(properties));
     let bcc = found.bcc.iter().map(Vec::as_slice);
     for key in cc.chain(bcc) {
-        let permits = link.permits();
         let authorized = permits.authorize_extra_key(channel.written.as_ref(), key);
         authorized.map_err(Fault::refused)?;
     }
@@ -110,7 +110,7 @@ impl Open {
             reply_queue: channel.reply_queue.as_deref(),
         };
         let found = checks::check(header.properties, &publisher)?;
-        authorize_extra_keys(link, channel, &found, header.properties.raw())?;
+        authorize_extra_keys(link.permits(), channel, &found, header.properties.raw())?;
         let partial = &mut channel.partial;
         let (envelope_at, data) = match partial.tail_at {
             Some(at) => (at, &mut self.batch.data),
@@ -131,14 +131,7 @@ impl Open {
         if partial.tail_at.is_none() {
             self.partial_bytes += data.len() - before;
         }
-        partial.item = found.item;
-        partial.item.fairness_key = shifted(found.item.fairness_key, base);
-        partial.item.idempotency_key = found.item.idempotency_key.map(|it| shifted(it, base));
-        partial.extra_keys.clear();
-        let cc = found.cc.iter().map(|key| shifted(*key, base));
-        partial.extra_keys.extend(cc);
-        partial.bcc = found.bcc;
-        partial.number_key = found.number_key;
+        partial.set_properties(found, base);
         partial.phase = Phase::Body(header.body_size);
         if header.body_size == 0 {
             return self.on_message(link, number);
@@ -347,7 +340,7 @@ fn check_size(link: &Link, body_size: u64) -> Result<(), Fault> {
 }
 
 /// Adds the message whose envelope spans from `at` to the end of the batch's data.
-fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_tag: Option<u64>) {
+pub(super) fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_tag: Option<u64>) {
     let partial = &mut channel.partial;
     partial.phase = Phase::Idle;
     let base = position(at);

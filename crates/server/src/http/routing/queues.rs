@@ -1,0 +1,62 @@
+//! Declares a queue.
+
+use std::sync::Arc;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+};
+use tanda_api::routing::PutQueue;
+use tanda_engine::{DeclareQueue, admin_call};
+use tanda_wire::amqp::Table;
+
+use super::{
+    fields::{arguments, flag},
+    scope::{Scope, declared},
+};
+use crate::http::{
+    ApiState,
+    auth::AuthContext,
+    body::{bad, object},
+    problem::Problem,
+    routes::Routes,
+};
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .put("/api/queues/{vhost}/{name}", "Declare a queue", put)
+        .body::<PutQueue>();
+}
+
+async fn put(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    let scope = Scope::new(auth, "DeclareQueue", &vhost, &name);
+    let body: PutQueue = object(&body)?;
+    if flag(&body.exclusive, "exclusive")? {
+        return Err(bad(
+            "an exclusive queue belongs to a connection: declare it over AMQP or FireMQ",
+        ));
+    }
+    let args = arguments(body.arguments)?;
+    let table = Table::new(&args).unwrap_or_default();
+    let vhost = scope
+        .open(&state, |it| it.authorize_queue(&name, table))
+        .await?;
+    let spec = DeclareQueue {
+        vhost,
+        name: name.clone(),
+        durable: flag(&body.durable, "durable")?,
+        auto_delete: flag(&body.auto_delete, "auto_delete")?,
+        args,
+        ..DeclareQueue::default()
+    };
+    let inspect = admin_call::InspectQueue { vhost, name };
+    let existed = state.admin.ask(inspect).await?.is_ok();
+    scope.finish(state.admin.ask(admin_call::DeclareQueue { spec }).await?)?;
+    Ok(declared(existed))
+}
