@@ -17,7 +17,7 @@ pub(crate) enum Due {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Heartbeat {
     /// 0 disables heartbeats.
-    interval_ms: u64,
+    pub(crate) interval_ms: u64,
     received_at: Millis,
     sent_at: Millis,
     /// Total output bytes at `sent_at`.

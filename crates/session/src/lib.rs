@@ -31,6 +31,7 @@ mod requests;
 pub mod secret;
 mod session;
 mod shortage;
+pub mod status;
 #[cfg(test)]
 mod test_keys;
 #[cfg(test)]

@@ -18,6 +18,10 @@ use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
+use crate::status::{Status, Summary};
+
+/// How long a forced close waits for the peer's confirmation, or for requests in flight.
+pub(crate) const FORCED_CLOSE_MS: u64 = 1_000;
 
 /// The state of one connection. It uses no I/O, clock or threads; the module describes how to drive
 /// it.
@@ -115,6 +119,18 @@ pub trait Session {
     fn on_dismissed(&mut self, now: Millis, _reason: &str) {
         self.begin_shutdown(now);
     }
+
+    /// Closes at an operator's request. Sends the reason, and waits at most a second for the peer,
+    /// which may be stuck while it holds messages.
+    fn on_forced_close(&mut self, now: Millis, reason: &str);
+
+    /// `None` unless the connection is open. Takes constant time.
+    #[must_use]
+    fn summary(&self) -> Option<Summary>;
+
+    /// Describes an open connection. Allocates, so do not call it for every message.
+    #[must_use]
+    fn status(&self) -> Status;
 
     /// The connection's virtual host and its name, once open.
     fn vhost(&self) -> Option<(VhostId, &str)> {

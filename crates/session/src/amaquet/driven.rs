@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
+use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
-use tanda_wire::amaquet::{Sender, Split, split_frame};
+use tanda_wire::amaquet::{ErrorCode, Sender, Split, split_frame};
 
 use super::active::Active;
 use super::outbound::Asked;
@@ -13,6 +14,8 @@ use super::subs::Subs;
 use super::{AmaquetSession, State, Vhost};
 use crate::Session;
 use crate::audit::AuditEvent;
+use crate::session::FORCED_CLOSE_MS;
+use crate::status::{Status, Summary};
 
 impl Session for AmaquetSession {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
@@ -52,6 +55,12 @@ impl Session for AmaquetSession {
     }
 
     fn output(&mut self) -> &mut BytesMut {
+        if self.last_frame.is_some()
+            && self.is_closing()
+            && let Some(failure) = self.last_frame.take()
+        {
+            self.link.outbound.failure(Asked::command(0), &failure);
+        }
         self.link.outbound.writing()
     }
 
@@ -136,6 +145,7 @@ impl Session for AmaquetSession {
 
     fn close(&mut self) {
         self.partial = None;
+        self.last_frame = None;
         self.state = State::Gone;
         if self.link.is_connected {
             self.link.return_unwritten();
@@ -172,6 +182,29 @@ impl Session for AmaquetSession {
 
     fn on_alarm(&mut self, _now: Millis, reason: Option<&str>) {
         self.link.alarm = reason.map(str::to_owned);
+    }
+
+    fn on_forced_close(&mut self, now: Millis, reason: &str) {
+        self.set_now(now);
+        if matches!(self.state, State::Open) {
+            let text = format!("an operator closed the connection: {reason}");
+            self.last_frame = Some(Failure::new(ErrorCode::Cancelled, text));
+            self.finish();
+            self.close_after(FORCED_CLOSE_MS);
+        }
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        let is_open = self.link.is_connected && matches!(self.state, State::Open);
+        is_open.then(Summary::default)
+    }
+
+    fn status(&self) -> Status {
+        let link = &self.link;
+        Status {
+            frame_max: link.config.limits.max_payload,
+            ..Status::of_caller(link.authority.caller.as_ref(), &link.config.vhost)
+        }
     }
 
     fn vhost(&self) -> Option<(VhostId, &str)> {

@@ -31,6 +31,7 @@
 //!   the session.
 //! - When the server ends a subscription (exchange deleted, permission revoked), it sends a second
 //!   reply with the error.
+//! - When an operator closes the connection, the last frame is CANCELLED with request id 0.
 //! - Omitted queue settings use the broker's defaults, `max_attempts` 0 is unlimited, and a message
 //!   that lacks part of the ordering key is rejected. A push to a missing or dead-letter queue
 //!   fails as a whole; an invalid id fails individually.
@@ -72,6 +73,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_engine::{ConnId, Millis};
+use tanda_wire::amaquet::envelope::Failure;
 
 use active::{Active, Stop};
 use authority::Authority;
@@ -91,6 +93,8 @@ pub struct AmaquetSession {
     link: Link,
     state: State,
     partial: Option<Partial>,
+    /// The error of a forced close. Clients stop reading at it, so it follows all replies.
+    last_frame: Option<Failure>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -133,6 +137,7 @@ impl AmaquetSession {
             link,
             state: State::Open,
             partial: None,
+            last_frame: None,
         }
     }
 

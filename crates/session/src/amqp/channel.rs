@@ -9,6 +9,7 @@ use super::confirms::Confirms;
 use crate::batch;
 use crate::batch::shifted;
 use crate::permits::WritableExchange;
+use crate::status::{ChannelStatus, Summary};
 use crate::unacked::{HeldMessage, Unacked};
 
 /// A channel number and the epoch that distinguishes its reopenings.
@@ -47,6 +48,10 @@ pub(super) struct Channel {
     /// The last delivery tag assigned.
     pub(super) last_tag: u64,
     pub(super) unacked: Unacked,
+    /// Messages published so far.
+    pub(super) published: u64,
+    /// Messages acknowledged so far.
+    pub(super) acked: u64,
     /// Prefetch limit for each new consumer; 0 = unlimited.
     pub(super) prefetch: u16,
     /// Prefetch limit shared by all consumers.
@@ -132,12 +137,44 @@ impl Channel {
             reply_queue: None,
             last_tag: 0,
             unacked: Unacked::default(),
+            published: 0,
+            acked: 0,
             prefetch: 0,
             shared_prefetch: None,
             mode: Mode::Plain,
             partial: Partial::default(),
             written: None,
         }
+    }
+
+    pub(super) fn status(&self) -> ChannelStatus {
+        let mut status = ChannelStatus {
+            number: self.number,
+            epoch: self.epoch,
+            is_closing: self.state == ChannelState::Closing,
+            prefetch: self.prefetch,
+            shared_prefetch: self.shared_prefetch.unwrap_or(0),
+            consumers: self.consumers.len(),
+            unacked: self.unacked.len(),
+            published: self.published,
+            delivered: self.last_tag,
+            acked: self.acked,
+            ..ChannelStatus::default()
+        };
+        match &self.mode {
+            Mode::Plain => {}
+            Mode::Confirm(confirms) => {
+                status.confirm = true;
+                status.unconfirmed = confirms.unanswered();
+                status.confirmed = confirms.last_tag - status.unconfirmed;
+            }
+            Mode::Tx(tx) => {
+                status.transactional = true;
+                status.uncommitted = tx.batch.items.len();
+                status.acks_uncommitted = tx.settled.len();
+            }
+        }
+        status
     }
 
     /// Memory held for partial messages, the open transaction and unacked deliveries.
@@ -155,9 +192,20 @@ impl Channel {
 pub(super) struct Channels {
     by_number: BTreeMap<u16, Box<Channel>>,
     epochs: u32,
+    /// See [`Summary::revision`].
+    pub(super) revision: u32,
 }
 
 impl Channels {
+    pub(super) fn summary(&self) -> Summary {
+        Summary {
+            channels: u32::try_from(self.count()).unwrap_or(u32::MAX),
+            channels_opened: self.epochs,
+            revision: self.revision,
+            is_blocked: false,
+        }
+    }
+
     #[inline]
     pub(super) fn find(&mut self, number: u16) -> Option<&mut Channel> {
         self.by_number.get_mut(&number).map(Box::as_mut)

@@ -13,7 +13,7 @@ use super::outbound::Outbound;
 #[derive(Debug, Default)]
 pub(super) struct Confirms {
     /// The last tag assigned.
-    last_tag: u64,
+    pub(super) last_tag: u64,
     /// First and last tag of each unconfirmed batch, in order.
     open: VecDeque<(u64, u64)>,
     /// A tag was nacked.
@@ -62,8 +62,7 @@ impl Confirms {
         writer.finish();
     }
 
-    #[cfg(test)]
-    fn unanswered(&self) -> u64 {
+    pub(super) fn unanswered(&self) -> u64 {
         self.open.iter().map(|(first, last)| last - first + 1).sum()
     }
 }

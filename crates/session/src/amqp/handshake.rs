@@ -22,6 +22,7 @@ use super::pending::Waiting;
 use super::sasl;
 use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, LoginError};
+use crate::status::client_properties;
 
 /// The lowest valid `channel_max`.
 const CHANNEL_MIN: u16 = 1;
@@ -47,7 +48,6 @@ enum Step {
 #[derive(Debug)]
 pub(crate) struct Handshake {
     step: Step,
-    mechanism: &'static str,
     /// The claimed user name.
     account: String,
     heartbeat_ms: u64,
@@ -68,7 +68,6 @@ impl Handshake {
         link.outbound.method(0, start);
         Self {
             step: Step::StartOk,
-            mechanism: "",
             account: String::new(),
             heartbeat_ms: 0,
         }
@@ -87,11 +86,12 @@ impl Handshake {
             return Turn::Silent;
         }
         link.protocol.capabilities = capabilities(start_ok.client_properties);
+        link.client_properties = client_properties(start_ok.client_properties);
         let certificate = link.protocol.certificate.as_deref();
         let login = sasl::login(start_ok.mechanism, start_ok.response, certificate);
         match login {
             Ok(login) => {
-                self.mechanism = login.mechanism;
+                link.mechanism = login.mechanism;
                 self.account = login.account();
                 link.login = Some(login);
                 self.step = Step::Login;
@@ -99,17 +99,17 @@ impl Handshake {
             }
             Err(sasl::SaslError::UnknownMechanism) => Turn::Silent,
             Err(sasl::SaslError::BadResponse) => {
-                self.mechanism = "PLAIN";
-                self.refuse(link)
+                link.mechanism = "PLAIN";
+                Self::refuse(link)
             }
         }
     }
 
-    fn refuse(&self, link: &Link) -> Turn {
+    fn refuse(link: &Link) -> Turn {
         if !link.protocol.capabilities.authentication_failure_close {
             return Turn::Silent;
         }
-        let mechanism = self.mechanism;
+        let mechanism = link.mechanism;
         let text = format!(
             "Login was refused using authentication mechanism {mechanism}. \
              For details see the broker logfile."
@@ -206,7 +206,7 @@ impl HandshakeState<Amqp> for Handshake {
             Ok(identity) => link.identity = identity,
             Err(error) => {
                 link.on_login_error(&self.account, error);
-                return self.refuse(link);
+                return Self::refuse(link);
             }
         }
         let tune = connection::Tune {

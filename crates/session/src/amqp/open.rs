@@ -3,7 +3,7 @@
 use tanda_engine::{AdminRequest, QueueRequest, Request, SettleBatch, SettleItem};
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, Method, MethodError, MethodId, ReplyCode, basic, channel,
-    connection,
+    connection, tx,
 };
 use tanda_wire::cursor::Reader;
 
@@ -127,6 +127,9 @@ impl Open {
                 .map_err(|fault| fault.by(basic::Ack::ID));
         }
         let method = Method::decode(payload).map_err(|error| bad_method(&error))?;
+        if configures_channel(&method) {
+            self.channels.revision = self.channels.revision.wrapping_add(1);
+        }
         self.on_method(link, number, &method)
             .map_err(|fault| fault.by(method.id()))
     }
@@ -306,6 +309,15 @@ impl Open {
 pub(super) fn is_publish(frame: &Frame<'_>) -> bool {
     let id = const { basic::Publish::ID.to_bytes() };
     frame.frame_type == FrameType::Method && frame.payload.starts_with(&id)
+}
+
+const fn configures_channel(method: &Method<'_>) -> bool {
+    matches!(
+        method,
+        Method::Basic(basic::Method::Qos(_) | basic::Method::Consume(_))
+            | Method::Confirm(_)
+            | Method::Tx(tx::Method::Select(_))
+    )
 }
 
 /// Handles a frame on channel 0.

@@ -19,6 +19,7 @@ use super::pending::Waiting;
 use super::{Amqp, AmqpConfig, input};
 use crate::lifecycle::{OpenState, Protocol, Stop, Turn};
 use crate::login::{Identity, LoginError};
+use crate::status::{Status, Summary};
 
 /// The AMQP 0-9 protocol header, which old clients send. Its frames are the same.
 const OLD_HEADER: &[u8; 8] = b"AMQP\x01\x01\x00\x09";
@@ -174,6 +175,15 @@ impl OpenState<Amqp> for Open {
 
     fn is_blocked_by(&self, channel: u16) -> bool {
         self.is_busy(channel)
+    }
+
+    fn summary(&self) -> Summary {
+        self.channels.summary()
+    }
+
+    fn describe_channels(&self, link: &Link, status: &mut Status) {
+        status.channel_max = link.protocol.channel_max;
+        status.channels = self.channels.iter().map(Channel::status).collect();
     }
 
     fn held_bytes(&self) -> usize {

@@ -341,6 +341,7 @@ fn check_size(link: &Link, body_size: u64) -> Result<(), Fault> {
 
 /// Adds the message whose envelope spans from `at` to the end of the batch's data.
 pub(super) fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_tag: Option<u64>) {
+    channel.published += 1;
     let partial = &mut channel.partial;
     partial.phase = Phase::Idle;
     let base = position(at);

@@ -205,6 +205,7 @@ impl Open {
                 is_closed: false,
             };
             batch.push(item, segment);
+            channel.published += 1;
         }
         at
     }

@@ -101,9 +101,11 @@ impl Open {
         if let Mode::Tx(_) = channel.mode {
             return settle_in_tx(channel, tags, settlement);
         }
+        let is_ack = settlement == Settlement::Ack;
         if !tags.multiple {
             let message = channel.unacked.take(tags.tag);
             let message = message.ok_or_else(|| unknown_tag(tags.tag))?;
+            channel.acked += u64::from(is_ack);
             self.settle_one(number, message, settlement);
         } else {
             let upto = upto(channel, tags)?;
@@ -111,6 +113,7 @@ impl Open {
             channel
                 .unacked
                 .take_upto(upto, |_, message| taken.push(message));
+            channel.acked += if is_ack { taken.len() as u64 } else { 0 };
             for message in taken {
                 self.settle_one(number, message, settlement);
             }
@@ -253,6 +256,9 @@ fn settle_in_tx(
         taken.push((tags.tag, message, settlement));
     }
     taken.retain(|(_, message, _)| message.consumer != HeldMessage::LOST);
+    if settlement == Settlement::Ack {
+        channel.acked += taken.len() as u64;
+    }
     if let Mode::Tx(tx) = &mut channel.mode {
         tx.settled.append(&mut taken);
     }

@@ -12,6 +12,8 @@ use crate::secret::Entropy;
 pub struct SessionConfig {
     /// The virtual host whose queues are served.
     pub vhost: VhostId,
+    /// Its name, shown to operators.
+    pub vhost_name: String,
     /// Maximum frame body in either direction, in bytes, advertised in `HandshakeOk`. Values below
     /// [`SessionConfig::MAX_FRAME_SIZE_MIN`] are raised to it.
     pub max_frame_size: u32,
@@ -69,6 +71,7 @@ impl Default for SessionConfig {
     fn default() -> Self {
         Self {
             vhost: VhostId::DEFAULT,
+            vhost_name: "/".to_owned(),
             max_frame_size: 16 << 20,
             max_body_bytes: 256 << 20,
             unfinished_max: 16,

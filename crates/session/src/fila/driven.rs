@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use tanda_engine::{ApiKeyTable, Event, Millis, Request};
+use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
 use super::keepalive::Due;
@@ -11,6 +12,8 @@ use super::slots::Slots;
 use super::{FilaSession, LONE_LENGTH_MS, State, events};
 use crate::Session;
 use crate::audit::AuditEvent;
+use crate::session::FORCED_CLOSE_MS;
+use crate::status::{Status, Summary};
 
 impl Session for FilaSession {
     /// Consumes complete frames from `input` while the limits allow, and leaves the rest.
@@ -193,6 +196,34 @@ impl Session for FilaSession {
                 self.begin_closing();
             }
             State::Closing(_) | State::Gone => {}
+        }
+    }
+
+    /// `Disconnect` has no field for a reason, so an `Error` with request ID 0 precedes it. The
+    /// protocol has no specific code for this.
+    fn on_forced_close(&mut self, now: Millis, reason: &str) {
+        self.set_now(now);
+        if matches!(self.state, State::Open(_)) {
+            let text = format!("an operator closed the connection: {reason}");
+            let outbound = &mut self.link.outbound;
+            outbound.error(0, ErrorCode::InternalError, &text, &[]);
+        }
+        self.begin_shutdown(now);
+        if let State::Closing(closing) = &mut self.state {
+            let deadline = self.link.now.after_ms(FORCED_CLOSE_MS);
+            closing.give_up_at = closing.give_up_at.min(deadline);
+        }
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        matches!(self.state, State::Open(_)).then(Summary::default)
+    }
+
+    fn status(&self) -> Status {
+        let link = &self.link;
+        Status {
+            frame_max: self.length_max(),
+            ..Status::of_caller(Some(&link.authority.caller), &link.config.vhost_name)
         }
     }
 

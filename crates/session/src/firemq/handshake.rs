@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use tanda_engine::{AdminReply, Event};
+use tanda_wire::amqp::Table;
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::session::{Auth, Hello, MECHANISM_PLAIN, ServerInfo, Welcome};
 use tanda_wire::firemq::{Op, PROTOCOL_VERSION, ReplyCode, capability};
@@ -17,8 +18,10 @@ use super::Fire;
 use super::fault::Fault;
 use super::link::Link;
 use super::pending::Waiting;
+use super::topology::arguments;
 use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, Login, LoginError, Password, Proof};
+use crate::status::client_properties;
 
 const USER_BYTES_MAX: usize = 255;
 /// Limits the memory and time of a password check.
@@ -73,6 +76,9 @@ impl Handshake {
             return Err(denied());
         };
         self.account = login.account();
+        link.mechanism = login.mechanism;
+        let properties = arguments(hello.client).unwrap_or_default();
+        link.client_properties = client_properties(Table::new(&properties).unwrap_or_default());
         link.login = Some(login);
         self.heartbeat_s = heartbeat_s(hello.heartbeat, link.config.heartbeat_s.into());
         self.step = Step::Login;

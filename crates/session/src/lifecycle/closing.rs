@@ -1,6 +1,6 @@
 //! The close handshake.
 
-use tanda_engine::{AdminRequest, Event, Millis, QueueEvent};
+use tanda_engine::{AdminRequest, Event, Held, Millis, QueueEvent, Request, SubRequest};
 
 use super::{Link, Protocol};
 use crate::pending::Awaited;
@@ -63,7 +63,11 @@ impl Closing {
     pub(super) fn on_last_event<P: Protocol>(&mut self, link: &mut Link<P>, event: &Event) {
         let token = match event {
             Event::Admin { token, .. } | Event::StorageFailed { token } => *token,
-            Event::Queue(_, QueueEvent::Delivery(batch)) => {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
+                // Otherwise a no-ack consumer would empty its queue while nothing is sent.
+                let unsubscribe = SubRequest::Unsubscribe(Held::Requeue);
+                let request = Request::Sub(link.sub_id(*token), unsubscribe);
+                link.requests.push(request);
                 link.outbound.count_drained(batch.budget_bytes());
                 return;
             }

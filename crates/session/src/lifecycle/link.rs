@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tanda_engine::{
     AdminRequest, ConnId, ConnLimits, ConnRequest, Millis, ReplyTo, Request, SubId, VhostId,
 };
@@ -12,6 +13,7 @@ use crate::login::{Identity, Login, LoginError, Nobody, Permission};
 use crate::pending::Pending;
 use crate::permits::Permits;
 use crate::requests::Requests;
+use crate::status::Status;
 
 /// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
@@ -48,6 +50,10 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) identity: Arc<dyn Identity>,
     /// A login that the driver has not yet taken.
     pub(crate) login: Option<Login>,
+    /// The mechanism of the handshake's login.
+    pub(crate) mechanism: &'static str,
+    /// See [`Status::client_properties`].
+    pub(crate) client_properties: Bytes,
     pub(crate) vhost: VhostId,
     pub(crate) vhost_name: String,
     /// The current frame size limit.
@@ -80,12 +86,25 @@ impl<P: Protocol> Link<P> {
             outbound: P::Outbound::default(),
             identity: Arc::new(Nobody),
             login: None,
+            mechanism: "",
+            client_properties: Bytes::new(),
             vhost: VhostId::DEFAULT,
             vhost_name: String::new(),
             frame_max: limits.handshake_frame_max,
             audit: Vec::new(),
             is_connected: false,
             has_exclusive_queues: false,
+        }
+    }
+
+    pub(super) fn status(&self) -> Status {
+        Status {
+            user: self.identity.name().to_owned(),
+            vhost: self.vhost_name.clone(),
+            mechanism: self.mechanism,
+            frame_max: self.frame_max,
+            client_properties: self.client_properties.clone(),
+            ..Status::default()
         }
     }
 

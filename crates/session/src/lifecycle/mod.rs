@@ -24,6 +24,8 @@ use tanda_engine::{Event, Millis, Request, VhostId};
 use crate::audit::AuditEvent;
 use crate::heartbeat::{Due, Heartbeat};
 use crate::login::{Identity, Login, LoginError};
+use crate::session::FORCED_CLOSE_MS;
+use crate::status::{Status, Summary};
 use crate::{Session, earlier};
 use closing::Closing;
 pub(crate) use link::{Limits, Link};
@@ -266,6 +268,35 @@ impl<P: Protocol> Session for Lifecycle<P> {
             }
             State::Closing(_) | State::Gone => {}
         }
+    }
+
+    fn on_forced_close(&mut self, now: Millis, reason: &str) {
+        self.on_dismissed(now, reason);
+        if let State::Closing(closing) = &mut self.state {
+            let deadline = self.link.now.after_ms(FORCED_CLOSE_MS);
+            closing.give_up_at = closing.give_up_at.min(deadline);
+        }
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        let State::Open(open) = &self.state else {
+            return None;
+        };
+        Some(Summary {
+            is_blocked: self.is_blocked(),
+            ..open.summary()
+        })
+    }
+
+    fn status(&self) -> Status {
+        let mut status = Status {
+            heartbeat_ms: self.heartbeat.interval_ms,
+            ..self.link.status()
+        };
+        if let State::Open(open) = &self.state {
+            open.describe_channels(&self.link, &mut status);
+        }
+        status
     }
 
     fn vhost(&self) -> Option<(VhostId, &str)> {

@@ -11,6 +11,7 @@ use super::Link;
 use crate::login::{Identity, LoginError};
 use crate::outflow::Outflow;
 use crate::pending::Awaited;
+use crate::status::{Status, Summary};
 
 /// A protocol's types and connection-level frames. The value is its own per-connection state.
 pub(crate) trait Protocol: Debug + Sized {
@@ -123,6 +124,14 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
     fn has_unanswered(&self) -> bool {
         false
     }
+
+    /// The channel counts of [`crate::Session::summary`].
+    fn summary(&self) -> Summary {
+        Summary::default()
+    }
+
+    /// Adds the channels and their limit, if the protocol has any.
+    fn describe_channels(&self, _link: &Link<P>, _status: &mut Status) {}
 
     /// Memory held for the peer, excluding output.
     fn held_bytes(&self) -> usize;

@@ -347,3 +347,24 @@ fn a_blocking_command_releases_its_reservation() {
     peer.ask(8, &format!("{GET}{padding}"));
     assert!(shared.payload_bytes() > 1 << 20);
 }
+
+/// Clients stop reading at the error, and would miss a later reply.
+#[test]
+fn the_error_of_a_forced_close_follows_all_replies() {
+    let text = "an operator closed the connection: maintenance";
+    let last = failed("COMMAND", 0, "CANCELLED", text);
+    let mut peer = Peer::open();
+    peer.ask(8, GET);
+    let token = tokens(&mut peer)[0];
+    peer.session.on_forced_close(START, "maintenance");
+    assert_eq!((peer.read(), peer.session.summary()), (vec![], None));
+    peer.event(keys(token, Ok(KvReply::Integer(1))));
+    assert!(peer.session.is_closing());
+    assert_eq!(peer.read(), [counted(8, 1), last.clone()]);
+    // The wait for the engine has a timeout.
+    let mut peer = Peer::open();
+    peer.ask(8, GET);
+    peer.session.on_forced_close(START, "maintenance");
+    peer.wait(1_000);
+    assert_eq!(peer.read(), [last]);
+}

@@ -14,6 +14,7 @@ mod publishes;
 mod repeats;
 mod replies;
 mod settlements;
+mod status;
 mod topology;
 mod transactions;
 

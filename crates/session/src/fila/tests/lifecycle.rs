@@ -335,3 +335,20 @@ fn requests_received_before_a_close_reach_the_engine() {
     assert!(peer.frames().is_empty());
     assert!(peer.session.is_closing());
 }
+
+#[test]
+fn a_forced_close_sends_the_reason_and_ends_subscriptions() {
+    let mut peer = Peer::open();
+    peer.subscribe(7);
+    assert_eq!(peer.session.status().user, "anonymous");
+    peer.session.on_forced_close(peer.now, "maintenance");
+    assert_eq!(peer.session.summary(), None);
+    let frames = peer.frames();
+    let text = "an operator closed the connection: maintenance";
+    assert_eq!(frames[0].error().message, text);
+    assert_eq!(frames[1].header.opcode, Opcode::Disconnect);
+    let request = peer.request();
+    let stops = matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
+    assert!(stops, "{request:?}");
+    assert!(peer.session.is_closing());
+}

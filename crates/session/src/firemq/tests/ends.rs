@@ -165,6 +165,9 @@ fn a_server_that_shuts_down_sends_close_320_and_waits_for_the_answer() {
     let batch = deliveries(1, 1);
     peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.bytes(), b"");
+    let request = peer.request();
+    let stops = matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
+    assert!(stops, "{request:?}");
     peer.say(&CLOSE);
     assert!(peer.session.is_closing());
     assert_eq!(peer.bytes(), b"");
@@ -258,5 +261,15 @@ fn a_log_that_fails_ends_the_connection_when_an_outcome_is_unknown() {
     let msg = "the log failed: the outcome is unknown";
     let line = format!("error code=541 msg={msg} fatal=true");
     assert_eq!(peer.lines(), [line]);
+    assert!(peer.session.is_closing());
+}
+
+#[test]
+fn a_forced_close_sends_320_with_the_reason_and_waits_one_second() {
+    let mut peer = Peer::open();
+    peer.session.on_forced_close(peer.now, "maintenance");
+    assert_eq!(peer.lines(), ["close code=320 msg=maintenance"]);
+    assert!(!peer.session.is_closing());
+    peer.pass_ms(1_000);
     assert!(peer.session.is_closing());
 }
