@@ -35,6 +35,7 @@ mod platform;
 mod protocols;
 mod random;
 mod read_only_disk;
+mod registry;
 mod repair;
 mod restore;
 mod run;

@@ -213,7 +213,9 @@ impl Server {
             memory: protocols::ConnectionMemory::new(memory_bytes),
             authenticator: Arc::clone(&authenticator),
             audit: Arc::clone(&audit),
+            registry: Arc::default(),
         };
+        let registry = Arc::clone(&commons.registry);
         let connections = ConnectionLimit::new(settings::count(config.limits_connections_max));
         let limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
         let [fila, amqp, firemq, amaquet, http] = sockets.by_protocol();
@@ -258,6 +260,7 @@ impl Server {
             config: Arc::clone(&config),
             authentication,
             audit,
+            registry,
             fila: connections,
             fila_vhost,
             connections: connection_limit,

@@ -100,6 +100,7 @@ pub(crate) fn session(
 ) -> SessionConfig {
     SessionConfig {
         vhost,
+        vhost_name: config.fila_vhost.clone(),
         max_frame_size: u32_of(config.limits_max_frame),
         max_body_bytes: usize_of(config.limits_max_body),
         unfinished_max: count(config.limits_unfinished_max),

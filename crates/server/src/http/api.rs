@@ -22,7 +22,7 @@ use super::{
     auth::{AuthContext, OPEN_PATH, authenticate},
     backup::backup,
     body::{Json, fields},
-    broker, definitions,
+    broker, connections, definitions,
     guard::guard,
     health_checks, json, keys, limits, login, overview, parameters, permissions, policies, probe,
     problem::{Problem, format_error},
@@ -36,6 +36,7 @@ type Answer<T> = Result<Json<T>, Problem>;
 /// The functions that add each module's routes.
 const MODULES: &[fn(&mut Routes)] = &[
     broker::routes,
+    connections::routes,
     definitions::routes,
     health_checks::routes,
     keys::routes,

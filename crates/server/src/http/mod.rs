@@ -10,6 +10,7 @@ mod auth;
 mod backup;
 mod body;
 mod broker;
+mod connections;
 mod cookie;
 mod definitions;
 mod fire;
@@ -60,6 +61,7 @@ use crate::{
     config::Config,
     connection_limit::ConnectionLimit,
     disk::RealDisk,
+    registry::Registry,
     shard::Shard,
     users::{Authenticator, Principals},
 };
@@ -77,6 +79,8 @@ pub(crate) struct ApiState {
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) sessions: Sessions,
     pub(crate) audit: Arc<Audit>,
+    /// The open connections of the messaging protocols.
+    pub(crate) registry: Arc<Registry>,
     /// The connection limit of the messaging listeners.
     pub(crate) fila: Arc<ConnectionLimit>,
     /// The virtual host that Fila serves; the default for paths that name none.

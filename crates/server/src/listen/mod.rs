@@ -13,7 +13,7 @@ mod stream;
 mod web_socket;
 
 pub(crate) use eviction::{Busy, ConnectionSlot};
-pub(crate) use socket::Socket;
+pub(crate) use socket::{Socket, TlsDetails};
 pub(crate) use stream::Stream;
 pub(crate) use web_socket::{MessageLimits, WebSocket};
 

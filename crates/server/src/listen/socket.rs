@@ -12,7 +12,7 @@ use tokio::{
     net::TcpStream,
 };
 use tokio_rustls::{
-    rustls::{ServerConnection, pki_types::CertificateDer},
+    rustls::{CipherSuite, ProtocolVersion, ServerConnection, pki_types::CertificateDer},
     server::TlsStream,
 };
 
@@ -27,6 +27,13 @@ pub(crate) struct Socket {
 enum Kind {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
+}
+
+/// The negotiated parameters of a TLS connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TlsDetails {
+    pub(crate) version: ProtocolVersion,
+    pub(crate) cipher: CipherSuite,
 }
 
 impl Socket {
@@ -60,6 +67,21 @@ impl Socket {
     /// `None` once the socket is disconnected.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().peer_addr().ok()
+    }
+
+    pub(super) fn local_addr(&self) -> Option<SocketAddr> {
+        self.socket().local_addr().ok()
+    }
+
+    pub(super) fn tls_details(&self) -> Option<TlsDetails> {
+        let Kind::Tls(stream) = &self.kind else {
+            return None;
+        };
+        let session = stream.get_ref().1;
+        Some(TlsDetails {
+            version: session.protocol_version()?,
+            cipher: session.negotiated_cipher_suite()?.suite(),
+        })
     }
 
     pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

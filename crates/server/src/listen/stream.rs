@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::{Socket, WebSocket};
+use crate::registry::Transport;
 
 /// A protocol's byte stream, over a socket or a WebSocket.
 #[derive(Debug)]
@@ -33,6 +34,19 @@ impl Stream {
     /// `None` once the socket is disconnected.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().peer_addr()
+    }
+
+    /// Describes the stream for operators. `None` once the socket is disconnected.
+    pub(crate) fn transport(&self, protocol: &'static str) -> Option<Transport> {
+        // A listener on `[::]` sees IPv4 clients as `::ffff:a.b.c.d`.
+        let canonical = |addr: SocketAddr| SocketAddr::new(addr.ip().to_canonical(), addr.port());
+        let socket = self.socket();
+        Some(Transport {
+            protocol,
+            peer: canonical(socket.peer_addr()?),
+            local: canonical(socket.local_addr()?),
+            tls: socket.tls_details(),
+        })
     }
 
     /// The peer's address, if it can be used for access control. `None` for an untrusted web page.

@@ -18,6 +18,8 @@ pub(crate) struct Amaquet {
 impl Protocol for Amaquet {
     type Session = AmaquetSession;
 
+    const NAME: &'static str = "Amaquet";
+
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> AmaquetSession {
         AmaquetSession::new(conn, Arc::clone(&self.config), now)
     }

@@ -17,6 +17,8 @@ pub(crate) struct Amqp {
 impl Protocol for Amqp {
     type Session = AmqpSession;
 
+    const NAME: &'static str = "AMQP 0-9-1";
+
     fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> AmqpSession {
         let certificate = stream.peer_certificate();
         let name = certificate.and_then(|it| self.certificate_users.name_of(it));

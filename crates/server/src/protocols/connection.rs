@@ -37,6 +37,7 @@ use super::{
 use crate::{
     alarms::Alarms,
     listen::{Busy, ConnectionSlot, Stream},
+    registry::Presence,
     shard::{BroadcastGuard, DeletedVhosts, Mailbox},
     users::{Authenticated, Principals},
 };
@@ -48,9 +49,13 @@ const LINGER: Duration = Duration::from_secs(1);
 /// How often a peer that is blocked by an alarm is checked for a disconnect.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
+/// How long a peer may leave the socket unread once an operator has closed its connection.
+const FORCED_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub(super) struct Connection<P: Protocol> {
     service: Arc<ProtocolService<P>>,
     registration: Registration,
+    presence: Presence,
     stream: Stream,
     slot: Arc<ConnectionSlot>,
     /// Set once the handshake is complete, which protects the connection from eviction.
@@ -75,6 +80,8 @@ pub(super) struct Connection<P: Protocol> {
     admitted: Option<Authenticated>,
     share: Share,
     woke_at: Instant,
+    /// `woke_at` on the broker's clock.
+    now: Millis,
     /// When bytes last arrived.
     read_at: Instant,
     /// Since when the socket has accepted none of the pending output.
@@ -126,10 +133,13 @@ impl<P: Protocol> Connection<P> {
             session.on_alarm(now, Some(&reason));
         }
         let registration = Registration::new(&service.shard, conn);
+        let transport = stream.transport(P::NAME);
+        let presence = Presence::new(&service.registry, conn, transport, &mailbox, now);
         let share = Share::new(Arc::clone(&service.memory));
         Self {
             service,
             registration,
+            presence,
             stream,
             slot,
             handshake_done: None,
@@ -146,6 +156,7 @@ impl<P: Protocol> Connection<P> {
             admitted: None,
             share,
             woke_at: Instant::now(),
+            now,
             read_at: Instant::now(),
             blocked_at: None,
             probe_at: None,
@@ -162,6 +173,7 @@ impl<P: Protocol> Connection<P> {
         self.check_broadcasts(self.service.clock.now());
         let end = self.serve(timer.as_mut()).await;
         self.session.close();
+        self.presence.leave();
         self.send_requests();
         if matches!(end, End::Finished) {
             self.linger().await;
@@ -180,6 +192,7 @@ impl<P: Protocol> Connection<P> {
             if self.session.is_closing() && self.is_written() {
                 return End::Finished;
             }
+            self.presence.on_activity(&self.session, self.now);
             self.watch_blocked();
             self.arm(timer.as_mut());
             let woken = match self.wait(timer.as_mut()).await {
@@ -195,6 +208,7 @@ impl<P: Protocol> Connection<P> {
     async fn on_woken(&mut self, woken: Woken) -> io::Result<()> {
         self.woke_at = Instant::now();
         let now = self.service.clock.at(self.woke_at.into_std());
+        self.now = now;
         if woken.mail {
             self.on_mail(now);
         }
@@ -224,7 +238,8 @@ impl<P: Protocol> Connection<P> {
                 self.ended = true;
                 self.decode(now);
             }
-            Some(_) => {
+            Some(count) => {
+                self.presence.received_bytes += count as u64;
                 self.read_at = self.woke_at;
                 self.decode(now);
             }
@@ -235,6 +250,7 @@ impl<P: Protocol> Connection<P> {
     fn on_login(&mut self, now: Millis, answer: login::Answer) {
         let identity = answer.map(|admitted| {
             let identity = Arc::clone(&admitted.identity);
+            self.presence.is_user = admitted.user().is_some();
             self.admitted = Some(admitted);
             identity
         });
@@ -257,6 +273,9 @@ impl<P: Protocol> Connection<P> {
         }
         // An event may just have opened a virtual host that is already deleted.
         self.check_deleted_vhosts(now);
+        if let Some(reason) = self.presence.close_reason() {
+            self.session.on_forced_close(now, reason);
+        }
     }
 
     fn on_timer(&mut self, now: Millis) -> io::Result<()> {
@@ -340,6 +359,7 @@ impl<P: Protocol> Connection<P> {
                 self.login.begin(authenticator, login, peer);
             }
             let sent = self.send_requests();
+            self.presence.follow(&self.session, self.now);
             let wrote = self.write()?;
             let decodes = self.undecoded && self.session.wants_input();
             if decodes {
@@ -401,6 +421,7 @@ impl<P: Protocol> Connection<P> {
                 Ok(Some(count)) => {
                     self.session.output().advance(count);
                     self.session.on_written(count);
+                    self.presence.sent_bytes += count as u64;
                     wrote = true;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -442,13 +463,18 @@ impl<P: Protocol> Connection<P> {
     /// Once a peer's unread responses reach their limit, the broker stops reading from it too, so a
     /// missing pong cannot detect that it is gone.
     fn write_deadline(&self) -> Option<Instant> {
-        Some(self.blocked_at? + self.service.frame_timeout)
+        let since = self.blocked_at?;
+        Some(match self.presence.close_reason() {
+            Some(_) => since + FORCED_WRITE_TIMEOUT,
+            None => since + self.service.frame_timeout,
+        })
     }
 
     /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
     /// wakeup is cheaper than a reset on every read.
     fn arm(&mut self, timer: Pin<&mut Sleep>) {
         let session = earlier(self.session.next_deadline(), self.credentials_expiry());
+        let session = earlier(session, self.presence.deadline());
         let session = session.map(|at| Instant::from_std(self.service.clock.instant_of(at)));
         let next = earlier(
             earlier(session, self.probe_at),

@@ -16,6 +16,8 @@ pub(crate) struct Fila {
 impl Protocol for Fila {
     type Session = FilaSession;
 
+    const NAME: &'static str = "Fila";
+
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> FilaSession {
         FilaSession::new(conn, Arc::clone(&self.config), now)
     }

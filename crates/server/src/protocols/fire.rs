@@ -17,6 +17,8 @@ pub(crate) struct Fire {
 impl Protocol for Fire {
     type Session = FireSession;
 
+    const NAME: &'static str = "FireMQ";
+
     fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> FireSession {
         let certificate = stream.peer_certificate();
         let name = certificate.and_then(|it| self.certificate_users.name_of(it));
@@ -34,6 +36,8 @@ pub(crate) struct FireOverWeb {
 
 impl Protocol for FireOverWeb {
     type Session = FireSession;
+
+    const NAME: &'static str = "Web FireMQ";
 
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> FireSession {
         let session = FireSession::new(conn, Arc::clone(&self.config), false, None, now);

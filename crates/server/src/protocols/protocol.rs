@@ -11,6 +11,7 @@ use crate::{
     audit::Audit,
     clock::Clock,
     listen::{ConnectionSlot, Service, Socket, Stream},
+    registry::Registry,
     shard::Shard,
     users::Authenticator,
 };
@@ -19,6 +20,9 @@ use crate::{
 pub(crate) trait Protocol: fmt::Debug + Send + Sync + 'static {
     /// Per-connection state.
     type Session: Session + Send;
+
+    /// The protocol's name for operators.
+    const NAME: &'static str;
 
     /// Creates the session for a new connection.
     fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> Self::Session;
@@ -34,6 +38,7 @@ pub(crate) struct SharedContext {
     pub(crate) memory: Arc<ConnectionMemory>,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) audit: Arc<Audit>,
+    pub(crate) registry: Arc<Registry>,
 }
 
 impl SharedContext {

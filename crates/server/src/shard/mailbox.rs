@@ -36,7 +36,7 @@ impl Mailbox {
     }
 
     /// Wakes the connection without an event.
-    pub(super) fn call(&self) {
+    pub(crate) fn call(&self) {
         let mut state = lock(&self.state);
         state.called = true;
         wake(state);

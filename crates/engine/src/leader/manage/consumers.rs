@@ -6,7 +6,7 @@ use crate::manage::consumers::{
     CONSUMERS_MAX, ConsumerInfo, ConsumerSlice, ConsumersOfConnection, Cursor, ListConsumers,
     QueueConsumers, Reply, Request,
 };
-use crate::{Engine, QueueNotFound, ReplyTo};
+use crate::{Engine, Event, QueueNotFound, ReplyTo};
 
 /// Queues visited per slice.
 const SLICE_QUEUES: u32 = 8192;
@@ -27,7 +27,9 @@ pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request:
             Reply::ConsumersOfConnection(of_connection(engine, &mut describer, &it))
         }
     };
-    engine.answer(cx, to, reply.into());
+    // Consumers are not logged, so the reply waits only for the queues that it names.
+    let (token, reply) = (to.token, Box::new(reply.into()));
+    cx.emit(to.conn, engine.catalog_lsn, Event::Admin { token, reply });
 }
 
 fn slice(engine: &Engine, describer: &mut Describer<'_>, list: &ListConsumers) -> ConsumerSlice {
