@@ -132,7 +132,7 @@ fn problems_are_json_with_a_code() {
             server.get("/api/tanda/queues/none/explain?other=7"),
             (400, "bad_query"),
         ),
-        (server.get("/"), (404, "not_found")),
+        (server.get("/missing"), (404, "not_found")),
         (server.get("/api/tanda/nothing"), (404, "not_found")),
         (
             server.get("/api/tanda/queues/none/purge"),

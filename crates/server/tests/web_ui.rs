@@ -198,3 +198,20 @@ fn throttles_are_listed_with_their_buckets() {
     assert_eq!(state["buckets"][0]["counted"], json!([1]));
     assert_eq!(server.get("/api/tanda/throttles/other").0, 404);
 }
+
+#[test]
+fn assets_need_no_login_and_every_response_has_the_security_headers() {
+    let dir = TempDir::new();
+    let server = start(&dir);
+    for (path, status) in [("/", "200"), ("/ui/app.js", "200"), ("/api/whoami", "403")] {
+        let head = head(&server, &format!("GET {path}"), "Accept: */*");
+        assert_eq!(&head[9..12], status, "{head}");
+        let policy = header(&head, "content-security-policy").unwrap();
+        assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"));
+        assert_eq!(header(&head, "x-content-type-options"), Some("nosniff"));
+    }
+    let first = head(&server, "GET /ui/app.css", "If-None-Match: \"old\"");
+    let known = format!("If-None-Match: {}", header(&first, "etag").unwrap());
+    assert_eq!(&first[9..12], "200");
+    assert_eq!(&head(&server, "GET /ui/app.css", &known)[9..12], "304");
+}

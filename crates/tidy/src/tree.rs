@@ -34,8 +34,12 @@ impl SourceFile {
 
 /// The file types whose contents are read; other files are listed by path only.
 pub const TEXT_ENDINGS: &[&str] = &[
-    ".rs", ".md", ".toml", ".sh", ".py", ".js", ".css", ".html", ".txt", "Makefile", ".ci/run",
+    ".rs", ".md", ".toml", ".sh", ".py", ".js", ".ts", ".tsx", ".css", ".html", ".txt", "Makefile",
+    ".ci/run",
 ];
+
+/// The bundled web UI. It contains other projects' code, so the rules read its sources instead.
+const GENERATED_FOLDER: &str = "crates/server/assets/";
 
 /// Folders that are skipped at any depth.
 const SKIPPED_FOLDERS: &[&str] = &[
@@ -68,7 +72,8 @@ fn read_folder(folder: &Path, prefix: &str, files: &mut Vec<SourceFile>) -> io::
                 read_folder(&entry.path(), &format!("{path}/"), files)?;
             }
         } else if kind.is_file() {
-            let text = if TEXT_ENDINGS.iter().any(|ending| path.ends_with(ending)) {
+            let is_text = TEXT_ENDINGS.iter().any(|ending| path.ends_with(ending));
+            let text = if is_text && !path.starts_with(GENERATED_FOLDER) {
                 String::from_utf8(fs::read(entry.path())?).ok()
             } else {
                 None

@@ -28,7 +28,7 @@ use super::{
     problem::{Problem, format_error},
     queues,
     routes::Routes,
-    store, throttles, topology, users, vhosts,
+    store, throttles, topology, ui, users, vhosts,
 };
 
 type Answer<T> = Result<Json<T>, Problem>;
@@ -79,8 +79,10 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         ))
         .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
         .layer(middleware::from_fn_with_state(formats, format_error))
-        // Added after the layers, so that they do not apply to it.
+        // Added after the layers, so that they do not apply to these.
         .route(probe::PATH, get(probe::probe))
+        .merge(ui::router())
+        .layer(middleware::map_response(ui::add_security_headers))
         .with_state(state)
 }
 

@@ -23,7 +23,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, text},
-    pagination::Pages,
+    pagination::{LIST_OPTIONS, Pages},
     problem::Problem,
     routes::Routes,
 };
@@ -35,7 +35,9 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .post("/api/tanda/keys", "Create an API key", create)
         .body::<CreateKey>();
-    routes.get("/api/tanda/keys", "List API keys", list);
+    routes
+        .get("/api/tanda/keys", "List API keys", list)
+        .query(LIST_OPTIONS);
     routes.delete("/api/tanda/keys/{id}", "Revoke an API key", revoke);
     routes
         .put(

@@ -40,6 +40,7 @@ mod sessions;
 mod store;
 mod throttles;
 mod topology;
+mod ui;
 mod users;
 mod vhosts;
 

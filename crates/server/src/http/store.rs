@@ -1,8 +1,8 @@
 //! Reads Amaquet's key-value store. A caller sees the keys on which it has the read permission.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, RawQuery, State};
 use data_encoding::BASE64;
 use tanda_api::store::{StoredEntry, StoredKey, StoredKeys, StoredValue};
 use tanda_engine::{
@@ -14,6 +14,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad},
+    pagination::Query,
     problem::Problem,
     routes::Routes,
     users::no_vhost,
@@ -40,15 +41,13 @@ async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(vhost): Path<String>,
-    Query(query): Query<HashMap<String, String>>,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<StoredKeys>, Problem> {
     if !auth.principal.can_see_vhost(&vhost) {
         return Err(no_vhost(&vhost));
     }
-    let glob = query
-        .get("match")
-        .map(String::as_str)
-        .filter(|it| !it.is_empty());
+    let query = Query::read(query.as_deref())?;
+    let glob = query.text("match").filter(|it| !it.is_empty());
     if let Some(len) = glob.map(str::len).filter(|len| *len > GLOB_BYTES_MAX) {
         return Err(bad(format!(
             "match has {len} bytes, but the maximum is {GLOB_BYTES_MAX}"
@@ -59,7 +58,7 @@ async fn list(
     let scan = KvOp::Scan(KeyScan {
         caller: key.map_or(Caller::Anyone, Caller::Key),
         glob: glob.map(Into::into),
-        cursor: query.get("cursor").map(|it| it.as_str().into()),
+        cursor: query.text("cursor").map(Into::into),
         limit: PAGE_SIZE.into(),
     });
     let Ok(KvReply::Scanned { keys, cursor }) = store.run(scan, REPLY_BYTES_MAX).await? else {
@@ -84,13 +83,10 @@ async fn show(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
-    Query(query): Query<HashMap<String, String>>,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<StoredValue>, Problem> {
     auth.require_on_queue(Permission::Consume, &vhost, &name, "ReadKey")?;
-    let page = query.get("page").map_or("1", String::as_str);
-    let Ok(page @ 1..) = page.parse::<usize>() else {
-        return Err(bad(format!("page is {page:?}, not a positive integer")));
-    };
+    let page = Query::read(query.as_deref())?.number("page")?.unwrap_or(1);
     let offset = (page - 1).saturating_mul(PAGE_SIZE.into());
     let store = Store::open(&state, &vhost).await?;
     let not_found = || Problem::not_found(format!("there is no key named {name:?}"));

@@ -1,13 +1,16 @@
 //! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
 //! access.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, RawQuery, State};
 use tanda_api::throttle::{Bucket, ThrottleList, ThrottleState};
 use tanda_engine::{BucketStats, ThrottleNotFound, admin_call, manage::throttles::ListThrottles};
 
-use super::{ApiState, auth::AuthContext, body::Json, json, problem::Problem, routes::Routes};
+use super::{
+    ApiState, auth::AuthContext, body::Json, json, pagination::Query, problem::Problem,
+    routes::Routes,
+};
 
 const PAGE_SIZE: usize = 100;
 const BUCKETS_MAX: u32 = 100;
@@ -26,11 +29,13 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Query(query): Query<HashMap<String, String>>,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<ThrottleList>, Problem> {
     auth.require_monitoring("ListThrottles")?;
     let request = ListThrottles {
-        after: query.get("cursor").cloned(),
+        after: Query::read(query.as_deref())?
+            .text("cursor")
+            .map(str::to_owned),
         limit: PAGE_SIZE + 1,
     };
     let mut throttles = state.admin.ask(request).await?;

@@ -26,7 +26,7 @@ fn every_type_is_listed_and_read_in_pages() {
         json!({"key": "r", "member": "a", "score": 1.5}),
     );
     peer.run("lock.acquire", json!({"key": "k", "ttl_ms": 600_000}));
-    let first = |key: &str| server.get(&format!("{STORE}/{key}")).1["entries"][0].take();
+    let first = |key: &str| server.get(&format!("{STORE}/{key}")).1["entries"][0].clone();
     for (key, value) in [
         ("c", "1"),
         ("m", "2"),

@@ -1,0 +1,77 @@
+// Keeps the response of a GET request current.
+
+import { useEffect, useState } from "preact/hooks";
+import { createStore, useStore } from "../state/store";
+import {
+  ApiError,
+  type Params,
+  type PathOf,
+  type Query,
+  type Reply,
+  request,
+  urlOf,
+} from "./client";
+
+export interface Resource<T> {
+  data?: T;
+  error?: ApiError;
+}
+
+const generation = createStore(0);
+
+/** Reloads everything on the page, after a change. */
+export function refresh() {
+  generation.set(generation.value + 1);
+}
+
+/** Polls a route. `params` is null to send no request, and `everyMs` is 0 to send only one. */
+export function useApi<P extends PathOf<"get">>(
+  path: P,
+  params: Params<P> | null,
+  { query, everyMs = 2000 }: { query?: Query; everyMs?: number } = {},
+): Resource<Reply<P>> {
+  const object = params && urlOf(path, params);
+  const url = params && urlOf(path, params, query);
+  const [state, setState] = useState<Resource<unknown> & { object?: string | null }>({});
+  const reloads = useStore(generation);
+
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `reloads` restarts the polling
+  useEffect(() => {
+    if (url === null) return;
+    const abort = new AbortController();
+    const { signal } = abort;
+    let timer: number | undefined;
+    const poll = async () => {
+      if (document.hidden) {
+        document.addEventListener("visibilitychange", poll, { once: true, signal });
+        return;
+      }
+      try {
+        setState({ object, data: await request(url, { signal }) });
+      } catch (error) {
+        if (signal.aborted) return;
+        const failure = error instanceof ApiError ? error : new ApiError(0, String(error));
+        const isFinal = failure.status >= 400 && failure.status < 500;
+        setState((old) => {
+          const data = isFinal || old.object !== object ? undefined : old.data;
+          return { object, data, error: failure };
+        });
+        if (isFinal) return;
+      }
+      if (everyMs > 0 && !signal.aborted) timer = window.setTimeout(poll, everyMs);
+    };
+    void poll();
+    return () => {
+      abort.abort();
+      clearTimeout(timer);
+    };
+  }, [object, url, everyMs, reloads]);
+
+  // When only the query changes, the old rows stay until the new ones arrive.
+  return (state.object === object ? state : {}) as Resource<Reply<P>>;
+}
+
+/** The items of a list, whether or not it is paged. */
+export function itemsOf<T>(listing: T[] | { items: T[] } | undefined): T[] {
+  return Array.isArray(listing) ? listing : (listing?.items ?? []);
+}

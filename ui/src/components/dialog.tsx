@@ -1,0 +1,102 @@
+// Modal dialogs. The open one is rendered outside the page, so polling cannot change or close it.
+
+import type { ComponentChildren, VNode } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { refresh } from "../api/polling";
+import { route } from "../state/route";
+import { session } from "../state/session";
+import { createStore, useStore } from "../state/store";
+import { useSubmit, type Values } from "./form";
+import { Failure } from "./status";
+import { toast } from "./toast";
+
+const current = createStore<VNode | null>(null);
+export const closeDialog = () => current.set(null);
+route.subscribe(closeDialog);
+session.subscribe(closeDialog);
+
+export const openDialog = (dialog: VNode) => current.set(dialog);
+
+export function DialogHost() {
+  return useStore(current);
+}
+
+export function Dialog({ title, children }: { title: string; children: ComponentChildren }) {
+  const ref = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const dialog = ref.current;
+    dialog?.showModal();
+    // Closing returns the focus to the button that opened the dialog.
+    return () => dialog?.close();
+  }, []);
+  return (
+    <dialog ref={ref} aria-label={title} onCancel={closeDialog}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  );
+}
+
+export function DialogFooter(props: { close?: string; children?: ComponentChildren }) {
+  return (
+    <footer class="actions">
+      <button type="button" onClick={closeDialog}>
+        {props.close ?? "Cancel"}
+      </button>
+      {props.children}
+    </footer>
+  );
+}
+
+interface FormProps {
+  title: string;
+  /** The label of the submit button. */
+  submit: string;
+  danger?: boolean;
+  /** Returns a message that reports success, or the dialog to show next. */
+  run(values: Values): Promise<string | VNode>;
+  children: ComponentChildren;
+}
+
+function FormDialog(props: FormProps) {
+  const { busy, error, onSubmit } = useSubmit(async (values) => {
+    const outcome = await props.run(values);
+    if (typeof outcome === "string") {
+      closeDialog();
+      toast(outcome);
+    } else {
+      openDialog(outcome);
+    }
+    refresh();
+  });
+  return (
+    <Dialog title={props.title}>
+      <form class="stack" onSubmit={onSubmit}>
+        {props.children}
+        <Failure message={error} />
+        <DialogFooter>
+          <button type="submit" class={props.danger ? "danger solid" : "primary"} aria-busy={busy}>
+            {props.submit}
+          </button>
+        </DialogFooter>
+      </form>
+    </Dialog>
+  );
+}
+
+/** A button that opens a form, or asks for confirmation. */
+export function Action(
+  props: Omit<FormProps, "submit"> & { label: string; submit?: string; primary?: boolean },
+) {
+  const { label, primary, danger, submit = label } = props;
+  return (
+    <button
+      type="button"
+      class={danger ? "danger" : primary ? "primary" : undefined}
+      aria-haspopup="dialog"
+      onClick={() => openDialog(<FormDialog {...props} submit={submit} />)}
+    >
+      {label}
+    </button>
+  );
+}

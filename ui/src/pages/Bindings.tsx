@@ -1,0 +1,96 @@
+// The bindings of a queue or an exchange.
+
+import { type Schemas, send } from "../api/client";
+import { Action } from "../components/dialog";
+import { Input, Select, TextArea } from "../components/fields";
+import type { Values } from "../components/form";
+import type { Column } from "../components/Table";
+import { Badge, Link, Pairs } from "../components/values";
+
+type Binding = Schemas["Binding"];
+
+const TO_QUEUE = "/api/bindings/{vhost}/e/{source}/q/{destination}";
+const TO_EXCHANGE = "/api/bindings/{vhost}/e/{source}/e/{destination}";
+
+export const bindingKey = (it: Binding) =>
+  JSON.stringify([it.source, it.destination_type, it.destination, it.properties_key]);
+
+/** `end` is the end of the bindings that the page is not about. */
+export function bindingColumns(
+  vhost: string,
+  end: "source" | "destination",
+  mayUnbind: boolean,
+): (Column<Binding> | false)[] {
+  return [
+    end === "source" && {
+      label: "Exchange",
+      cell: (it) => <Link to={["exchanges", vhost, it.source || "amq.default"]} />,
+    },
+    end === "destination" && {
+      label: "Destination",
+      cell: (it) => (
+        <>
+          <Link to={[`${it.destination_type}s`, vhost, it.destination]} />{" "}
+          {it.destination_type === "exchange" && <Badge>exchange</Badge>}
+        </>
+      ),
+    },
+    { label: "Routing key", cell: (it) => it.routing_key && <code>{it.routing_key}</code> },
+    { label: "Arguments", minor: true, cell: (it) => <Pairs of={it.arguments} /> },
+    mayUnbind && { label: "", cell: (it) => it.source && <Unbind vhost={vhost} binding={it} /> },
+  ];
+}
+
+/** Takes either the source or the destination queue, and asks for the other. */
+export function Bind(props: { vhost: string; source?: string; queue?: string }) {
+  const run = async (values: Values) => {
+    const params = {
+      vhost: props.vhost,
+      source: props.source ?? values.text("source"),
+      destination: props.queue ?? values.text("destination"),
+    };
+    const body = { routing_key: values.text("routing_key"), arguments: values.object("arguments") };
+    const path = values.text("type") === "exchange" ? TO_EXCHANGE : TO_QUEUE;
+    await send("post", path, params, { body });
+    return "The binding was added.";
+  };
+  return (
+    <Action label="Add binding" title="Add a binding" run={run}>
+      {props.queue ? (
+        <Input name="source" label="From exchange" required />
+      ) : (
+        <div class="fields">
+          <Select name="type" label="To" options={["queue", "exchange"]} />
+          <Input name="destination" label="Name" required />
+        </div>
+      )}
+      <Input name="routing_key" label="Routing key" />
+      <TextArea name="arguments" label="Arguments" placeholder='{"x-match": "all"}' />
+    </Action>
+  );
+}
+
+function Unbind({ vhost, binding }: { vhost: string; binding: Binding }) {
+  const { source, destination, destination_type, properties_key } = binding;
+  const run = async () => {
+    const path =
+      destination_type === "exchange"
+        ? "/api/bindings/{vhost}/e/{source}/e/{destination}/{properties_key}"
+        : "/api/bindings/{vhost}/e/{source}/q/{destination}/{properties_key}";
+    await send("delete", path, {
+      vhost,
+      source,
+      destination,
+      properties_key: properties_key ?? "",
+    });
+    return "The binding was removed.";
+  };
+  return (
+    <Action label="Unbind" title="Remove this binding?" run={run} danger>
+      <p>
+        <strong>{source}</strong> will stop routing messages to <strong>{destination}</strong> by
+        the key “{binding.routing_key}”.
+      </p>
+    </Action>
+  );
+}

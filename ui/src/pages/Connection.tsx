@@ -1,0 +1,125 @@
+import { request, type Schemas, urlOf } from "../api/client";
+import { itemsOf, useApi } from "../api/polling";
+import { Action } from "../components/dialog";
+import { Input } from "../components/fields";
+import type { Values } from "../components/form";
+import { Card, Page } from "../components/layout";
+import { Empty, Loaded } from "../components/status";
+import { Table } from "../components/Table";
+import { Count, Facts } from "../components/values";
+import * as format from "../format";
+import { navigate } from "../state/route";
+import { account } from "../state/session";
+import { ConnectionState } from "./Connections";
+
+export function Connection({ name }: { name: string }) {
+  const connection = useApi("/api/connections/{name}", { name });
+  const { data } = connection;
+  const mayClose = data && (account().is_administrator || account().name === data.user);
+  return (
+    <Page
+      title={name}
+      parent={["Connections", "connections"]}
+      subtitle={data && <ConnectionState connection={data} />}
+      actions={mayClose && <Close name={name} />}
+    >
+      <Loaded from={connection}>
+        {(data) => (
+          <>
+            <Details connection={data} />
+            <Channels name={name} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Details({ connection: it }: { connection: Schemas["Connection"] }) {
+  const properties = Object.entries(it.client_properties).filter(([key]) => key !== "capabilities");
+  return (
+    <div class="columns">
+      <Card title="Connection">
+        <Facts
+          rows={[
+            ["Protocol", it.protocol],
+            ["User", it.user],
+            ["Virtual host", it.vhost],
+            ["TLS", it.ssl ? "yes" : "no"],
+            ["Connected", format.time(it.connected_at)],
+            ["Heartbeat", it.timeout ? format.duration(it.timeout * 1000) : "none"],
+            ["Received", format.bytes(it.recv_oct)],
+            ["Sent", format.bytes(it.send_oct)],
+          ]}
+        />
+      </Card>
+      <Card title="Client">
+        {properties.length ? (
+          <Facts rows={properties.map(([key, value]) => [key, format.plain(value)])} />
+        ) : (
+          <Empty icon="info" title="The client sent no properties" />
+        )}
+      </Card>
+    </div>
+  );
+}
+
+function Channels({ name }: { name: string }) {
+  const channels = useApi("/api/connections/{name}/channels", { name });
+  return (
+    <Card title="Channels" flush>
+      <Loaded from={channels}>
+        {(data) => (
+          <Table
+            rows={itemsOf(data)}
+            rowKey={(it) => it.name}
+            columns={[
+              { label: "Number", cell: (it) => it.number },
+              {
+                label: "Mode",
+                minor: true,
+                cell: (it) => (it.confirm ? "confirm" : it.transactional ? "transactional" : "–"),
+              },
+              {
+                label: "Consumers",
+                numeric: true,
+                cell: (it) => <Count value={it.consumer_count} />,
+              },
+              {
+                label: "Prefetch",
+                numeric: true,
+                minor: true,
+                cell: (it) => it.prefetch_count || "–",
+              },
+              {
+                label: "In flight",
+                numeric: true,
+                cell: (it) => <Count value={it.messages_unacknowledged} />,
+              },
+            ]}
+            empty={<Empty icon="connection" title="No channels" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Close({ name }: { name: string }) {
+  const run = async (values: Values) => {
+    // A header holds bytes, and the broker reads them as UTF-8.
+    const reason = String.fromCharCode(...new TextEncoder().encode(values.text("reason")));
+    const init = { method: "DELETE", headers: { "x-reason": reason } };
+    await request(urlOf("/api/connections/{name}", { name }), init);
+    navigate("connections");
+    return "The connection was closed.";
+  };
+  return (
+    <Action label="Close connection" title="Close this connection?" run={run} danger>
+      <p>
+        Its unacknowledged messages will be delivered again. Most clients reconnect by themselves.
+      </p>
+      <Input name="reason" label="Reason for the client" initial="Closed by an operator" required />
+    </Action>
+  );
+}

@@ -1,0 +1,62 @@
+import type { Schemas } from "../api/client";
+import { Page } from "../components/layout";
+import { PagedTable } from "../components/PagedTable";
+import { Empty } from "../components/status";
+import { Badge, Count, Link, Time } from "../components/values";
+import { scoped, useVhostColumn } from "./scope";
+
+export function Connections() {
+  return (
+    <Page title="Connections">
+      <PagedTable
+        {...scoped("/api/connections", "/api/vhosts/{vhost}/connections")}
+        noun="connection"
+        rowKey={(it) => it.name}
+        columns={[
+          {
+            label: "Name",
+            sort: "name",
+            cell: (it) => (
+              <>
+                <Link to={["connections", it.name]} />
+                <p class="muted small">{it.user_provided_name}</p>
+              </>
+            ),
+          },
+          useVhostColumn(),
+          { label: "Protocol", sort: "protocol", cell: (it) => it.protocol },
+          {
+            label: "User",
+            sort: "user",
+            minor: true,
+            cell: (it) => <span class="name">{it.user}</span>,
+          },
+          { label: "State", sort: "state", cell: (it) => <ConnectionState connection={it} /> },
+          {
+            label: "Channels",
+            sort: "channels",
+            numeric: true,
+            minor: true,
+            cell: (it) => <Count value={it.channels} />,
+          },
+          {
+            label: "Connected",
+            sort: "connected_at",
+            numeric: true,
+            minor: true,
+            cell: (it) => <Time at={it.connected_at} />,
+          },
+        ]}
+        empty={
+          <Empty icon="connection" title="No connections">
+            Clients of AMQP, Fila, FireMQ and Amaquet appear here while they are connected.
+          </Empty>
+        }
+      />
+    </Page>
+  );
+}
+
+export function ConnectionState({ connection: { state } }: { connection: Schemas["Connection"] }) {
+  return <Badge tone={state === "running" ? "ok" : "warning"}>{state}</Badge>;
+}

@@ -1,0 +1,53 @@
+import type { Schemas } from "../api/client";
+import { useApi } from "../api/polling";
+import { Card, Page } from "../components/layout";
+import { useCursor } from "../components/paging";
+import { Empty, Loaded } from "../components/status";
+import { Table } from "../components/Table";
+import { Link } from "../components/values";
+import * as format from "../format";
+
+export function limitText(limit: Schemas["ThrottleLimit"]): string {
+  return `${format.count(limit.max_deliveries)} per ${format.duration(limit.window_ms)}`;
+}
+
+export function keyText(parts: Schemas["KeyPart"][]): string {
+  return parts.map(({ kind, name }) => `${format.words(kind)} ${name}`.trim()).join(", ");
+}
+
+export function Throttles() {
+  const { cursor, pager } = useCursor();
+  const list = useApi("/api/tanda/throttles", {}, { query: { cursor }, everyMs: 5000 });
+  return (
+    <Page title="Throttles" subtitle="Rate limits on deliveries, shared by all consumers.">
+      <Card flush>
+        <Loaded from={list}>
+          {({ throttles }) => (
+            <Table
+              rows={throttles}
+              rowKey={(it) => it.name}
+              columns={[
+                { label: "Name", cell: (it) => <Link to={["throttles", it.name]} /> },
+                { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },
+                { label: "Bucket for each", minor: true, cell: (it) => keyText(it.key) || "–" },
+                {
+                  label: "Declarations",
+                  numeric: true,
+                  minor: true,
+                  cell: (it) => it.declaring_subscribers,
+                },
+              ]}
+              empty={
+                <Empty icon="throttle" title="No throttles">
+                  A consumer declares a throttle when it subscribes, and a policy can add one to any
+                  queue.
+                </Empty>
+              }
+            />
+          )}
+        </Loaded>
+        {pager(list.data?.next_cursor)}
+      </Card>
+    </Page>
+  );
+}

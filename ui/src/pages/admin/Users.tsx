@@ -1,0 +1,84 @@
+import { type Schemas, send } from "../../api/client";
+import { itemsOf } from "../../api/polling";
+import { Action } from "../../components/dialog";
+import { Input } from "../../components/fields";
+import type { Values } from "../../components/form";
+import { Page } from "../../components/layout";
+import { PagedTable } from "../../components/PagedTable";
+import { Empty } from "../../components/status";
+import { Badge, Link } from "../../components/values";
+import { navigate } from "../../state/route";
+
+export function Users() {
+  return (
+    <Page title="Users" actions={<EditUser />}>
+      <PagedTable
+        path="/api/users"
+        params={{}}
+        noun="user"
+        rowKey={(it) => it.name}
+        columns={[
+          { label: "Name", sort: "name", cell: (it) => <Link to={["users", it.name]} /> },
+          { label: "Tags", cell: (it) => <Tags tags={it.tags} /> },
+          { label: "Password", minor: true, cell: (it) => (it.has_password ? "set" : "none") },
+        ]}
+        empty={<Empty icon="user" title="No users" />}
+      />
+    </Page>
+  );
+}
+
+export function Tags({ tags }: { tags: string[] }) {
+  return (
+    <span class="badges">
+      {tags.map((tag) => (
+        <Badge key={tag} tone={tag === "administrator" ? "info" : undefined}>
+          {tag}
+        </Badge>
+      ))}
+    </span>
+  );
+}
+
+export function EditUser({ user }: { user?: Schemas["User"] }) {
+  const run = async (values: Values) => {
+    const name = user?.name ?? values.text("name");
+    if (!user) {
+      // A PUT would replace the password of an existing user without a warning.
+      const query = { name, columns: "name" };
+      const existing = itemsOf(await send("get", "/api/users", {}, { query }));
+      if (existing.some((it) => it.name === name))
+        throw new Error(`The user ${name} already exists.`);
+    }
+    const body = { tags: values.list("tags"), password: values.text("password") || undefined };
+    await send("put", "/api/users/{name}", { name }, { body });
+    navigate("users", name);
+    return "The user was saved.";
+  };
+  const label = user ? "Edit" : "Add user";
+  return (
+    <Action
+      label={label}
+      submit="Save"
+      title={user ? `Edit ${user.name}` : label}
+      run={run}
+      primary
+    >
+      {!user && <Input name="name" label="Name" required />}
+      <Input
+        name="password"
+        label="Password"
+        type="password"
+        autocomplete="new-password"
+        hint={user && "Leave it empty to keep it. A new password closes the user's connections."}
+        required={!user}
+      />
+      <Input
+        name="tags"
+        label="Tags"
+        hint="Separated by commas. This UI needs management, policymaker, monitoring or administrator."
+        initial={user?.tags.join(", ")}
+      />
+    </Action>
+  );
+}

@@ -1,0 +1,88 @@
+import { type Schemas, send } from "../../api/client";
+import { Action } from "../../components/dialog";
+import { Input, Select } from "../../components/fields";
+import type { Values } from "../../components/form";
+import { Page } from "../../components/layout";
+import { PagedTable } from "../../components/PagedTable";
+import { Empty } from "../../components/status";
+import { Tags } from "./Users";
+
+export function Vhosts() {
+  return (
+    <Page title="Virtual hosts" actions={<Edit />}>
+      <PagedTable
+        path="/api/vhosts"
+        params={{}}
+        noun="virtual host"
+        rowKey={(it) => it.name}
+        columns={[
+          { label: "Name", sort: "name", cell: (it) => <span class="name">{it.name}</span> },
+          { label: "Description", cell: (it) => <p>{it.description}</p> },
+          { label: "Tags", minor: true, cell: (it) => <Tags tags={it.tags} /> },
+          { label: "Default queue type", minor: true, cell: (it) => it.default_queue_type },
+          {
+            label: "",
+            cell: (it) => (
+              <>
+                <Edit vhost={it} />
+                <Delete name={it.name} />
+              </>
+            ),
+          },
+        ]}
+        empty={<Empty icon="vhost" title="No virtual hosts" />}
+      />
+    </Page>
+  );
+}
+
+function Edit({ vhost }: { vhost?: Schemas["Vhost"] }) {
+  const run = async (values: Values) => {
+    const body = {
+      description: values.text("description"),
+      tags: values.list("tags"),
+      default_queue_type: values.text("type"),
+    };
+    await send("put", "/api/vhosts/{name}", { name: vhost?.name ?? values.text("name") }, { body });
+    return "The virtual host was saved.";
+  };
+  const label = vhost ? "Edit" : "Add virtual host";
+  const title = vhost ? `Edit ${vhost.name}` : label;
+  return (
+    <Action label={label} submit="Save" title={title} run={run} primary={!vhost}>
+      {!vhost && <Input name="name" label="Name" required />}
+      <Input name="description" label="Description" initial={vhost?.description} />
+      <div class="fields">
+        <Input
+          name="tags"
+          label="Tags"
+          hint="Separated by commas."
+          initial={vhost?.tags.join(", ")}
+        />
+        <Select
+          name="type"
+          label="Default queue type"
+          options={["classic", "quorum"]}
+          initial={vhost?.default_queue_type}
+        />
+      </div>
+    </Action>
+  );
+}
+
+function Delete({ name }: { name: string }) {
+  const run = async (values: Values) => {
+    if (values.text("name") !== name) throw new Error(`Type “${name}” to confirm.`);
+    await send("delete", "/api/vhosts/{name}", { name });
+    return "The virtual host was deleted.";
+  };
+  return (
+    <Action label="Delete" title={`Delete ${name}?`} run={run} danger>
+      <p>
+        Deleting a virtual host removes all its queues, messages, exchanges, policies and stored
+        keys, and closes its connections. You cannot undo this.
+      </p>
+      <Input name="name" label="Type its name to confirm" required />
+    </Action>
+  );
+}

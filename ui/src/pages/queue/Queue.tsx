@@ -1,0 +1,134 @@
+// The page of one queue: the explanation, then a tab for each task.
+
+import { type Schemas, send } from "../../api/client";
+import { itemsOf, useApi } from "../../api/polling";
+import { Action } from "../../components/dialog";
+import { Card, Page, Tabs } from "../../components/layout";
+import { Empty, Loaded } from "../../components/status";
+import { Table } from "../../components/Table";
+import { Badge } from "../../components/values";
+import * as format from "../../format";
+import { navigate } from "../../state/route";
+import { account } from "../../state/session";
+import { Bind, bindingColumns, bindingKey } from "../Bindings";
+import { Publish } from "../Publish";
+import { Activity, useSamples } from "./Activity";
+import { Findings } from "./Findings";
+import { Messages } from "./Messages";
+import { Redrive } from "./Redrive";
+import { Settings } from "./Settings";
+
+export type QueueId = { vhost: string; name: string };
+
+export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
+  const id = { vhost, name };
+  const resource = useApi("/api/queues/{vhost}/{name}", id);
+  const access = useApi("/api/tanda/vhosts/{vhost}/access/{name}", id, { everyMs: 0 }).data;
+  const queue = resource.data;
+  const samples = useSamples(queue);
+  const mayInspect = Boolean(access?.configure || account().can_monitor);
+  const tabs = [
+    "Activity",
+    access?.read && "Messages",
+    access?.read && "Redrive",
+    "Bindings",
+    "Settings",
+  ];
+  const actions = queue && access && (
+    <>
+      {access.configure && <Delete queue={queue} />}
+      {access.read && <Purge queue={queue} />}
+      {access.publish_to_queue && <Publish vhost={vhost} queue={name} />}
+    </>
+  );
+  return (
+    <Page
+      title={name}
+      parent={["Queues", "queues"]}
+      subtitle={queue && <Traits queue={queue} />}
+      actions={actions}
+    >
+      <Loaded from={resource}>
+        {(queue) => (
+          <>
+            {mayInspect && <Findings queue={id} />}
+            <Tabs
+              base={["queues", vhost, name]}
+              labels={tabs.filter((label) => typeof label === "string")}
+              current={tab}
+            />
+            {tab === "" && <Activity queue={queue} samples={samples} mayInspect={mayInspect} />}
+            {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
+            {tab === "redrive" && <Redrive queue={id} />}
+            {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
+            {tab === "settings" && <Settings queue={queue} mayInspect={mayInspect} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Traits({ queue }: { queue: Schemas["Queue"] }) {
+  return (
+    <span class="badges">
+      <Badge>virtual host {queue.vhost}</Badge>
+      <Badge>{queue.type}</Badge>
+      <Badge>{queue.durable ? "durable" : "transient"}</Badge>
+      {queue.exclusive && <Badge>exclusive</Badge>}
+      {queue.auto_delete && <Badge>auto-delete</Badge>}
+      {queue.policy && <Badge tone="info">policy {queue.policy}</Badge>}
+    </span>
+  );
+}
+
+function QueueBindings({ queue, mayBind }: { queue: QueueId; mayBind: boolean }) {
+  const bindings = useApi("/api/queues/{vhost}/{name}/bindings", queue, { everyMs: 10_000 });
+  return (
+    <Card title="Bindings" aside={mayBind && <Bind vhost={queue.vhost} queue={queue.name} />} flush>
+      <Loaded from={bindings}>
+        {(data) => (
+          <Table
+            rows={itemsOf(data)}
+            columns={bindingColumns(queue.vhost, "source", mayBind)}
+            rowKey={bindingKey}
+            empty={<Empty icon="exchange" title="No bindings" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Purge({ queue }: { queue: Schemas["Queue"] }) {
+  const run = async () => {
+    await send("delete", "/api/queues/{vhost}/{name}/contents", queue);
+    return "The queue was purged.";
+  };
+  const waiting = format.plural(queue.messages - queue.messages_unacknowledged, "message");
+  return (
+    <Action label="Purge" title={`Purge ${queue.name}?`} run={run} danger>
+      <p>
+        Purging removes everything that waits in the queue, currently <strong>{waiting}</strong>.
+        Messages in flight stay. You cannot undo this.
+      </p>
+    </Action>
+  );
+}
+
+function Delete({ queue }: { queue: Schemas["Queue"] }) {
+  const run = async () => {
+    await send("delete", "/api/queues/{vhost}/{name}", queue);
+    navigate("queues");
+    return "The queue was deleted.";
+  };
+  return (
+    <Action label="Delete" title={`Delete ${queue.name}?`} run={run} danger>
+      <p>
+        The queue has <strong>{format.plural(queue.messages, "message")}</strong> and{" "}
+        {format.plural(queue.consumers, "consumer")}. Deleting it removes its messages and bindings,
+        and its own dead-letter queue if it has one. You cannot undo this.
+      </p>
+    </Action>
+  );
+}

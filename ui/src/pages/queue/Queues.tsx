@@ -1,0 +1,105 @@
+import { type Schemas, send } from "../../api/client";
+import { Action } from "../../components/dialog";
+import { Checkbox, Input, Select, TextArea, VhostSelect } from "../../components/fields";
+import type { Values } from "../../components/form";
+import { Page } from "../../components/layout";
+import { PagedTable } from "../../components/PagedTable";
+import { Empty } from "../../components/status";
+import type { Column } from "../../components/Table";
+import { Count, Link, Rate } from "../../components/values";
+import * as format from "../../format";
+import { href, navigate } from "../../state/route";
+import { scoped, useVhostColumn } from "../scope";
+
+type Queue = Schemas["Queue"];
+
+const counted = (label: string, field: keyof Queue, minor = true): Column<Queue> => ({
+  label,
+  sort: field,
+  numeric: true,
+  minor,
+  cell: (it) => <Count value={Number(it[field])} />,
+});
+
+const rated = (label: string, field: "publish_details" | "deliver_get_details"): Column<Queue> => ({
+  label,
+  sort: `message_stats.${field}.rate`,
+  numeric: true,
+  minor: true,
+  cell: (it) => <Rate of={it.message_stats[field]} />,
+});
+
+export const QUEUE_COLUMNS: Column<Queue>[] = [
+  { label: "Name", sort: "name", cell: (it) => <Link to={["queues", it.vhost, it.name]} /> },
+  counted("Messages", "messages", false),
+  counted("Ready", "messages_ready"),
+  counted("In flight", "messages_unacknowledged"),
+  {
+    label: "Oldest",
+    sort: "oldest_message_age_ms",
+    numeric: true,
+    minor: true,
+    cell: ({ oldest_message_age_ms: ms }) =>
+      ms == null ? <span class="muted">–</span> : format.duration(ms),
+  },
+  rated("Published", "publish_details"),
+  rated("Delivered", "deliver_get_details"),
+  counted("Consumers", "consumers", false),
+];
+
+export function Queues() {
+  const [name, ...numbers] = QUEUE_COLUMNS;
+  return (
+    <Page title="Queues" actions={<CreateQueue />}>
+      <PagedTable
+        {...scoped("/api/queues", "/api/queues/{vhost}")}
+        noun="queue"
+        columns={[name, useVhostColumn(), ...numbers]}
+        rowKey={(it) => href(it.vhost, it.name)}
+        empty={<NoQueues />}
+      />
+    </Page>
+  );
+}
+
+export function NoQueues() {
+  return (
+    <Empty icon="queue" title="No queues yet">
+      A queue appears when a client declares one. Run <code>tanda demo</code> to see a live
+      workload.
+    </Empty>
+  );
+}
+
+function CreateQueue() {
+  const run = async (values: Values) => {
+    const [vhost, name, type] = [values.text("vhost"), values.text("name"), values.text("type")];
+    const body = {
+      durable: values.has("durable"),
+      auto_delete: values.has("auto_delete"),
+      arguments: { ...(type && { "x-queue-type": type }), ...values.object("arguments") },
+    };
+    await send("put", "/api/queues/{vhost}/{name}", { vhost, name }, { body });
+    navigate("queues", vhost, name);
+    return "The queue was created.";
+  };
+  return (
+    <Action label="Create queue" submit="Create" title="Create a queue" run={run} primary>
+      <Input name="name" label="Name" required />
+      <div class="fields">
+        <VhostSelect />
+        <Select
+          name="type"
+          label="Type"
+          options={["", "classic", "quorum"]}
+          placeholder="default"
+        />
+      </div>
+      <TextArea name="arguments" label="Arguments" placeholder='{"x-fairness-key": "tenant"}' />
+      <div class="fields">
+        <Checkbox name="durable" label="Durable" initial />
+        <Checkbox name="auto_delete" label="Delete after the last consumer" />
+      </div>
+    </Action>
+  );
+}

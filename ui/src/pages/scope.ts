@@ -1,0 +1,17 @@
+// Helpers for lists that follow the virtual host chosen in the sidebar.
+
+import type { Column } from "../components/Table";
+import { scope, vhostNames } from "../state/preferences";
+import { useStore } from "../state/store";
+
+/** The route of a list and its parameters: `all`, or `one` when a virtual host is chosen. */
+export function scoped<All extends string, One extends string>(all: All, one: One) {
+  // Both routes return the same type.
+  return { path: (scope.value ? one : all) as One, params: { vhost: scope.value } };
+}
+
+/** The column of virtual hosts, if the list can contain several. */
+export function useVhostColumn(): Column<{ vhost?: string | null }> | false {
+  const isMixed = useStore(vhostNames).length > 1 && !scope.value;
+  return isMixed && { label: "Virtual host", sort: "vhost", minor: true, cell: (it) => it.vhost };
+}

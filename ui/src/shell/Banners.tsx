@@ -1,0 +1,28 @@
+// Conditions that affect the whole broker, shown above every page.
+
+import { link } from "../api/client";
+import { useApi } from "../api/polling";
+import { Notice } from "../components/status";
+import { Prose } from "../components/values";
+import { useStore } from "../state/store";
+
+export function Banners() {
+  const health = useApi("/api/tanda/health", {}, { everyMs: 5000 }).data;
+  const isOffline = useStore(link) === "offline";
+  return (
+    <div class="banners" aria-live="polite">
+      {isOffline && (
+        <Notice tone="critical" title="The broker does not answer.">
+          <p>This page shows the last values that it received, and reconnects automatically.</p>
+        </Notice>
+      )}
+      {health?.alerts.map((alert) => (
+        <Notice key={alert.resource} tone="critical" title={<Prose text={alert.cause} />}>
+          <p>
+            <Prose text={alert.advice} />
+          </p>
+        </Notice>
+      ))}
+    </div>
+  );
+}

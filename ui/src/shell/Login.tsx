@@ -1,0 +1,55 @@
+import { useState } from "preact/hooks";
+import { ApiError } from "../api/client";
+import { Input } from "../components/fields";
+import { useSubmit } from "../components/form";
+import { Failure } from "../components/status";
+import { logIn } from "../state/session";
+
+export function Login() {
+  const [usesKey, setUsesKey] = useState(false);
+  const { busy, error, onSubmit } = useSubmit(async (values) => {
+    try {
+      await logIn(values.text("user"), values.text("password") || values.text("key").trim());
+    } catch (error) {
+      // The API's own hint is about the Authorization header.
+      if (!(error instanceof ApiError && error.status === 401)) throw error;
+      throw new Error(
+        usesKey
+          ? "The API key is unknown, expired or revoked."
+          : "The user name or password is wrong, or the user may not log in from this address.",
+      );
+    }
+  });
+  return (
+    <main class="login">
+      <form class="card stack" onSubmit={onSubmit}>
+        <img src="ui/icon.svg" alt="" width={40} height={40} />
+        <div>
+          <h1>Log in to Tanda</h1>
+          <p class="muted">{location.host}</p>
+        </div>
+        {usesKey ? (
+          <Input key="key" name="key" label="API key" type="password" required />
+        ) : (
+          <>
+            <Input name="user" label="User name" autocomplete="username" required />
+            <Input
+              name="password"
+              label="Password"
+              type="password"
+              autocomplete="current-password"
+              required
+            />
+          </>
+        )}
+        <Failure message={error} />
+        <button type="submit" class="primary" aria-busy={busy}>
+          Log in
+        </button>
+        <button type="button" class="link" onClick={() => setUsesKey(!usesKey)}>
+          {usesKey ? "Use a password instead" : "Use an API key instead"}
+        </button>
+      </form>
+    </main>
+  );
+}

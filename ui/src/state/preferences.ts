@@ -1,0 +1,26 @@
+// The theme, and the virtual host that lists are limited to.
+
+import { createStore, type Store } from "./store";
+
+function remembered(key: string): Store<string> {
+  const store = createStore("");
+  try {
+    store.set(localStorage.getItem(key) ?? "");
+    store.subscribe(() => localStorage.setItem(key, store.value));
+  } catch {
+    // The browser blocks storage, so the preference lasts until the page is closed.
+  }
+  return store;
+}
+
+/** `light`, `dark`, or empty to follow the system. */
+export const theme = remembered("tanda.theme");
+const applyTheme = () => document.documentElement.setAttribute("data-theme", theme.value);
+theme.subscribe(applyTheme);
+applyTheme();
+
+/** Empty for all virtual hosts. */
+export const scope = remembered("tanda.vhost");
+
+/** The virtual hosts that the account can see. */
+export const vhostNames = createStore<string[]>([]);

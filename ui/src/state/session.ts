@@ -1,0 +1,30 @@
+// The account that is logged in.
+
+import { link, request, type Schemas, send } from "../api/client";
+import { createStore } from "./store";
+
+export type Account = Schemas["Account"];
+
+/** Undefined until the broker has answered, and null when a login is needed. */
+export const session = createStore<Account | null | undefined>(undefined);
+
+link.subscribe(() => {
+  if (link.value === "unauthorized") session.set(null);
+});
+
+/** For pages, which render only after a login. */
+export function account(): Partial<Account> {
+  return session.value ?? {};
+}
+
+export async function logIn(user: string, secret: string) {
+  const pair = new TextEncoder().encode(`${user}:${secret}`);
+  const headers = { authorization: `Basic ${btoa(String.fromCharCode(...pair))}` };
+  const reply = await request("api/tanda/session", { method: "POST", headers });
+  session.set((reply as Schemas["Session"]).account);
+}
+
+export async function logOut() {
+  await send("delete", "/api/tanda/session", {});
+  session.set(null);
+}

@@ -1,0 +1,62 @@
+// Runs the binary in $TANDA, or the debug build, on free ports with a temporary data directory.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+
+export const TANDA = process.env.TANDA ?? join(import.meta.dirname, "../../target/debug/tanda");
+export const ROOT_KEY = "the-first-key-of-this-test-0123456789";
+const LISTENERS = ["fila", "amqp", "firemq", "amaquet", "http"];
+
+export class Broker {
+  /** @type {Record<string, string>} The address of each listener. */
+  addresses = {};
+
+  /** @param {string[]} options */
+  constructor(options) {
+    this.dataDir = mkdtempSync(join(tmpdir(), "tanda-ui-"));
+    const ports = LISTENERS.flatMap((name) => [`--${name}`, "127.0.0.1:0"]);
+    const args = ["serve", "--data-dir", this.dataDir, "--log-level", "error"];
+    this.process = spawn(TANDA, [...args, ...ports, ...options], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    this.exited = once(this.process, "exit");
+  }
+
+  /** @param {{ options?: string[], needsLogin?: boolean }} settings */
+  static async start({ options = [], needsLogin = true } = {}) {
+    const login = needsLogin ? ["--auth-bootstrap-apikey", ROOT_KEY] : [];
+    const broker = new Broker([...login, ...options]);
+    for await (const line of createInterface(broker.process.stdout)) {
+      if (line.startsWith("ready in ")) return broker;
+      const [name = "", address = ""] = line.split(" listening on ");
+      broker.addresses[name] = address;
+    }
+    throw new Error(`${TANDA} exited before it was ready`);
+  }
+
+  get url() {
+    return `http://${this.addresses.http}`;
+  }
+
+  /**
+   * Sends a request as the administrator and returns the body of the response.
+   * @param {string} method @param {string} path @param {unknown} [body]
+   */
+  async api(method, path, body) {
+    const headers = { authorization: `Bearer ${ROOT_KEY}` };
+    const response = await fetch(this.url + path, { method, headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    return text ? JSON.parse(text) : undefined;
+  }
+
+  async stop() {
+    this.process.kill("SIGKILL");
+    await this.exited;
+    rmSync(this.dataDir, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,25 @@
+// Starts the Chromium in $CHROMIUM, or the one on the PATH.
+
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { chromium } from "playwright-core";
+
+export function launch() {
+  const onPath = (process.env.PATH ?? "")
+    .split(delimiter)
+    .flatMap((folder) => ["chromium", "chromium-browser"].map((name) => join(folder, name)));
+  const executablePath = process.env.CHROMIUM ?? onPath.find(existsSync);
+  if (!executablePath) {
+    throw new Error("chromium is not on the PATH: install it, or set CHROMIUM to its path");
+  }
+  // The browser can resolve only the test's own names, which keeps it off the network.
+  const hosts = "MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";
+  return chromium.launch({
+    executablePath,
+    args: [
+      "--disable-background-networking",
+      "--no-proxy-server",
+      `--host-resolver-rules=${hosts}`,
+    ],
+  });
+}
