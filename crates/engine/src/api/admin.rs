@@ -531,8 +531,10 @@ pub struct QueueDetails {
     pub dead_letter_queue: Option<String>,
     /// For a dead-letter queue, the source queue.
     pub parent: Option<String>,
-    /// The policies.
+    /// The effective configuration.
     pub config: QueueConfig,
+    /// The configuration without the values of policies; `None` if no policy applies.
+    pub own_config: Option<Box<QueueConfig>>,
     /// The counters.
     pub counts: QueueCounts,
 }

@@ -13,6 +13,7 @@ pub(crate) mod kv;
 pub(crate) mod manage;
 pub(crate) mod monitor;
 pub(crate) mod paging;
+pub(crate) mod policy;
 pub(crate) mod publish;
 pub(crate) mod queue;
 pub(crate) mod relocate;
@@ -37,6 +38,7 @@ use self::delivery::returns::Return;
 use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
+use self::policy::Policies;
 use self::publish::message_ids::MessageIds;
 use self::publish::store::StoreScratch;
 use self::queue::Queue;
@@ -69,6 +71,7 @@ pub struct Engine {
     watches: Watches,
     monitor: Monitor,
     throttles: Throttles,
+    policies: Policies,
     scripts: Scripts,
     dead_lettering: DeadLettering,
     deleted_queues: DeletedQueues,
@@ -213,6 +216,7 @@ impl Engine {
             .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
         self.deliver_instant(cx);
         self.run_scripts(cx);
+        self.apply_pending_policies(cx);
         self.write_pages(cx, WRITES_MAX);
     }
 
@@ -230,18 +234,21 @@ impl Engine {
         self.clean_up_deleted(cx);
         self.run_returns(cx);
         self.run_jobs(cx);
+        self.run_policies(cx);
         self.run_dead_letters(cx);
         self.watches
             .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.deliver(cx);
+        self.apply_pending_policies(cx);
         self.write_pages(cx, WRITES_MAX);
         self.agenda.has_work(now)
             || self.throttles.has_work(now)
             || self.state.keyspaces.has_work(now)
             || self.has_pending_dead_letters()
             || self.dead_lettering.is_costly
+            || self.policies.has_work()
             || self.scripts.has_work()
             || !self.deleted_queues.is_empty()
     }
@@ -260,7 +267,7 @@ impl Engine {
         let config = self.state.catalog_bytes() + self.watches.memory_bytes();
         let records = self.record.capacity() + self.store.record.capacity();
         let scratch = records + self.atomic.memory_bytes();
-        let throttles = self.throttles.memory_bytes();
+        let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
         (parts + throttles + self.routes.traffic.memory_bytes()) as u64
     }
@@ -359,6 +366,9 @@ impl Engine {
         }
         let queue = self.state.queues.at_mut(index);
         queue.sweep();
+        if queue.policy.awaits_empty && queue.messages() == 0 {
+            self.policies.emptied.insert(queue.identity().id);
+        }
         if queue.lanes.has_full() && !queue.fills_pages {
             queue.fills_pages = true;
             self.agenda.to_page.push(index);

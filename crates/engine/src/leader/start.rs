@@ -7,10 +7,12 @@ use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
 use super::monitor::Monitor;
+use super::policy::Policies;
 use super::publish::message_ids::MessageIds;
 use super::publish::store::StoreScratch;
 use super::queue::Queue;
 use super::queue::leases::Lease;
+use super::queue::limits::BodyLens;
 use super::routing::RouteScratch;
 use super::script::Scripts;
 use super::watch::Watches;
@@ -38,6 +40,7 @@ impl Engine {
         // The log has grown by more than one byte for each page id of earlier runs.
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
         let mut engine = Self {
+            policies: Policies::compile(&replica.state.parameters),
             state: replica.state.into_role(),
             storage: replica.storage,
             agenda: Agenda::default(),
@@ -67,21 +70,23 @@ impl Engine {
             pass: PassScratch::default(),
             config: replica.config,
         };
-        for index in 0..engine.state.queues.end() {
-            if let Some(queue) = engine.state.queues.get_mut(index) {
-                schedule_all(queue, now);
-                engine.set_scripts(index);
-                engine.touch(index);
-            }
-        }
-        for slot in replica.freed {
-            journal.free_page(slot);
-        }
         let cx = &mut Cx {
             now,
             journal,
             out: &mut Vec::new(),
         };
+        engine.match_exchanges();
+        for index in 0..engine.state.queues.end() {
+            if engine.state.queues.get(index).is_some() {
+                engine.match_queue(cx, index);
+                schedule_all(engine.state.queues.at_mut(index), now);
+                engine.set_scripts(index);
+                engine.touch(index);
+            }
+        }
+        for slot in replica.freed {
+            cx.journal.free_page(slot);
+        }
         engine.write_journaled(cx, replica.journaled);
         engine.delete_transient(cx);
         engine.run_timers(cx);
@@ -125,6 +130,7 @@ impl Engine {
 /// their turns in the order of their first messages.
 fn schedule_all(queue: &mut Queue, now: Millis) {
     queue.used_at = now;
+    queue.body_lens = BodyLens::default();
     let mut pages = Vec::new();
     for (lane, page) in queue.state.keys.pages() {
         queue.lanes.open(lane, queue.state.keys.at(lane));

@@ -45,7 +45,6 @@ impl Engine {
         self.state
             .queues
             .at_mut(index)
-            .state
             .expire_dedup_keys(cx.now, TIMER_STEPS);
         self.touch(index);
     }

@@ -2,17 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::parameter::definition::Definition;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, ImageContent, KeyImage};
+use crate::record::parameter::ParameterRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
+use crate::state::parameters::Parameters;
 use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
 /// applied the same log give the same lines, since these leave out:
 ///
 /// - log addresses, and throttles, of which the log holds only bounds;
+/// - body lengths that only a policy needs, which paging drops once it is removed;
 /// - what has ended by `now` without a record: delays and deduplication windows;
 /// - what the leader applies without logging it: leases that end with their connection, the
 ///   deliveries of fast queues, and the positions and ids that transient messages and exchanges
@@ -21,15 +25,19 @@ use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
 /// # Errors
 /// A record is invalid.
 pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>, ReplayError> {
-    let mut configs = BTreeMap::new();
+    let (mut configs, mut parameters) = (BTreeMap::new(), Parameters::default());
     for record in records {
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
+        if header.kind == Kind::Parameter {
+            parameters.apply(ParameterRecord::decode(reader)?);
+        }
         if header.kind == Kind::Queue {
             let queue = QueueRecord::decode(header.queue, reader)?;
             configs.extend([queue.id, queue.dead_letters].map(|id| (id, queue.config.clone())));
         }
     }
+    let policy_window_ms = shortest_dedup_window_ms(&parameters);
     let mut lines = Vec::new();
     for record in records {
         let reader = &mut Reader::new(record);
@@ -47,12 +55,10 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                 }
             }
             (Kind::Remembered, Some(config)) => {
+                let window_ms = config.dedup_window_ms.min(policy_window_ms);
                 for _ in 0..reader.u32()? {
                     let key = KeyImage::decode(reader)?;
-                    if key
-                        .left
-                        .is_none_or(|left| left.after_ms(config.dedup_window_ms) > now)
-                    {
+                    if key.left.is_none_or(|left| left.after_ms(window_ms) > now) {
                         lines.push(format!("{queue} {key:?}"));
                     }
                 }
@@ -72,6 +78,15 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
     Ok(lines)
 }
 
+fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
+    let windows = parameters.policies().filter_map(|(_, kind, policy)| {
+        Definition::parse(&policy.definition, kind)
+            .ok()?
+            .dedup_window_ms
+    });
+    windows.min().unwrap_or(u64::MAX)
+}
+
 /// The first byte of the `Vhost` record that holds the next ids.
 const VHOST_COUNTERS: u8 = 3;
 
@@ -84,6 +99,12 @@ fn logged_part<'a>(image: Image<'a>, config: &QueueConfig, now: Millis) -> Image
             len: image.content.len(),
         },
         key_weight: 0,
+        body_len: image.body_len.filter(|_| {
+            config
+                .amqp
+                .as_ref()
+                .is_some_and(|it| it.max_bytes.is_some())
+        }),
         deliveries: if logs_deliveries { image.deliveries } else { 0 },
         due: image
             .due

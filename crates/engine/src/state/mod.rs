@@ -5,7 +5,8 @@
 //! Transient messages and the leases of fast queues are applied without being logged.
 //!
 //! Other modules can also say where a message is stored ([`queue::location`]), link it into the
-//! leader's lists ([`queue::entries`]), and drop expired deduplication keys.
+//! leader's lists ([`queue::entries`]), drop expired deduplication keys, and note an exchange's
+//! policy.
 
 pub(crate) mod api_keys;
 pub(crate) mod messages;

@@ -51,6 +51,8 @@ pub(crate) struct Throttles {
     pub(crate) recheck: VecDeque<(u32, u32)>,
     /// Queues with messages still waiting for a withdrawn throttle.
     pub(crate) draining: Vec<QueueIndex>,
+    /// A throttle lost its last subscriber, so its name may take another key.
+    pub(crate) has_freed_name: bool,
 }
 
 impl Throttles {
@@ -62,6 +64,7 @@ impl Throttles {
             permits: Permits::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
+            has_freed_name: false,
         }
     }
 
@@ -156,10 +159,8 @@ impl Throttles {
             it.subscribers += 1;
             *it.queues.entry(queue).or_default() += 1;
             it.rules.declare(spec, now);
-            if it.buckets > 0 {
-                self.recheck.push_back((at, 0));
-            }
         }
+        self.on_subscribers_changed(at);
         at
     }
 
@@ -177,11 +178,19 @@ impl Throttles {
                 }
             }
             it.rules.withdraw(spec, now);
-            if it.buckets > 0 {
-                self.recheck.push_back((at, 0));
-            }
         }
+        self.on_subscribers_changed(at);
         self.drop_idle(at);
+    }
+
+    fn on_subscribers_changed(&mut self, at: u32) {
+        let Some(it) = self.at(at) else { return };
+        let (is_free, has_buckets) = (it.subscribers == 0, it.buckets > 0);
+        self.has_freed_name |= is_free;
+        // One pass from the start covers all changes, however many queues a policy has.
+        if has_buckets && !self.recheck.contains(&(at, 0)) {
+            self.recheck.push_back((at, 0));
+        }
     }
 
     /// Drops a throttle without subscribers and buckets.

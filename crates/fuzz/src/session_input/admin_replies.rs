@@ -291,6 +291,7 @@ fn details(script: &mut Script<'_>) -> QueueDetails {
         dead_letter_queue: None,
         parent: None,
         config: QueueSpec::default().resolve(&Defaults::default()),
+        own_config: None,
         counts: counts(script),
     }
 }

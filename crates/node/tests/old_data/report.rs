@@ -102,6 +102,7 @@ fn describe(text: &mut String, details: &QueueDetails) {
         dead_letter_queue,
         parent,
         config,
+        own_config: _,
         counts,
     } = details;
     writeln!(

@@ -145,7 +145,9 @@ async fn queue(
             let Ok(details) = admin.ask(admin_call::InspectQueue { vhost, name }).await? else {
                 return Ok(None);
             };
-            Some(fila::export(&details.config))
+            Some(fila::export(
+                details.own_config.as_deref().unwrap_or(&details.config),
+            ))
         }
     };
     let mut arguments = arguments::decode(&it.args);

@@ -252,7 +252,8 @@ impl<T: Target> Import<'_, T> {
         let name = it.spec.name.clone();
         let found = self.target.ask(admin_call::InspectQueue { vhost, name });
         if let Ok(current) = found.await? {
-            return Ok(it.check_same(&current.config).map_err(Refusal::Invalid));
+            let own = current.own_config.as_deref().unwrap_or(&current.config);
+            return Ok(it.check_same(own).map_err(Refusal::Invalid));
         }
         let spec = QueueSpec {
             vhost,

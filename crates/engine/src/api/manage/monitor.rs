@@ -242,6 +242,8 @@ pub struct QueueSample {
     pub kind: QueueKind,
     /// The declared arguments: an AMQP field table without its length prefix.
     pub args: Bytes,
+    /// Its policies.
+    pub policy: crate::AppliedPolicy,
     /// Its depths.
     pub depths: Depths,
     /// Content bytes of the leased messages; extrapolated if there are many.

@@ -93,7 +93,19 @@ impl Engine {
             if is_durable(change, &self.state.topology) {
                 self.catalog_lsn = self.log(cx, &record);
             }
+            let declared = match change {
+                TopologyRecord::ExchangeDeclared(it) => Some(it.id),
+                TopologyRecord::VhostCreated(..)
+                | TopologyRecord::VhostDeleted(_)
+                | TopologyRecord::Counters { .. }
+                | TopologyRecord::ExchangesDeleted(_)
+                | TopologyRecord::Bound { .. }
+                | TopologyRecord::Unbound { .. } => None,
+            };
             self.apply_catalog(record);
+            if let Some(id) = declared {
+                self.match_exchange(id);
+            }
         }
         decision.reply
     }
@@ -127,6 +139,7 @@ impl Engine {
         self.catalog_lsn = self.log(cx, &record);
         // Applying the record drops the keyspace, which holds the waits.
         self.fail_kv_waits(cx, id);
+        self.policies.on_vhost_deleted(id);
         self.apply_catalog(record);
         Ok(id)
     }

@@ -249,6 +249,13 @@ impl Engine {
 
     /// Creates or updates a queue, with its dead-letter queue if it has one.
     pub(crate) fn put_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
+        let index = self.write_queue(cx, record);
+        self.match_queue(cx, index);
+        index
+    }
+
+    /// Like [`Self::put_queue`], without applying policies.
+    pub(crate) fn write_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
         let id = record.id;
         let is_new = self.state.queues.index_of(id).is_none();
         let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
@@ -281,6 +288,7 @@ impl Engine {
         if self.state.queues.at(index).config().amqp.is_some() {
             check_declared_changes(changes)?;
         }
+        self.state.queues.at(index).policy.check_changes(changes)?;
         // A new script may release parked messages, so small ones are accepted even when full.
         if self.space.is_full && changes.script_bytes() > SCRIPT_BYTES_WHEN_FULL {
             return Err(UpdateQueueError::Storage);
@@ -295,7 +303,8 @@ impl Engine {
         changes: &QueueChanges,
     ) -> Result<(), UpdateQueueError> {
         let index = self.check_update(name, changes)?;
-        let config = changes.apply(self.state.queues.at(index).config(), &self.config.defaults);
+        let own = self.state.queues.at(index).state.config();
+        let config = changes.apply(own, &self.config.defaults);
         let both = [Some(index), self.state.queues.dead_letters_of(index)];
         let was_fast = self.state.queues.at(index).config().durability == DeliveryDurability::Fast;
         if was_fast && config.durability == DeliveryDurability::Committed {

@@ -155,6 +155,11 @@ impl Engine {
             routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),
         };
         let letter = DeadLetter::new(source.content, source.id, &death);
+        if rules.is_none() {
+            // The policy that named the exchange was removed.
+            self.routes.watches.clear();
+            return (letter, Some(Vec::new()));
+        }
         let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
         let content = Content::new(letter.form, &letter.content);
         let mut found = Vec::new();

@@ -293,6 +293,8 @@ pub(crate) struct ConsumerOptions {
     pub(crate) frame_limit: FrameLimit,
     /// The consumer is cancelled if a delivery stays unacknowledged this long.
     pub(crate) ack_timeout_ms: Option<u64>,
+    /// Set if the queue's timeout applies: the timeout while the queue has none.
+    pub(crate) default_ack_timeout_ms: Option<Option<u64>>,
     pub(crate) throttles: Box<[ThrottleSpec]>,
     /// `None` in protocols without consumer tags.
     pub(crate) tag: Option<Arc<str>>,

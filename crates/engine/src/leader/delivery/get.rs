@@ -209,6 +209,7 @@ impl Engine {
             credit: Some(0),
             lease: LeaseMode::Connection,
             ack_timeout_ms: self.ack_timeout_ms(index, ack_timeout_ms),
+            default_ack_timeout_ms: Some(ack_timeout_ms),
             ..ConsumerOptions::default()
         };
         let getter = self

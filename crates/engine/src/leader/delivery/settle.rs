@@ -106,11 +106,10 @@ impl Engine {
             }));
             return self.catalog_lsn;
         };
-        let declared = self.state.queues.at(index).config().amqp.is_some();
         let mut scratch = core::mem::take(&mut self.pass.settle);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
-                let item = &item.on_queue_of(declared);
+                let item = &self.state.queues.at(index).interpret(item);
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.scripts.deferred_replies.defer(answer, results.len());
                     self.defer_nack_to_script(index, lease, pending_item, item, data);

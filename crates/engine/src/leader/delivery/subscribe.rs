@@ -32,6 +32,8 @@ impl Engine {
             frame_limit: spec.frame_limit,
             ack_timeout_ms: (spec.own_ack_timeout_ms)
                 .or_else(|| self.ack_timeout_ms(index, spec.ack_timeout_ms)),
+            default_ack_timeout_ms: (spec.own_ack_timeout_ms.is_none())
+                .then_some(spec.ack_timeout_ms),
             throttles: spec.throttles.as_slice().into(),
             tag: (!spec.tag.is_empty()).then(|| spec.tag.as_str().into()),
             channel: spec.channel,

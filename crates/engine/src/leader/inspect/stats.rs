@@ -85,6 +85,7 @@ impl Inspector<'_> {
             dead_letter_queue: self.queues.dead_letters_of(index).map(name_of),
             parent: self.queues.source_of(index).map(name_of),
             config: queue.config().clone(),
+            own_config: (queue.policy.config()).map(|_| Box::new(queue.state.config().clone())),
             counts: queue.counts(),
         })
     }

@@ -1,24 +1,21 @@
 //! Policies and other parameters.
 
 use crate::leader::Cx;
-use crate::manage::policy::{ClearPolicy, ListPolicies, Reply, Request, SetPolicy};
+use crate::manage::policy::{ListPolicies, Reply, Request};
 use crate::{Engine, ReplyTo};
 
 pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
     let admin = engine.parameter_admin();
     let reply = match request {
-        Request::SetPolicy(SetPolicy {
-            vhost,
-            kind,
-            policy,
-        }) => {
-            let decision =
-                (policy.check(kind)).and_then(|()| admin.set_policy(vhost, kind, &policy));
-            Reply::SetPolicy(engine.try_execute(cx, decision))
-        }
-        Request::ClearPolicy(ClearPolicy { vhost, kind, name }) => {
-            let decision = admin.clear(kind.key(vhost, &name));
-            Reply::ClearPolicy(engine.execute(cx, decision))
+        Request::SetPolicy(it) => match engine.set_policy(cx, to, it.vhost, it.kind, &it.policy) {
+            Ok(()) => return,
+            Err(error) => Reply::SetPolicy(Err(error)),
+        },
+        Request::ClearPolicy(it) => {
+            match engine.clear_policy(cx, to, it.vhost, it.kind, &it.name) {
+                true => return,
+                false => Reply::ClearPolicy(false),
+            }
         }
         Request::ListPolicies(ListPolicies { vhost, kind }) => {
             let all = engine.state.parameters.policies();

@@ -42,7 +42,6 @@ impl Engine {
         self.state
             .queues
             .at_mut(index)
-            .state
             .expire_dedup_keys(cx.now, usize::MAX);
         self.state.queues.at(index).dedup.find(key)
     }
@@ -348,8 +347,11 @@ impl LastTarget {
 impl Queue {
     /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
     pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let policy = self.config().amqp.as_ref().filter(|_| new.key.is_empty());
-        let name = policy.and_then(|policy| policy.fairness_key.as_ref());
+        let name = match &self.config().amqp {
+            _ if !new.key.is_empty() => None,
+            Some(declared) => declared.fairness_key.as_ref(),
+            None => self.policy.fairness_key(),
+        };
         let content = Content::new(new.form, new.content);
         let key = match name.and_then(|name| content.header(name.as_bytes())) {
             Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),

@@ -177,19 +177,26 @@ impl Engine {
         let mut dropped = Vec::new();
         // If the read budget runs out, later publishes drop the rest.
         let mut reads = READS_MAX;
+        // A lowered limit may leave millions over it, which the scan of the backlog drops.
+        let mut left = match queue.policy.is_catching_up() {
+            true => self.config.slice().min(queue.pending_dead_letters.room()),
+            false => usize::MAX,
+        };
         loop {
             let mut bytes = 0;
-            while self
-                .state
-                .queues
-                .at(index)
-                .is_over(dropped.len() as u64, bytes)
+            while left > 0
+                && self
+                    .state
+                    .queues
+                    .at(index)
+                    .is_over(dropped.len() as u64, bytes)
             {
                 let Some(slot) = self.take_head(cx, index, &mut reads) else {
                     break;
                 };
                 bytes += self.state.queues.at(index).body_bytes(slot);
                 dropped.push(slot);
+                left -= 1;
                 if one_by_one {
                     break;
                 }

@@ -276,8 +276,7 @@ impl Engine {
             };
             for (_, item) in run {
                 // `on_failure` is skipped, because its result would arrive after the commit.
-                let declared = self.state.queues.at(*index).config().amqp.is_some();
-                let item = &item.on_queue_of(declared);
+                let item = &self.state.queues.at(*index).interpret(item);
                 results.push(self.settle_one(cx.now, *index, item, &batch.data, &mut scratch));
             }
             self.finish_settle(cx, *index, &mut scratch);

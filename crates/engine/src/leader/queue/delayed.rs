@@ -20,6 +20,9 @@ pub(crate) struct Delayed {
 impl Delayed {
     /// Builds or drops the index used by [`Self::oldest`].
     pub(super) fn track_oldest(&mut self, entries: &Entries, is_tracked: bool) {
+        if is_tracked == self.by_position.is_some() {
+            return;
+        }
         let all = self.by_due.iter();
         let positions = all.map(|it| (entries.at(it.1).position, *it));
         self.by_position = is_tracked.then(|| positions.collect());

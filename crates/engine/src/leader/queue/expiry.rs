@@ -23,10 +23,27 @@ pub(crate) struct Expiry {
     pub(crate) ttl_ms: Option<u64>,
     /// Pending messages that cannot be found by position, with their locations. May include
     /// messages leased since.
-    index: BTreeMap<(Millis, Slot), ExpiryLocation>,
+    index: Index,
+    /// The same for messages under the queue's TTL. They are listed by enqueue time, so that a
+    /// policy can change the TTL.
+    by_age: Index,
+    /// Set while the messages that preceded a new TTL are being listed.
+    indexing: Option<Indexing>,
+    /// Messages below this position preceded the TTL. Those in a throttle's wait list cannot be
+    /// taken from its middle, and expire when they leave it.
+    ttl_from: u64,
     /// When the oldest ready message reaches the queue's TTL; `Millis(0)` if a page must be read to
     /// find out.
     oldest: Option<Millis>,
+}
+
+type Index = BTreeMap<(Millis, Slot), ExpiryLocation>;
+
+/// The messages that are listed next.
+#[derive(Clone, Copy, Debug)]
+enum Indexing {
+    DelayedAfter(Option<(Millis, Slot)>),
+    SlotsFrom(Slot),
 }
 
 /// The extra information needed to remove an indexed message.
@@ -61,20 +78,55 @@ impl Expiry {
         Self {
             ttl_ms: None,
             index: BTreeMap::new(),
+            by_age: BTreeMap::new(),
+            indexing: None,
+            ttl_from: 0,
             oldest: None,
+        }
+    }
+
+    /// Sets the queue's TTL. If the queue has messages, [`Self::start_indexing`] must follow.
+    pub(super) fn set_ttl(&mut self, ttl_ms: Option<u64>, next_position: u64) {
+        if self.ttl_ms.is_none() {
+            self.ttl_from = next_position;
+        }
+        if ttl_ms.is_none() {
+            (self.by_age, self.indexing, self.oldest) = (Index::new(), None, None);
+        }
+        self.ttl_ms = ttl_ms;
+    }
+
+    /// Makes [`Queue::index_backlog`] list the existing messages.
+    pub(crate) const fn start_indexing(&mut self) {
+        self.indexing = Some(Indexing::DelayedAfter(None));
+    }
+
+    /// The listed message that expires first, and whether it has its own time.
+    fn first(&self) -> Option<(Millis, Slot, bool)> {
+        let own = self.index.keys().next().map(|it| (it.0, it.1, true));
+        let aged = self.by_age.keys().next().zip(self.ttl_ms);
+        let aged = aged.map(|((at, slot), ttl_ms)| (at.after_ms(ttl_ms), *slot, false));
+        own.into_iter().chain(aged).min()
+    }
+
+    const fn index_mut(&mut self, is_own: bool) -> &mut Index {
+        if is_own {
+            &mut self.index
+        } else {
+            &mut self.by_age
         }
     }
 
     /// When the next message expires, or a page must be read to find out.
     pub(super) fn next(&self) -> Option<Millis> {
-        let listed = self.index.first_key_value().map(|((at, _), _)| *at);
+        let listed = self.first().map(|(at, ..)| at);
         [listed, self.oldest].into_iter().flatten().min()
     }
 
     /// Approximate memory usage.
     pub(super) fn memory_bytes(&self) -> usize {
         let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;
-        self.index.len() * node
+        (self.index.len() + self.by_age.len()) * node
     }
 }
 
@@ -88,7 +140,11 @@ impl Queue {
         due: Option<Millis>,
     ) -> Option<Millis> {
         let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
-        let is_own = due.is_some() || self.expiry.ttl_ms != Some(shortest);
+        // Only the declared TTL can stand in for the message's, since a policy may be removed.
+        let declared = self.state.config().amqp.as_ref();
+        let declared_ms = declared.and_then(|it| it.message_ttl_ms);
+        let is_shorter = ttl_ms.is_some_and(|ms| declared_ms.is_none_or(|it| ms < it));
+        let is_own = due.is_some() || is_shorter;
         is_own.then(|| due.unwrap_or_else(|| id.enqueued_at()).after_ms(shortest))
     }
 
@@ -104,9 +160,50 @@ impl Queue {
 
     /// Indexes a pending message.
     pub(super) fn list_expiry(&mut self, slot: Slot, expiry_location: ExpiryLocation) {
-        if let Some(at) = self.expires_at(slot) {
-            self.expiry.index.insert((at, slot), expiry_location);
+        if let Some((at, is_own)) = self.listed_at(slot) {
+            let index = self.expiry.index_mut(is_own);
+            index.insert((at, slot), expiry_location);
         }
+    }
+
+    /// The time under which a message is listed, and whether that is its own expiry time.
+    fn listed_at(&self, slot: Slot) -> Option<(Millis, bool)> {
+        let entry = self.entries.at(slot);
+        if entry.flags.has(Flags::EXPIRES) {
+            return Some((self.own_expiry(slot)?, true));
+        }
+        self.expiry.ttl_ms.map(|_| (entry.id.enqueued_at(), false))
+    }
+
+    /// Lists at most `budget` of the messages that preceded a new TTL. Returns true when done.
+    pub(crate) fn index_backlog(&mut self, budget: u32) -> bool {
+        self.expiry.indexing = match self.expiry.indexing {
+            None => None,
+            Some(Indexing::DelayedAfter(after)) => {
+                let some: Vec<_> = self
+                    .delayed
+                    .after(after)
+                    .take(budget as usize / 16)
+                    .collect();
+                for (due, slot) in &some {
+                    self.list_delayed(*slot, *due);
+                }
+                let last = some.last().copied();
+                Some(last.map_or(Indexing::SlotsFrom(0), |_| Indexing::DelayedAfter(last)))
+            }
+            Some(Indexing::SlotsFrom(from)) => {
+                use Location::{Behind, Parked, Stopped};
+                let budget = budget / 4;
+                for slot in self.entries.live_slots(from, budget).collect::<Vec<_>>() {
+                    if matches!(self.entries.at(slot).location, Behind | Parked | Stopped) {
+                        self.list_expiry(slot, ExpiryLocation::Known);
+                    }
+                }
+                let next = from.saturating_add(budget);
+                (next < self.entries.slots()).then_some(Indexing::SlotsFrom(next))
+            }
+        };
+        self.expiry.indexing.is_none()
     }
 
     /// Indexes a delayed message only if it expires before `due`. Otherwise it is indexed once
@@ -129,10 +226,10 @@ impl Queue {
     }
 
     pub(super) fn unlist_expiry(&mut self, slot: Slot) {
-        if !self.expiry.index.is_empty()
-            && let Some(at) = self.expires_at(slot)
+        if !(self.expiry.index.is_empty() && self.expiry.by_age.is_empty())
+            && let Some((at, is_own)) = self.listed_at(slot)
         {
-            self.expiry.index.remove(&(at, slot));
+            self.expiry.index_mut(is_own).remove(&(at, slot));
         }
     }
 
@@ -159,9 +256,9 @@ impl Queue {
 
     /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
-        let first = self.expiry.index.first_entry();
-        if let Some(first) = first.filter(|it| it.key().0 <= now) {
-            let ((_, slot), expiry_location) = first.remove_entry();
+        if let Some((_, slot, is_own)) = self.expiry.first().filter(|it| it.0 <= now)
+            && let Some((_, expiry_location)) = self.expiry.index_mut(is_own).pop_first()
+        {
             return if self.take_listed(slot, expiry_location) {
                 Expired::Message(slot)
             } else {
@@ -218,10 +315,16 @@ impl Queue {
     pub(super) fn assert_expiry(&self) {
         let name = &self.identity().name;
         let slots = || self.entries.live_slots(0, self.entries.slots());
-        for (at, slot) in self.expiry.index.keys() {
+        let own = self.expiry.index.keys().map(|key| (key, true));
+        let aged = self.expiry.by_age.keys().map(|key| (key, false));
+        for ((at, slot), is_own) in own.chain(aged) {
             let is_there = self.entries.live(*slot).is_some();
             assert!(is_there, "{name}: slot {slot} expires and is free");
-            assert_eq!(self.expires_at(*slot), Some(*at), "{name}: {slot} expires");
+            assert_eq!(
+                self.listed_at(*slot),
+                Some((*at, is_own)),
+                "{name}: {slot} expires"
+            );
         }
         let due: BTreeMap<_, _> = self.delayed.after(None).map(|it| (it.1, it.0)).collect();
         for slot in slots() {
@@ -229,10 +332,13 @@ impl Queue {
                 continue;
             };
             let entry = self.entries.at(slot);
+            let is_own = entry.flags.has(Flags::EXPIRES);
             let listed = match entry.location {
-                Location::Ready => entry.flags.has(Flags::EXPIRES),
+                _ if !is_own && self.expiry.indexing.is_some() => false,
+                Location::Ready => is_own,
+                Location::Throttled => is_own || entry.position >= self.expiry.ttl_from,
                 Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
-                Location::Throttled | Location::Parked | Location::Stopped => true,
+                Location::Parked | Location::Stopped => true,
                 // A message too far back was dropped from the index.
                 Location::Behind => self.groups.waiting() <= WALK_MAX as u64,
                 Location::Free
@@ -242,7 +348,11 @@ impl Queue {
                 | Location::DeadLettering
                 | Location::HeldForRedrive => false,
             };
-            let found = self.expiry.index.contains_key(&(at, slot));
+            let found = self.expiry.index.contains_key(&(at, slot))
+                || self
+                    .expiry
+                    .by_age
+                    .contains_key(&(entry.id.enqueued_at(), slot));
             assert!(
                 found || !listed,
                 "{name}: {} is missing from the expiry index",

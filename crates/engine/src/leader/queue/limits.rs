@@ -1,13 +1,39 @@
 //! Queue length limits, in messages and body bytes.
 //!
 //! Entries do not store the body length, so queues with a byte limit keep it in a side table and in
-//! the message's records. An older record without it counts as 0, since an overestimate would drop
-//! messages.
+//! the message's records. A message without it counts as 0 until it has been measured, since an
+//! overestimate would drop messages.
+
+use std::collections::BTreeMap;
 
 use super::Queue;
 use crate::leader::publish::incoming::Incoming;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{Location, Slot};
 use crate::{AmqpOverflow, Content, Form, Overflow};
+
+/// The body lengths of a queue with a byte limit.
+#[derive(Debug, Default)]
+pub(crate) struct BodyLens {
+    /// The total of all pending messages.
+    pending: u64,
+    /// Messages below this position were stored before a policy set the limit.
+    limited_from: u64,
+    /// The lengths of messages that were stored without the limit, by position.
+    measured: BTreeMap<u64, u32>,
+}
+
+impl BodyLens {
+    #[inline]
+    pub(super) fn forget(&mut self, position: u64) {
+        if !self.measured.is_empty() {
+            self.measured.remove(&position);
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.measured.len() * 24
+    }
+}
 
 impl Queue {
     fn max_bytes(&self) -> Option<u64> {
@@ -26,14 +52,40 @@ impl Queue {
 
     /// A message's size for the byte limit.
     pub(crate) fn body_bytes(&self, slot: Slot) -> u64 {
-        self.body_len(slot).map_or(0, u64::from)
+        self.known_body_len(slot).map_or(0, u64::from)
+    }
+
+    pub(crate) fn known_body_len(&self, slot: Slot) -> Option<u32> {
+        let (position, lens) = (self.entries.at(slot).position, &self.body_lens);
+        let stored = self
+            .body_len(slot)
+            .filter(|_| position >= lens.limited_from);
+        stored.or_else(|| lens.measured.get(&position).copied())
+    }
+
+    /// Call when the byte limit begins or ends.
+    pub(crate) fn forget_body_lens(&mut self) {
+        self.body_lens = BodyLens {
+            limited_from: self.next_position(),
+            ..BodyLens::default()
+        };
+    }
+
+    /// Counts a message that was stored without the limit. A paged one has no slot.
+    pub(crate) fn note_body_len(&mut self, position: u64, len: u32, slot: Option<Slot>) {
+        use Location::{DeadLettering, Deciding, Leased};
+        let location = slot.map(|slot| self.entries.at(slot).location);
+        let is_pending = !matches!(location, Some(Leased | Deciding | DeadLettering));
+        if self.body_lens.measured.insert(position, len).is_none() && is_pending {
+            self.body_lens.pending += u64::from(len);
+        }
     }
 
     pub(super) fn add_pending(&mut self, slot: Slot) {
         self.lanes
             .add_pending(self.entries.at(slot).lane, &self.state.keys);
         if self.max_bytes().is_some() {
-            self.pending_body_bytes += self.body_bytes(slot);
+            self.body_lens.pending += self.body_bytes(slot);
         }
     }
 
@@ -41,7 +93,7 @@ impl Queue {
         self.lanes.remove_pending(self.entries.at(slot).lane);
         if self.max_bytes().is_some() {
             let bytes = self.body_bytes(slot);
-            self.pending_body_bytes = self.pending_body_bytes.saturating_sub(bytes);
+            self.body_lens.pending = self.body_lens.pending.saturating_sub(bytes);
         }
     }
 
@@ -60,7 +112,7 @@ impl Queue {
     /// Whether the queue would still exceed a limit without these messages and bytes.
     pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
         let depth = self.depth().saturating_sub(messages);
-        let pending_bytes = self.pending_body_bytes.saturating_sub(bytes);
+        let pending_bytes = self.body_lens.pending.saturating_sub(bytes);
         self.config()
             .max_length
             .is_some_and(|max| depth > max.messages)
@@ -75,7 +127,7 @@ impl Queue {
             .is_some_and(|max| depth >= max.messages)
             || self
                 .max_bytes()
-                .is_some_and(|max| self.pending_body_bytes + body_bytes(form, content) > max)
+                .is_some_and(|max| self.body_lens.pending + body_bytes(form, content) > max)
     }
 
     /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.
@@ -89,7 +141,7 @@ impl Queue {
         let (mut messages, mut bytes) = (waiting.len() as u64, waiting.body_bytes());
         if self.overflow() == Some(Overflow::Reject) {
             messages += self.depth() + before;
-            bytes += self.pending_body_bytes;
+            bytes += self.body_lens.pending;
         }
         let max_length = self.config().max_length;
         max_length.is_some_and(|max| messages >= max.messages)
@@ -97,7 +149,7 @@ impl Queue {
     }
 }
 
-fn body_bytes(form: Form, content: &[u8]) -> u64 {
+pub(crate) fn body_bytes(form: Form, content: &[u8]) -> u64 {
     let body = Content::new(form, content).payload();
     body.map_or(content.len(), <[u8]>::len) as u64
 }

@@ -136,7 +136,8 @@ impl Lanes {
     /// The durable messages for the next page of a lane; `None` if its back is too short.
     pub(crate) fn next_page(&self, entries: &Entries, lane: u32) -> Option<Vec<Slot>> {
         let paged_part = self.lane(lane)?.paged_part.as_deref()?;
-        if paged_part.back_len < 2 * self.page_messages {
+        // A policy may have ended paging since the lane became long.
+        if paged_part.back_len < 2 * self.page_messages || self.lane_hot == u32::MAX {
             return None;
         }
         let mut slots = Vec::with_capacity(self.page_messages as usize);

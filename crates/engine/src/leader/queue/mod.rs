@@ -36,6 +36,7 @@ use expiry::{Expiry, ExpiryLocation};
 use groups::Groups;
 use lanes::Lanes;
 use leases::{Lease, Leases};
+use limits::BodyLens;
 use oldest::Subset;
 use parking::Parking;
 use throttled::Throttled;
@@ -45,16 +46,18 @@ use tanda_base::collections::IncrementalMap;
 
 use super::dead_letter::pending::{DeadLetterRules, PendingDeadLetters};
 use super::monitor::activity::Activity;
+use super::policy::queue::QueuePolicy;
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;
-use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
+use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow, QueueConfig};
 
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) state: QueueState,
+    pub(crate) policy: QueuePolicy,
     /// The end of the queue's newest record; replies about the queue wait for it.
     pub(crate) last_lsn: Lsn,
     /// The end of the newest record that stores a message in this queue.
@@ -114,7 +117,7 @@ pub(crate) struct Queue {
     lane_hot: u32,
     /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
-    pending_body_bytes: u64,
+    pub(super) body_lens: BodyLens,
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
     pub(crate) returning: u32,
@@ -128,6 +131,7 @@ impl QueueRole for Queue {
         let hasher = engine.hasher();
         let mut queue = Self {
             state,
+            policy: QueuePolicy::default(),
             last_lsn: Lsn::ZERO,
             stored_lsn: Lsn::ZERO,
             lanes: Lanes::new(engine),
@@ -160,7 +164,7 @@ impl QueueRole for Queue {
             memory_counted: 0,
             lane_hot: engine.lane_hot.max(1),
             armed: None,
-            pending_body_bytes: 0,
+            body_lens: BodyLens::default(),
             returning: 0,
             activity: None,
             active_at: Millis(0),
@@ -191,6 +195,18 @@ impl Deref for Queue {
 }
 
 impl Queue {
+    /// The effective configuration: that of [`QueueState::config`] under the queue's policies.
+    #[inline]
+    pub(crate) fn config(&self) -> &QueueConfig {
+        self.policy.config().unwrap_or_else(|| self.state.config())
+    }
+
+    /// Drops at most `budget` deduplication keys whose window has passed.
+    pub(crate) fn expire_dedup_keys(&mut self, now: Millis, budget: usize) {
+        let window_ms = self.config().dedup_window_ms;
+        self.state.expire_dedup_keys(window_ms, now, budget);
+    }
+
     /// Admits a new message, at the back of its ordering group if it has one.
     pub(crate) fn admit(&mut self, slot: Slot, due: Option<Millis>) {
         self.add_pending(slot);
@@ -258,10 +274,11 @@ impl Queue {
 
     /// Applies the configuration to the lanes. Ordered queues are never paged; redrives, drop-head
     /// and TTLs need the oldest message.
-    fn set_lane_rules(&mut self) {
-        let policy = self.state.config().amqp.as_ref();
-        self.expiry.ttl_ms = policy.and_then(|policy| policy.message_ttl_ms);
+    pub(super) fn set_lane_rules(&mut self) {
+        let policy = self.config().amqp.as_ref();
+        let ttl_ms = policy.and_then(|policy| policy.message_ttl_ms);
         self.dead_letters = policy.and_then(|policy| DeadLetterRules::of(policy));
+        self.expiry.set_ttl(ttl_ms, self.state.next_position());
         let drops_head = self.overflow() == Some(Overflow::DropHead);
         let oldest = [
             (self.is_dead_letter() || drops_head).then_some(Subset::All),
@@ -324,6 +341,7 @@ impl Queue {
             ..
         } = *self.entries.at(slot);
         self.vacate(slot);
+        self.body_lens.forget(self.state.entries.at(slot).position);
         if location != Location::Behind && group != NIL && self.groups.head(group) == slot {
             self.promote(group);
         }

@@ -37,6 +37,8 @@ impl Queue {
             + self.deciding.memory_bytes()
             + self.throttled.memory_bytes()
             + self.expiry.memory_bytes()
+            + self.body_lens.memory_bytes()
+            + self.policy.memory_bytes()
             + self.pending_dead_letters.memory_bytes()
     }
 }

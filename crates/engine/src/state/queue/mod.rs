@@ -167,9 +167,9 @@ impl QueueState {
 
     /// Drops at most `budget` deduplication keys whose window has passed. This is not recorded,
     /// since it follows from the time alone.
-    pub(crate) fn expire_dedup_keys(&mut self, now: Millis, budget: usize) {
+    pub(crate) fn expire_dedup_keys(&mut self, window_ms: u64, now: Millis, budget: usize) {
         for _ in 0..budget {
-            if !self.dedup.pop_ended(self.config.dedup_window_ms, now) {
+            if !self.dedup.pop_ended(window_ms, now) {
                 break;
             }
         }

@@ -25,6 +25,8 @@ pub(crate) struct Exchange {
     pub(crate) declaration: Declaration,
     /// The alternate exchange, for unroutable messages.
     pub(crate) alternate: Option<Arc<str>>,
+    /// Not replicated: the leader derives it from the policies, with the alternate that they set.
+    pub(crate) policy: Option<Box<crate::AppliedPolicy>>,
     /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
     routing_index: RoutingIndex,
@@ -67,6 +69,7 @@ impl Exchange {
         let alternate = alternate.and_then(|name| core::str::from_utf8(name).ok());
         Self {
             alternate: alternate.map(Into::into),
+            policy: None,
             declaration,
             bindings: BTreeMap::new(),
             routing_index,

@@ -206,6 +206,17 @@ impl Topology {
         self.exchanges.get(&id)
     }
 
+    /// For the leader to apply policies.
+    pub(crate) fn at_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
+        self.exchanges.get_mut(&id)
+    }
+
+    /// The first exchange with this id or a higher one, and its virtual host.
+    pub(crate) fn exchange_from(&self, from: ExchangeId) -> Option<(ExchangeId, VhostId)> {
+        let id = *self.ids.range(from..).next()?;
+        Some((id, self.at(id)?.declaration.vhost))
+    }
+
     /// Finds an exchange other than the default one.
     pub(crate) fn find(&self, vhost: VhostId, name: &str) -> Option<&Exchange> {
         let id = self.by_name.get(&Named(vhost, name))?;

@@ -524,6 +524,7 @@ fn inspected(counts: QueueCounts) -> AdminReply {
         dead_letter_queue: None,
         parent: None,
         config: QueueSpec::default().resolve(&tanda_engine::EngineConfig::default().defaults),
+        own_config: None,
         counts,
     }))
 }

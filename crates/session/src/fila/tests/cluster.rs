@@ -90,6 +90,7 @@ fn no_node_can_be_drained_or_moved_to() {
         dead_letter_queue: None,
         parent: None,
         config: tanda_engine::QueueSpec::default().resolve(&tanda_engine::Defaults::default()),
+        own_config: None,
         counts: QueueCounts::default(),
     };
     let seen = answer(&frame, AdminReply::Inspected(Ok(details)));

@@ -9,6 +9,7 @@ pub(crate) mod remove;
 use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
+use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::api::ids::QueueIndex;
 use crate::api::policy::arguments::{Declared, QueueText, queue_text};
@@ -18,7 +19,7 @@ use crate::record::queue::QueueRecord;
 use crate::state::queues::UNNAMED;
 use crate::{
     AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Engine, Event, Lsn, Millis,
-    QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
+    QueueId, QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
 const NAME_BYTES_MAX: usize = 255;
@@ -60,6 +61,11 @@ impl Engine {
             self.catch_up(cx, index);
             return Ok(index);
         }
+        let existing = self.state.queues.find_in(vhost, name);
+        // A Fila queue has no type that a declaration could contradict.
+        let is_fila = existing.is_some_and(|it| self.state.queues.at(it).config().amqp.is_none());
+        let typed = self.with_default_type(declare).filter(|_| !is_fila);
+        let declare = typed.as_ref().unwrap_or(declare);
         if name.is_empty() {
             let name = self.new_name(cx.now, vhost);
             return self.create_declared(cx, conn, declare, name);
@@ -69,13 +75,39 @@ impl Engine {
         if !(declare.exclusive && name.starts_with(REPLY_QUEUE)) {
             check_name(name)?;
         }
-        let Some(index) = self.state.queues.find_in(vhost, name) else {
+        let Some(index) = existing else {
             return self.create_declared(cx, conn, declare, name.to_owned());
         };
         self.check_declared(index, conn, declare)?;
         self.note_use(index, cx.now);
         self.catch_up(cx, index);
         Ok(index)
+    }
+
+    /// The declaration with the virtual host's default `x-queue-type`, if that changes it. As in
+    /// RabbitMQ, a queue that cannot be a quorum queue stays classic.
+    fn with_default_type(&self, declare: &DeclareQueue) -> Option<DeclareQueue> {
+        const KEY: &str = "x-queue-type";
+        if !declare.durable || declare.exclusive || declare.auto_delete {
+            return None;
+        }
+        let default = self.state.parameters.metadata(declare.vhost);
+        if default.default_queue_type != Some(QueueKind::Quorum) {
+            return None;
+        }
+        let table = Table::new(&declare.args).ok()?;
+        // Definitions exported by RabbitMQ use "undefined" for the default.
+        if (table.find(KEY.as_bytes()).ok()?).is_some_and(|it| it != Value::text("undefined")) {
+            return None;
+        }
+        let mut args = Vec::new();
+        let mut writer = TableWriter::new(&mut args);
+        writer.copy_without(table, &[KEY.as_bytes()]).ok()?;
+        writer.value(ShortStr::new(KEY.as_bytes()).ok()?, &Value::text("quorum"));
+        Some(DeclareQueue {
+            args: args.into(),
+            ..declare.clone()
+        })
     }
 
     /// Finds a queue and checks that the connection may use it.
@@ -129,7 +161,8 @@ impl Engine {
             durable: true,
             ..AmqpPolicy::default()
         };
-        let policy = queue.config().amqp.as_deref().unwrap_or(&fila_policy);
+        let declared = queue.state.config().amqp.as_deref();
+        let policy = declared.unwrap_or(&fila_policy);
         let identity = &queue.identity();
         let vhost = self.vhost_text(identity.vhost);
         check_same(policy, declare, &queue_text(&identity.name, &vhost))

@@ -94,6 +94,7 @@ impl Engine {
         self.catalog_lsn = self.catalog_lsn.max(after);
         for index in [Some(index), dead_letters].into_iter().flatten() {
             self.end_subscriptions(cx, index);
+            self.withdraw_policy_throttles(cx.now, index);
             self.abandon_scripts(cx, index);
             self.disown(index);
         }
