@@ -167,6 +167,7 @@ impl<D: Dialect> Driven<D> {
 
     pub(crate) fn end(&mut self, which: u8) {
         match which % 3 {
+            0 if which > 127 => self.session.on_forced_close(self.now, "maintenance"),
             0 => self.session.begin_shutdown(self.now),
             1 => self.session.on_overload(self.now),
             _ => self.session.on_end(self.now),

@@ -11,6 +11,7 @@
 mod administration;
 mod amaquet;
 mod configuration;
+mod connections;
 mod deployment;
 mod disk;
 mod fila_admin;

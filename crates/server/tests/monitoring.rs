@@ -1,6 +1,6 @@
 //! The HTTP monitoring endpoints, and queues in any virtual host.
 
-mod blocked;
+pub(crate) mod blocked;
 
 use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};

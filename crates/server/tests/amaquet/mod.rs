@@ -9,7 +9,7 @@ mod handshake;
 mod keys;
 mod other_protocols;
 mod over_http;
-mod peer;
+pub(crate) mod peer;
 mod pubsub;
 mod queues;
 mod requests;

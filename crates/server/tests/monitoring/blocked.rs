@@ -222,3 +222,17 @@ fn a_blocked_publisher_that_lives_outlasts_the_frame_timeout() {
     }
     assert_eq!(alarmed.connections(), 2);
 }
+
+#[test]
+fn a_blocked_publisher_is_listed_as_blocked_and_can_be_closed() {
+    let alarmed = Alarmed::start(&[]);
+    let mut publishers = alarmed.publishers();
+    let blocked = serde_json::json!(vec![serde_json::json!({"state": "blocked"}); 6]);
+    wait_until(|| alarmed.server.get("/api/connections?columns=state").1 == blocked);
+    let close = "DELETE /api/connections/username/guest HTTP/1.1\r\nHost: localhost";
+    assert_eq!(alarmed.server.http(close).0, 204);
+    for publisher in &mut publishers {
+        read_until(&mut *publisher.stream, b"Closed via management plugin");
+    }
+    alarmed.wait_until_released();
+}
