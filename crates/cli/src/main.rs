@@ -15,7 +15,6 @@ mod credentials;
 mod definitions;
 mod demo;
 mod doctor;
-mod durations;
 mod encryption;
 mod exchange;
 mod failure;
@@ -45,6 +44,7 @@ mod user;
 mod vhost;
 
 use std::{path::PathBuf, process::ExitCode};
+use tanda_text::durations;
 
 use clap::{Parser, Subcommand};
 

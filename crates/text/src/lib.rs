@@ -1,13 +1,18 @@
-//! Parses and escapes human-readable text, identically for the server and the CLI.
+//! Parses, formats and escapes human-readable text, identically for the server and the CLI.
 
+pub mod durations;
 mod encoding;
 mod endpoint;
 mod escape;
+mod numbers;
 mod reader;
+mod timestamps;
 mod values;
 
 pub use encoding::{DecodeError, decode, read_file};
 pub use endpoint::{Endpoint, EndpointError, redact_url};
 pub use escape::{escape_controls, escape_json_controls, escape_lines};
+pub use numbers::{counted, grouped};
 pub use reader::{Utf8Reader, normalize_pem, read_lines};
+pub use timestamps::{ahead, utc};
 pub use values::{ValueError, parse_bool, parse_duration, parse_size, split_list};

@@ -9,8 +9,9 @@ const UNITS: [(&str, u64); 5] = [
     ("ms", 1),
 ];
 
-/// The shortest text that [`tanda_text::parse_duration`] reads as the same duration.
-pub(crate) fn exact(ms: u64) -> String {
+/// The shortest text that [`crate::parse_duration`] reads as the same duration.
+#[must_use]
+pub fn exact(ms: u64) -> String {
     if ms == 0 {
         return "0s".to_owned();
     }
@@ -27,7 +28,8 @@ pub(crate) fn exact(ms: u64) -> String {
 }
 
 /// A human-readable duration with about three significant digits.
-pub(crate) fn rough(ms: u64) -> String {
+#[must_use]
+pub fn rough(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),
         1_000..60_000 => format!("{}.{} s", ms / 1_000, ms % 1_000 / 100),
@@ -55,7 +57,7 @@ mod tests {
         ];
         for (text, ms) in cases {
             assert_eq!(
-                tanda_text::parse_duration(text).unwrap().as_millis(),
+                crate::parse_duration(text).unwrap().as_millis(),
                 u128::from(ms)
             );
             assert_eq!(exact(ms), text);
