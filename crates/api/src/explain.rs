@@ -10,6 +10,8 @@ use crate::queue::{Counts, Throttle};
 #[serde(default)]
 pub struct Explanation {
     pub name: String,
+    /// One sentence with the number of messages in each state.
+    pub summary: String,
     /// What the queue or the requested message waits for, most important first.
     pub findings: Vec<Finding>,
     pub counts: Counts,

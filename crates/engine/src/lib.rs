@@ -53,7 +53,9 @@ pub use api::dead_letter::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
 };
 pub use api::dead_letter_cause::{DeadLetterCause, DeadLetterReason};
-pub use api::explanation::{MessageStatus, QueueExplanation};
+pub use api::explanation::{
+    ExplanationDetails, HeldGroup, MessageStatus, OldestLease, QueueExplanation, ReachedLimit,
+};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
@@ -66,7 +68,9 @@ pub use api::output::{
 pub use api::parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
 pub use api::parameter::{ParameterKey, VhostMetadata};
 pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
-pub use api::publish::{PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
+pub use api::publish::{
+    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, ScriptErrors,
+};
 pub use api::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
     Overflow, QueueChanges, QueueConfig, QueueSpec, RetryPolicy, ScriptFailure,

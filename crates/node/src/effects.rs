@@ -207,6 +207,7 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
             QueueEvent::Committed(..)
             | QueueEvent::Published(_)
             | QueueEvent::Settled(_)
+            | QueueEvent::ScriptErrors(_)
             | QueueEvent::SubscribeFailed(_) => false,
         },
         Event::Watch(..) => true,
@@ -253,6 +254,7 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Subscribed(_)
+            | QueueEvent::ScriptErrors(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::SubscriptionEnded(_),
         )
@@ -279,7 +281,12 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
         | Event::Kv { token, .. }
         | Event::Watch(token, WatchEvent::Started(_))
         | Event::StorageFailed { token } => *token,
-        Event::Queue(_, QueueEvent::Delivery(_) | QueueEvent::SubscriptionEnded(_))
+        Event::Queue(
+            _,
+            QueueEvent::Delivery(_)
+            | QueueEvent::ScriptErrors(_)
+            | QueueEvent::SubscriptionEnded(_),
+        )
         | Event::Watch(_, WatchEvent::Message(_) | WatchEvent::Ended) => return None,
     };
     Some((conn, Event::StorageFailed { token }))
@@ -290,6 +297,7 @@ fn event_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Queue(_, event) => match event {
             QueueEvent::Published(results) => size_of_val(results.as_slice()),
+            QueueEvent::ScriptErrors(errors) => errors.memory_bytes(),
             QueueEvent::Settled(results) => size_of_val(results.as_slice()),
             QueueEvent::Committed(published, settled) => {
                 size_of_val(published.as_slice()) + size_of_val(settled.as_slice())

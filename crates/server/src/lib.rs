@@ -21,6 +21,7 @@ mod definitions;
 mod disk;
 pub mod doctor;
 mod embedded;
+mod explain;
 mod freed_memory;
 mod host;
 mod http;

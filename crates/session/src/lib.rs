@@ -28,6 +28,7 @@ mod pending;
 mod permits;
 mod republish;
 mod requests;
+mod script_errors;
 pub mod secret;
 mod session;
 mod shortage;

@@ -36,7 +36,8 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::ScriptError,
         "the on_enqueue script of the queue failed on the message, which was not stored; the \
-             same message will fail again until the script or the message is changed",
+             same message will fail again until the script or the message is changed. `tanda \
+             queue explain QUEUE` shows the error",
     ),
     (
         ErrorCode::ScriptTimeout,

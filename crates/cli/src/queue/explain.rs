@@ -2,19 +2,15 @@
 
 use clap::Args;
 use tanda_api::explain::{Explanation, Location};
-use tanda_client::{MessageId, admin::ThrottleStats};
+use tanda_client::MessageId;
+use tanda_text::escape_controls;
 
-use super::sentences;
 use crate::{
     failure::Failure,
     http_client::{decode, queue_path},
     output::Output,
-    target::{Target, TargetArgs},
-    timestamps,
+    target::TargetArgs,
 };
-
-/// Buckets requested per throttle: one more than are shown.
-const BUCKETS: u32 = 4;
 
 #[derive(Args, Debug)]
 pub(crate) struct ExplainArgs {
@@ -39,16 +35,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     if target.json {
         out.document(&response)?;
     } else {
-        let throttles = match explained.counts.throttled {
-            // Throttle statistics come from Fila, which has no user logins.
-            1.. if args.message.is_none() && !target.is_user() => {
-                throttles(&target, &explained).await?
-            }
-            _ => Vec::new(),
-        };
-        for sentence in sentences::of(&explained, &throttles, args.message, timestamps::now_ms()) {
-            out.line(sentence)?;
-        }
+        print(&mut out, &explained)?;
     }
     out.flush()?;
     match (args.message, explained.message) {
@@ -59,19 +46,22 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     }
 }
 
-/// The queue's throttles with their fullest buckets. Empty if the caller may read the queue but not
-/// the throttles.
-async fn throttles(
-    target: &Target,
-    explained: &Explanation,
-) -> Result<Vec<ThrottleStats>, Failure> {
-    let admin = target.connect().await?.admin();
-    let mut throttles = Vec::new();
-    for throttle in &explained.throttles {
-        // Skip a throttle that has been removed in the meantime.
-        if let Ok(stats) = admin.throttle_stats(&throttle.name, BUCKETS).await {
-            throttles.push(stats);
+/// The server writes the sentences; they are escaped again because it is not trusted with the
+/// terminal.
+fn print(out: &mut Output, explained: &Explanation) -> Result<(), Failure> {
+    if explained.summary.is_empty() {
+        let text = "the broker is too old to describe its findings; upgrade it, or add --json";
+        return Err(Failure::Refused(text.to_owned()));
+    }
+    if explained.message.is_none() {
+        out.line(escape_controls(&explained.summary))?;
+    }
+    for finding in &explained.findings {
+        let head = format!("{} [{}] {}", finding.severity, finding.code, finding.cause);
+        out.line(escape_controls(&head))?;
+        for line in [&finding.ends].into_iter().chain(&finding.advice) {
+            out.line(format_args!("  {}", escape_controls(line)))?;
         }
     }
-    Ok(throttles)
+    Ok(())
 }

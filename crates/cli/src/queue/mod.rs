@@ -8,7 +8,6 @@ mod list;
 mod policies;
 mod purge;
 mod scripts;
-mod sentences;
 mod update;
 
 use clap::Subcommand;

@@ -14,6 +14,7 @@ mod doctor;
 mod escapes;
 mod exchanges;
 mod exit_codes;
+mod explain;
 mod format_1;
 mod keys;
 mod logins;

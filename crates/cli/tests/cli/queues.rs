@@ -104,7 +104,7 @@ fn explain_says_what_a_message_waits_for() {
 
     let behind = broker.ok(&format!("queue explain orders {}", ids[1]));
     assert!(
-        behind.contains(&format!("waits behind message {}", ids[0])),
+        behind.contains(&format!("behind its first. Message {} is ready", ids[0])),
         "{behind}"
     );
     let place = broker.json(&format!("queue explain orders {}", ids[0]));
@@ -114,18 +114,15 @@ fn explain_says_what_a_message_waits_for() {
     let id = broker.ok("send later --delay 1h soon");
     let delayed = broker.ok(&format!("queue explain later {}", id.trim()));
     assert!(
-        delayed.contains("was sent with a delay: it is due in 59 min"),
+        delayed.contains("was published with a delay.\n  It is due in 59 min"),
         "{delayed}"
     );
     let queue = broker.ok("queue explain later");
-    assert!(
-        queue.contains("The next delayed message is due in 59 min"),
-        "{queue}"
-    );
+    assert!(queue.contains("The next one is due in 59 min"), "{queue}");
 
     let unknown = broker.run("queue explain later 0190163d-8694-739b-aea5-966c26f8ad91");
     assert_eq!(unknown.code, 3, "{unknown:?}");
-    assert!(unknown.out.contains("is not in queue later"), "{unknown:?}");
+    assert!(unknown.out.contains("is not in this queue"), "{unknown:?}");
 }
 
 #[test]

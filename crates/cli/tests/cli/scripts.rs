@@ -93,7 +93,7 @@ fn scripts_are_shown_and_removed() {
     assert!(why.contains("--on-enqueue FILE"), "{why}");
     let why = folder.ok(&format!("queue explain q {id}"));
     assert!(
-        why.contains("is parked: the on_enqueue script failed on it 1 time ("),
+        why.contains("is parked: on_enqueue failed on it 1 time. The last error was"),
         "{why}"
     );
     assert!(why.contains("when the script changes"), "{why}");

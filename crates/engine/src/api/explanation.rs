@@ -1,6 +1,11 @@
 //! The results of an explain request.
 
-use crate::{BucketStats, DeadLetterProblem, MessageId, Millis, QueueCounts, ThrottleSummary};
+use crate::manage::consumers::ConsumerInfo;
+use crate::manage::routing::UnroutableAt;
+use crate::{
+    AppliedPolicy, BucketStats, DeadLetterCause, DeadLetterProblem, DeadLetterReason, KeyPart,
+    MessageId, Millis, Overflow, QueueCounts, ThrottleSummary,
+};
 
 /// Why a queue is or is not delivering.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -9,9 +14,9 @@ pub struct QueueExplanation {
     pub name: String,
     /// The queue's counters.
     pub counts: QueueCounts,
-    /// Subscriptions with credit and space in their connection's outbound buffer.
+    /// Subscriptions that can take a message.
     pub consumers_ready: u32,
-    /// Live subscriptions without credit.
+    /// Live subscriptions at their own or a shared prefetch limit.
     pub consumers_without_credit: u32,
     /// Live subscriptions whose connection's outbound buffer is full.
     pub consumers_with_full_buffer: u32,
@@ -21,7 +26,7 @@ pub struct QueueExplanation {
     pub next_lease_end_at: Option<Millis>,
     /// Ordering groups with a message in flight or delayed and others behind it.
     pub groups_held: u64,
-    /// The most recent script error since startup.
+    /// The most recent script error since the script was set or the broker started.
     pub last_script_error: Option<String>,
     /// Why the first waiting dead letter could not be sent.
     pub dead_letter_problem: Option<DeadLetterProblem>,
@@ -33,6 +38,8 @@ pub struct QueueExplanation {
     pub throttles: Vec<ThrottleSummary>,
     /// The status of the requested message, if one was given.
     pub message: Option<MessageStatus>,
+    /// The objects that are responsible.
+    pub details: Box<ExplanationDetails>,
 }
 
 /// Where a message is and what it waits for.
@@ -120,4 +127,78 @@ pub enum MessageStatus {
         /// The dead-letter queue's name.
         queue: String,
     },
+}
+
+/// The objects behind a queue's counters. Each list is a bounded sample.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExplanationDetails {
+    /// Whether this is the dead-letter queue of a Fila queue.
+    pub is_dead_letter_queue: bool,
+    /// The first consumers, and the holder of every lease that the explanation names.
+    pub consumers: Vec<ConsumerInfo>,
+    /// A former single active consumer still holds leases, so no other is active yet.
+    pub awaits_handover: bool,
+    /// The message that has been leased the longest.
+    pub oldest_lease: Option<OldestLease>,
+    /// The ordering groups with the most waiting messages, or the requested message's group.
+    pub groups: Vec<HeldGroup>,
+    /// Throttles, and their buckets that hold back the most messages of this queue.
+    pub buckets: Vec<(String, BucketStats)>,
+    /// The length limit, if the queue has reached it.
+    pub reached_limit: Option<ReachedLimit>,
+    /// New messages that wait for `on_enqueue`.
+    pub script_backlog: u64,
+    /// A page of the backlog cannot be read, and is tried again at this time.
+    pub unreadable_page_retry_at: Option<Millis>,
+    /// The dead-letter queue of a Fila queue, and its number of messages.
+    pub dead_letter_queue: Option<(String, u64)>,
+    /// The dead-letter exchange of any other queue.
+    pub dead_letter_exchange: Option<String>,
+    /// The requested message if it has a cause; otherwise a recent dead letter in this queue or in
+    /// its dead-letter queue.
+    pub dead_letter: Option<(MessageId, DeadLetterCause)>,
+    /// The reason of the last message sent to the dead-letter exchange since startup.
+    pub last_dead_letter_reason: Option<DeadLetterReason>,
+    /// Why the last dropped dead letter was dropped.
+    pub last_dead_letter_drop: Option<DeadLetterProblem>,
+    /// The queue's policies, with their pending keys.
+    pub policy: AppliedPolicy,
+    /// Exchanges that are bound to the queue and have had unroutable messages.
+    pub unroutable: Vec<UnroutableAt>,
+}
+
+/// The oldest lease of a queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OldestLease {
+    /// The message.
+    pub id: MessageId,
+    /// When it was delivered.
+    pub since: Millis,
+    /// Always [`MessageStatus::Leased`].
+    pub status: MessageStatus,
+}
+
+/// An ordering group with messages behind its head.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HeldGroup {
+    /// The parts of the key, with the head's values; `None` if the head cannot be read now. Empty
+    /// in a queue that is ordered as a whole.
+    pub key: Vec<(KeyPart, Option<String>)>,
+    /// Messages behind the head.
+    pub waiting: u64,
+    /// The first message.
+    pub head: MessageId,
+    /// What the head waits for.
+    pub head_status: MessageStatus,
+}
+
+/// A length limit that a queue has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReachedLimit {
+    /// The limit.
+    pub max: u64,
+    /// Whether `max` counts bytes instead of messages.
+    pub is_bytes: bool,
+    /// What happens to the next message.
+    pub overflow: Overflow,
 }

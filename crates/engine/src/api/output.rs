@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::settle::holder_of;
 use crate::{
     AdminReply, ConnId, Content, Form, GetError, Got, KvError, KvReply, Lsn, MessageId, Millis,
-    PublishResult, QueueId, SettleResult, Span, SubscribeError, TopologyError, VhostId,
-    WatchedMessage,
+    PublishResult, QueueId, ScriptErrors, SettleResult, Span, SubscribeError, TopologyError,
+    VhostId, WatchedMessage,
 };
 
 /// An effect. It may be released only when the log is durable up to `after`.
@@ -60,6 +60,9 @@ pub enum Event {
 pub enum QueueEvent {
     /// Reply to `Publish`.
     Published(Vec<PublishResult>),
+    /// Precedes a `Published` that has [`crate::PublishError::ScriptFailed`] results, unless the
+    /// messages came over Fila, whose results have no text.
+    ScriptErrors(ScriptErrors),
     /// Reply to `Settle`.
     Settled(Vec<SettleResult>),
     /// Reply to `Transaction`. If any result is an error, nothing took effect.

@@ -117,6 +117,37 @@ pub enum PublishResult {
     Refused(PublishError),
 }
 
+/// The errors of `on_enqueue` for the first rejected messages of a batch.
+#[derive(Clone, Debug, Default)]
+pub struct ScriptErrors(Vec<(u32, String)>);
+
+impl ScriptErrors {
+    const COUNT_MAX: usize = 16;
+
+    /// `text`, followed by the script's error for the item at index `item`, if it is known.
+    #[must_use]
+    pub fn append_to(&self, text: &str, item: usize) -> String {
+        let found = self.0.iter().find(|(at, _)| *at as usize == item);
+        found.map_or_else(|| text.to_owned(), |(_, error)| format!("{text}: {error}"))
+    }
+
+    /// Approximate memory usage.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.0.iter().map(|(_, error)| error.len()).sum()
+    }
+
+    pub(crate) fn push(&mut self, item: u32, error: String) {
+        if self.0.len() < Self::COUNT_MAX {
+            self.0.push((item, error));
+        }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 /// Why a message was not stored. Affects only that message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishError {

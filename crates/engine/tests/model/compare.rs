@@ -75,6 +75,8 @@ impl World {
             return;
         }
         self.allow_page(&seen, &mut expected);
+        // The samples are not modelled.
+        expected.details.clone_from(&seen.details);
         assert_eq!(seen, expected, "{name}: {message:?}");
     }
 
@@ -205,6 +207,7 @@ impl Model {
             oversized: 0,
             first_oversized: None,
             throttles: Vec::new(),
+            details: Box::default(),
             message: message.map(|id| self.place(queue, id)),
         }
     }

@@ -310,6 +310,7 @@ fn explanation(script: &mut Script<'_>) -> QueueExplanation {
         last_script_error: Some(text(script)),
         oversized: script.u64(),
         first_oversized: None,
+        details: Box::default(),
         throttles: vec![throttle(script); script.pick(3)],
         message: None,
     }

@@ -68,6 +68,7 @@ fn name(released: (ConnId, Event)) -> String {
     let (conn, event) = released;
     let what = match event {
         Event::Queue(token, QueueEvent::Published(_)) => format!("published {token}"),
+        Event::Queue(token, QueueEvent::ScriptErrors(_)) => format!("script errors {token}"),
         Event::Queue(token, QueueEvent::Settled(_)) => format!("settled {token}"),
         Event::Queue(token, QueueEvent::Subscribed(_)) => format!("subscribed {token}"),
         Event::Queue(token, QueueEvent::SubscribeFailed(_)) => format!("refused {token}"),

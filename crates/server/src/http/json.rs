@@ -317,7 +317,6 @@ pub(super) fn stats(stats: &QueueStats) -> queue::Stats {
 pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanation {
     explain::Explanation {
         name: explanation.name.clone(),
-        findings: Vec::new(),
         counts: counts(&explanation.counts),
         consumers_ready: explanation.consumers_ready,
         consumers_without_credit: explanation.consumers_without_credit,
@@ -336,6 +335,7 @@ pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanatio
         first_oversized_message: explanation.first_oversized.map(|id| id.to_string()),
         throttles: explanation.throttles.iter().map(throttle).collect(),
         message: explanation.message.as_ref().map(place),
+        ..explain::Explanation::default()
     }
 }
 

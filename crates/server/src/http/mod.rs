@@ -13,6 +13,7 @@ mod broker;
 mod connections;
 mod cookie;
 mod definitions;
+mod explain;
 mod fire;
 mod guard;
 mod health_checks;

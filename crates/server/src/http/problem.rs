@@ -102,7 +102,7 @@ impl Problem {
             StatusCode::INSUFFICIENT_STORAGE,
             "storage_full",
             cause,
-            "GET /api/tanda/health names the resource; consume or purge messages to free it",
+            "GET /api/tanda/health names the resource; start consumers or raise its limit",
         )
     }
 

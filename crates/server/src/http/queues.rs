@@ -21,6 +21,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
+    explain::Viewer,
     json,
     pagination::Query,
     problem::Problem,
@@ -204,14 +205,20 @@ async fn explain(
     RawQuery(query): RawQuery,
 ) -> Answer<Explanation> {
     let queue = QueueRef::find(&state, &auth, &vhost, &name, "explain").await?;
+    let message = message_of(query.as_deref())?;
     let request = admin_call::Explain {
         vhost: queue.vhost,
         name: name.clone(),
-        message: message_of(query.as_deref())?,
+        message,
     };
     let outcome = state.admin.ask(request).await?;
     let explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
-    Ok(Json(json::explanation(&explanation)))
+    let viewer = Viewer {
+        state: &state,
+        principal: &auth.principal,
+        vhost: &vhost,
+    };
+    Ok(Json(viewer.explanation(&explanation, message)))
 }
 
 async fn purge(

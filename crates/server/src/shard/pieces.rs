@@ -125,6 +125,7 @@ impl Pieces {
             Event::Queue(
                 _,
                 QueueEvent::Subscribed(_)
+                | QueueEvent::ScriptErrors(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_)

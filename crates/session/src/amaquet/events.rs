@@ -56,6 +56,9 @@ impl Link {
                     self.on_answer(token, entry, event);
                 }
             }
+            Event::Queue(token, QueueEvent::ScriptErrors(errors)) => {
+                self.script_errors.set(token, errors);
+            }
             // Amaquet never sends the requests that cause these.
             Event::Queue(
                 _,
@@ -85,10 +88,12 @@ impl Link {
                 self.reply_keys(&entry, token, vhost, spec, result);
             }
             (Call::Push(queue), Event::Queue(_, QueueEvent::Published(results))) => {
-                self.reply_pushed(&entry, queue, &results);
+                let errors = self.script_errors.take(token);
+                self.reply_pushed(&entry, queue, &results, &errors);
             }
             (Call::Publish, Event::Queue(_, QueueEvent::Published(results))) => {
-                self.reply_published(&entry, &results);
+                let errors = self.script_errors.take(token);
+                self.reply_published(&entry, &results, &errors);
             }
             (Call::Pop(spec), Event::Queue(_, QueueEvent::Got(result))) => {
                 if self.reply_popped(&entry, &spec.queue, result) == Err(Oversized) {
@@ -192,6 +197,7 @@ fn memory_bytes(event: &Event) -> usize {
             QueueEvent::Published(_)
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
+            | QueueEvent::ScriptErrors(_)
             | QueueEvent::Subscribed(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Delivery(_)

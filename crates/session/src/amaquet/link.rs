@@ -21,6 +21,7 @@ use super::subs::Subs;
 use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
 use crate::requests::Requests;
+use crate::script_errors::PendingScriptErrors;
 
 const DEFAULT_VHOST: &str = "/";
 
@@ -47,6 +48,7 @@ pub(super) struct Link {
     pub(super) deferred_bytes: usize,
     /// List items and locks that were granted after the connection began to close, oldest first.
     pub(super) granted_late: Vec<Lot>,
+    pub(super) script_errors: PendingScriptErrors,
     /// The connection is, or is about to be, registered with the engine.
     pub(super) is_connected: bool,
     /// The value of `is_connected` when the connection closed.

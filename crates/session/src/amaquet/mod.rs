@@ -86,6 +86,7 @@ use outbound::Outbound;
 use subs::Subs;
 
 use crate::requests::Requests;
+use crate::script_errors::PendingScriptErrors;
 
 /// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
@@ -130,6 +131,7 @@ impl AmaquetSession {
             deferred: VecDeque::new(),
             deferred_bytes: 0,
             granted_late: Vec::new(),
+            script_errors: PendingScriptErrors::default(),
             is_connected: false,
             was_connected: false,
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueRequest, Request,
+    PublishTarget, QueueRequest, Request, ScriptErrors,
 };
 use tanda_wire::amaquet::command::{PubsubChannels, PubsubPublish, TextFields};
 use tanda_wire::amaquet::envelope::Failure;
@@ -27,7 +27,9 @@ impl Link {
     ) -> Result<(), Failure> {
         if publish.payload.len() as u64 > self.config.limits.max_message_bytes {
             let too_large = PublishResult::Refused(PublishError::TooLarge);
-            return self.push_failure(too_large).map_or(Ok(()), Err);
+            return self
+                .push_failure(too_large, &ScriptErrors::default(), 0)
+                .map_or(Ok(()), Err);
         }
         let address = Address {
             exchange: &publish.key.0,
@@ -68,7 +70,12 @@ impl Link {
         self.ask(admitted, Call::Channels, request)
     }
 
-    pub(super) fn reply_published(&mut self, entry: &Entry, results: &[PublishResult]) {
+    pub(super) fn reply_published(
+        &mut self,
+        entry: &Entry,
+        results: &[PublishResult],
+        errors: &ScriptErrors,
+    ) {
         let asked = Asked::command(entry.request_id);
         let result = results.first().copied();
         let result = result.unwrap_or(PublishResult::Unroutable);
@@ -77,7 +84,7 @@ impl Link {
             PublishResult::Stored(_) | PublishResult::Duplicate(_) => 1,
             PublishResult::Unroutable => 0,
             PublishResult::Refused(_) => {
-                if let Some(failure) = self.push_failure(result) {
+                if let Some(failure) = self.push_failure(result, errors, 0) {
                     self.outbound.failure(asked, &failure);
                 }
                 return;

@@ -2,8 +2,8 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, PublishError,
-    PublishResult, QueueCounts, QueueNotFound, QueueRequest, RedriveError, Request, SettleError,
-    SettleResult, Take, TopologyCode, TopologyError,
+    PublishResult, QueueCounts, QueueNotFound, QueueRequest, RedriveError, Request, ScriptErrors,
+    SettleError, SettleResult, Take, TopologyCode, TopologyError,
 };
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
@@ -23,7 +23,13 @@ pub(super) struct Named {
 }
 
 impl Link {
-    pub(super) fn reply_pushed(&mut self, entry: &Entry, queue: &str, results: &[PublishResult]) {
+    pub(super) fn reply_pushed(
+        &mut self,
+        entry: &Entry,
+        queue: &str,
+        results: &[PublishResult],
+        errors: &ScriptErrors,
+    ) {
         let asked = Asked::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
             PublishResult::Refused(PublishError::Overloaded) => {
@@ -43,7 +49,10 @@ impl Link {
         if let Some(failure) = of_all {
             return self.outbound.failure(asked, &failure);
         }
-        let refused: Vec<_> = results.iter().map(|it| self.push_failure(*it)).collect();
+        let refused = results.iter().enumerate();
+        let refused: Vec<_> = refused
+            .map(|(at, it)| self.push_failure(*it, errors, at))
+            .collect();
         self.outbound.result(asked, |out| {
             out.object(|out| {
                 out.key("messages").array(|out| {
@@ -55,8 +64,13 @@ impl Link {
         });
     }
 
-    /// The error for a message that was not stored.
-    pub(super) fn push_failure(&self, result: PublishResult) -> Option<Failure> {
+    /// The error for the message at index `at`, if it was not stored.
+    pub(super) fn push_failure(
+        &self,
+        result: PublishResult,
+        errors: &ScriptErrors,
+        at: usize,
+    ) -> Option<Failure> {
         let error = match result {
             PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => {
                 return None;
@@ -83,10 +97,13 @@ impl Link {
                 return Some(Failure::new(ErrorCode::PayloadTooLarge, text));
             }
             PublishError::QueueFull => return Some(self.overloaded("the queue is full")),
-            PublishError::ScriptFailed => (
-                ErrorCode::BadRequest,
-                "the queue's on_enqueue script failed on the message",
-            ),
+            PublishError::ScriptFailed => {
+                let text = "the queue's on_enqueue script failed on the message";
+                return Some(Failure::new(
+                    ErrorCode::BadRequest,
+                    errors.append_to(text, at),
+                ));
+            }
             PublishError::ScriptTimedOut => (
                 ErrorCode::Timeout,
                 "the queue's on_enqueue script took too long on the message",
@@ -170,7 +187,8 @@ impl Link {
             (Call::PushNothing(queue), AdminReply::Inspected(Ok(details))) => {
                 let refused = PublishResult::Refused(PublishError::ReservedQueueName);
                 let results = details.parent.is_some().then_some(refused);
-                return self.reply_pushed(&entry, queue, results.as_slice());
+                let errors = &ScriptErrors::default();
+                return self.reply_pushed(&entry, queue, results.as_slice(), errors);
             }
             (Call::SettleNothing(_), AdminReply::Inspected(Ok(_))) => {
                 return self.reply_settled(&entry, &[], false, &[]);

@@ -43,6 +43,8 @@ impl Open {
             Event::Queue(token, QueueEvent::Got(result)) => {
                 return self.on_got(link, token, result);
             }
+            // `basic.nack` has no text.
+            Event::Queue(_, QueueEvent::ScriptErrors(_)) => {}
             Event::Queue(token, QueueEvent::Committed(published, settled)) => {
                 if let Some((number, call)) = self.answered(link, token)
                     && let Call::Commit {

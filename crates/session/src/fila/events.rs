@@ -45,7 +45,10 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
         }
         Event::StorageFailed { token } => storage_failed(link, token),
         // Fila never sends the requests that cause these.
-        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
+        Event::Queue(
+            _,
+            QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::ScriptErrors(_),
+        )
         | Event::Kv { .. }
         | Event::Watch(..) => {}
     }

@@ -26,6 +26,9 @@ impl Open {
             Event::Queue(token, QueueEvent::Published(results)) => {
                 self.on_published(link, token, &results)
             }
+            Event::Queue(token, QueueEvent::ScriptErrors(errors)) => {
+                self.script_errors.set(token, errors);
+            }
             Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
             Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
             Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {

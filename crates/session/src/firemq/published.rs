@@ -19,8 +19,10 @@ impl Open {
         let Some(Waiting::Publish(published)) = link.pending.remove(token) else {
             return;
         };
+        let errors = self.script_errors.take(token);
         let mut rest = results;
         for segment in &published.segments {
+            let start = results.len() - rest.len();
             let (mine, others) = rest.split_at_checked(segment.count).unwrap_or((rest, &[]));
             rest = others;
             if segment.mandatory && mine.contains(&PublishResult::Unroutable) {
@@ -28,29 +30,35 @@ impl Open {
                 send_returns(link, &published, segment, mine);
             }
             match segment.first_tag {
-                Some(first) => self.confirm(link, &published, segment, first, mine),
+                Some(first) => {
+                    let faults = published.envelopes(segment).zip(mine).enumerate();
+                    let faults = faults.map(|(at, (envelope, result))| {
+                        let mut fault = refusal(link, &envelope, *result)?;
+                        if *result == PublishResult::Refused(PublishError::ScriptFailed) {
+                            fault.text = errors.append_to(&fault.text, start + at);
+                        }
+                        Some(fault)
+                    });
+                    let is_refused =
+                        |result: &PublishResult| matches!(result, PublishResult::Refused(_));
+                    if mine.iter().any(is_refused) {
+                        let faults: Vec<_> = faults.collect();
+                        self.confirm(link, first, &faults);
+                    } else {
+                        self.confirms.answer(
+                            first,
+                            mine.iter().map(|_| Ok(())),
+                            &mut link.outbound,
+                        );
+                    }
+                }
                 None => send_rejections(link, &published, segment, mine),
             }
         }
         self.confirms.say(&mut link.outbound);
     }
 
-    fn confirm(
-        &mut self,
-        link: &mut Link,
-        published: &Published,
-        segment: &Segment,
-        first: u64,
-        results: &[PublishResult],
-    ) {
-        let is_refused = |result: &PublishResult| matches!(result, PublishResult::Refused(_));
-        if !results.iter().any(is_refused) {
-            let outcomes = results.iter().map(|_| Ok(()));
-            return self.confirms.answer(first, outcomes, &mut link.outbound);
-        }
-        let faults = published.envelopes(segment).zip(results);
-        let faults = faults.map(|(envelope, result)| refusal(link, &envelope, *result));
-        let faults: Vec<Option<Fault>> = faults.collect();
+    fn confirm(&mut self, link: &mut Link, first: u64, faults: &[Option<Fault>]) {
         let outcomes = faults.iter().map(|fault| match fault {
             None => Ok(()),
             Some(fault) => Err(Rejection {

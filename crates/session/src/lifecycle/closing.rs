@@ -76,6 +76,7 @@ impl Closing {
                 QueueEvent::Published(_)
                 | QueueEvent::Settled(_)
                 | QueueEvent::Subscribed(_)
+                | QueueEvent::ScriptErrors(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::SubscriptionEnded(_)
                 | QueueEvent::Committed(..)

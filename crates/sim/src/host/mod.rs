@@ -414,6 +414,7 @@ impl Host {
 const fn name_of(event: &Event) -> &'static str {
     match event {
         Event::Queue(_, QueueEvent::Published(_)) => "published",
+        Event::Queue(_, QueueEvent::ScriptErrors(_)) => "script errors",
         Event::Queue(_, QueueEvent::Settled(_)) => "settled",
         Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
         Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "subscribe failed",

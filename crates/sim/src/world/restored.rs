@@ -192,6 +192,7 @@ impl Drain<'_> {
                     | QueueEvent::Subscribed(_)
                     | QueueEvent::Committed(..)
                     | QueueEvent::Got(_)
+                    | QueueEvent::ScriptErrors(_)
                     | QueueEvent::SubscribeFailed(_)
                     | QueueEvent::SubscriptionEnded(_),
                 )

@@ -3,14 +3,15 @@
 use super::jobs::SLICE_SLOTS;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
 use crate::leader::inspect::explain::AHEAD_MAX;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::keys::PageCursor;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
-use crate::{AdminReply, Engine, MessageId, MessageStatus};
+use crate::{AdminReply, DeadLetterCause, Engine, HeldGroup, MessageId, MessageStatus};
 
 /// Progress of a search.
 #[derive(Debug)]
@@ -18,6 +19,9 @@ pub(crate) struct Search {
     pub(crate) id: MessageId,
     scope: SearchScope,
     stage: Stage,
+    /// Set with the result: why the message was dead-lettered, and the group that it waits in.
+    cause: Option<DeadLetterCause>,
+    group: Option<Box<HeldGroup>>,
 }
 
 /// The queue being searched.
@@ -58,6 +62,8 @@ impl Search {
             id,
             scope: SearchScope::Messages,
             stage: Stage::START,
+            cause: None,
+            group: None,
         }
     }
 }
@@ -110,7 +116,10 @@ impl Engine {
                 MessageStatus::Unknown
             }
         };
-        let explanation = self.inspector().explanation(index, Some(location));
+        let mut explanation = self.inspector().explanation(cx, index, Some(location));
+        let details = &mut explanation.details;
+        details.dead_letter = search.cause.take().map(|cause| (search.id, cause));
+        details.groups.extend(search.group.take().map(|it| *it));
         Some(AdminReply::Explained(Ok(explanation)))
     }
 
@@ -129,6 +138,10 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let mut slots = queue.entries.live_slots(*next, SLICE_SLOTS);
         if let Some(slot) = slots.find(|slot| queue.entries.at(*slot).id == search.id) {
+            let entry = queue.entries.at(slot);
+            search.cause = cause_in_memory(cx, queue, slot);
+            search.group = (entry.location == Location::Behind)
+                .then(|| Box::new(self.inspector().held_group(cx, index, entry.group)));
             return Found::Location(self.inspector().status_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
@@ -173,6 +186,7 @@ impl Engine {
                 .read_page(cx.journal, queue.identity().id, page);
             let mut messages = (0..).zip(messages.unwrap_or_default());
             if let Some((at, it)) = messages.find(|(_, it)| it.id == search.id) {
+                search.cause = cause_in_page(cx, queue, &it);
                 let throttled =
                     self.inspector()
                         .throttled_status(cx, index, next.lane, None, it.failures);

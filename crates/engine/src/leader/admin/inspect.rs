@@ -3,6 +3,7 @@
 use super::find::Search;
 use super::jobs::{Job, Work};
 use crate::leader::Cx;
+use crate::leader::inspect::details::cause_in_memory;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
@@ -34,7 +35,10 @@ impl Engine {
             return;
         }
         let location = leased.map(|lease| self.inspector().status_of(cx, index, lease.slot));
-        let explanation = self.inspector().explanation(index, location);
+        let mut explanation = self.inspector().explanation(cx, index, location);
+        if let Some(lease) = leased {
+            explanation.details.dead_letter = message.zip(cause_in_memory(cx, queue, lease.slot));
+        }
         self.answer(cx, reply, AdminReply::Explained(Ok(explanation)));
     }
 

@@ -138,6 +138,7 @@ impl DeadLetter {
         let replaced = death.routing_key.map(|key| vec![key.to_owned()]);
         let fairness_key = content.header(FAIRNESS_KEY).unwrap_or_default();
         let cause = content.attribute(DeadLetterCause::ATTRIBUTE);
+        let cause = cause.filter(|it| it.first() == Some(&(death.reason.public() as u8)));
         let cause = cause.filter(|_| death.reason == Reason::DeliveryLimit);
         Self {
             form,

@@ -1,8 +1,10 @@
 //! Explains why a queue or a message is not being delivered.
 
 use super::Inspector;
+use super::details::VISITS_MAX;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::delivery::consumers::Conn;
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::BucketFinder;
@@ -15,25 +17,22 @@ pub(crate) const AHEAD_MAX: u64 = 10_000;
 impl Inspector<'_> {
     pub(crate) fn explanation(
         &self,
+        cx: &mut Cx<'_>,
         index: QueueIndex,
         message: Option<MessageStatus>,
     ) -> QueueExplanation {
         let queue = self.queues.at(index);
         let (oversized, first_oversized) = self.oversized(index);
         let (mut ready, mut without_credit, mut full) = (0, 0, 0);
-        for consumer in queue
-            .consumers
-            .iter()
-            .filter_map(|index| self.consumers.at(*index))
-        {
-            let has_room = self
-                .consumers
-                .conn(consumer.sub.conn)
-                .is_some_and(|c| c.has_room());
-            match (consumer.credit, has_room) {
-                (Some(0), _) => without_credit += 1,
-                (_, false) => full += 1,
-                _ => ready += 1,
+        let serving = queue.consumers.iter().filter(|it| queue.may_serve(**it));
+        for consumer in serving.filter_map(|index| self.consumers.at(*index)) {
+            let conn = self.consumers.conn(consumer.sub.conn);
+            if conn.is_some_and(|conn| consumer.can_take(conn)) {
+                ready += 1;
+            } else if consumer.credit == Some(0) || conn.is_some_and(Conn::has_room) {
+                without_credit += 1;
+            } else {
+                full += 1;
             }
         }
         QueueExplanation {
@@ -50,6 +49,7 @@ impl Inspector<'_> {
             oversized,
             first_oversized: first_oversized.map(|slot| queue.entries.at(slot).id),
             throttles: self.queue_throttles(index),
+            details: Box::new(self.details(cx, index, message.as_ref())),
             message,
         }
     }
@@ -162,9 +162,11 @@ impl Inspector<'_> {
 }
 
 fn delayed_status(queue: &Queue, slot: Slot) -> MessageStatus {
-    let due = queue.delayed.after(None).find(|(_, other)| *other == slot);
+    // The set is ordered by time. It differs from the recorded time only for short internal delays.
+    let mut first = queue.delayed.after(None).take(VISITS_MAX as usize);
+    let due = first.find_map(|(due, other)| (other == slot).then_some(due));
     MessageStatus::Delayed {
-        due_at: due.map(|(due, _)| due).unwrap_or_default(),
+        due_at: due.or_else(|| queue.due(slot)).unwrap_or_default(),
         attempts: queue.entries.at(slot).failures,
     }
 }

@@ -1,5 +1,6 @@
 //! Read-only views of the leader: statistics, listings, explanations and invariant checks.
 
+pub(crate) mod details;
 pub(crate) mod explain;
 pub(crate) mod invariants;
 pub(crate) mod listing;
@@ -10,7 +11,9 @@ use super::Agenda;
 use super::cleanup::DeletedQueues;
 use super::delivery::consumers::Consumers;
 use super::queue::Queue;
+use super::routing::traffic::Traffic;
 use crate::state::queues::Queues;
+use crate::state::topology::Topology;
 use crate::throttle::registry::Throttles;
 use crate::{Engine, EngineConfig};
 
@@ -19,6 +22,8 @@ pub(crate) struct Inspector<'a> {
     queues: &'a Queues<Queue>,
     consumers: &'a Consumers,
     throttles: &'a Throttles,
+    topology: &'a Topology,
+    traffic: &'a Traffic,
     agenda: &'a Agenda,
     deleted_queues: &'a DeletedQueues,
 }
@@ -30,6 +35,8 @@ impl Engine {
             queues: &self.state.queues,
             consumers: &self.consumers,
             throttles: &self.throttles,
+            topology: &self.state.topology,
+            traffic: &self.routes.traffic,
             agenda: &self.agenda,
             deleted_queues: &self.deleted_queues,
         }

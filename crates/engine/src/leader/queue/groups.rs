@@ -75,6 +75,20 @@ impl Groups {
         self.at(group).head
     }
 
+    /// Messages behind the head of one group.
+    pub(crate) fn behind(&self, group: u32) -> u64 {
+        self.at(group).waiting.into()
+    }
+
+    /// The `count` groups with the most waiting messages, among the first `visits`.
+    pub(crate) fn fullest(&self, visits: u32, count: usize) -> Vec<u32> {
+        let visited = (0..visits).take(self.groups.len());
+        let mut held: Vec<u32> = visited.filter(|it| self.behind(*it) > 0).collect();
+        held.sort_unstable_by_key(|it| (core::cmp::Reverse(self.behind(*it)), *it));
+        held.truncate(count);
+        held
+    }
+
     /// Whether `slot` is the head of `group`, which may no longer exist.
     pub(crate) fn is_head(&self, group: u32, slot: Slot) -> bool {
         let group = self.groups.get(group as usize);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::Queue;
 use crate::leader::publish::incoming::Incoming;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{AmqpOverflow, Content, Form, Overflow};
+use crate::{AmqpOverflow, Content, Form, Overflow, ReachedLimit};
 
 /// The body lengths of a queue with a byte limit.
 #[derive(Debug, Default)]
@@ -107,6 +107,25 @@ impl Queue {
                 AmqpOverflow::Reject | AmqpOverflow::RejectDeadLetter => Overflow::Reject,
             }),
         }
+    }
+
+    /// The limit that another message of average size would exceed.
+    pub(crate) fn reached_limit(&self) -> Option<ReachedLimit> {
+        let (overflow, waiting) = (self.overflow()?, &self.pending_dead_letters.waiting);
+        let (mut messages, mut bytes) = (self.depth(), self.body_lens.pending);
+        if overflow == Overflow::Reject && self.keeps_dead_letters() {
+            messages += waiting.len() as u64;
+            bytes += waiting.body_bytes();
+        }
+        let next_bytes = bytes.checked_div(messages).unwrap_or(1);
+        let max_messages = self.config().max_length.map(|max| max.messages);
+        let by_count = max_messages.filter(|max| messages >= *max);
+        let by_size = self.max_bytes().filter(|max| bytes + next_bytes > *max);
+        Some(ReachedLimit {
+            max: by_count.or(by_size)?,
+            is_bytes: by_count.is_none(),
+            overflow,
+        })
     }
 
     /// Whether the queue would still exceed a limit without these messages and bytes.

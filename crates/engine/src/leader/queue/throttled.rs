@@ -114,6 +114,14 @@ impl Throttled {
         applying.map(|it| (it.throttle, it.scope))
     }
 
+    /// The buckets and priorities that have a wait; those of one bucket are consecutive.
+    pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u8)> {
+        self.active.iter().flat_map(|it| {
+            let (throttle, waits) = (it.throttle, it.waits.keys());
+            waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
+        })
+    }
+
     /// Whether a throttle applies or still has waiting messages.
     pub(crate) const fn is_any(&self) -> bool {
         !self.active.is_empty()

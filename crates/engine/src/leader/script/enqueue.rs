@@ -16,9 +16,9 @@ use crate::leader::publish::{BatchItem, LastTarget, routes_of};
 use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
 use crate::{
-    CallContent, Classification, DeadLetterReason, Engine, EnqueueCall, MessageId, PublishBatch,
-    PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault,
-    ScriptJob, ScriptTask, Span,
+    CallContent, Classification, DeadLetterReason, Engine, EnqueueCall, Form, MessageId,
+    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure,
+    ScriptFault, ScriptJob, ScriptTask, Span,
 };
 
 /// Memory overhead per waiting message.
@@ -227,7 +227,13 @@ impl Engine {
                 self.note_script_error(index, &faulted.error);
                 match self.state.queues.at(index).config().script_failure {
                     ScriptFailure::Reject if faulted.timed_out => Err(PublishError::ScriptTimedOut),
-                    ScriptFailure::Reject => Err(PublishError::ScriptFailed),
+                    ScriptFailure::Reject => {
+                        if waiting.item.form != Form::Fila {
+                            let replies = &mut self.scripts.deferred_replies;
+                            replies.note_script_error(waiting.pending_item, faulted.error);
+                        }
+                        Err(PublishError::ScriptFailed)
+                    }
                     ScriptFailure::Park => {
                         self.store_unclassified(cx, index, new, faulted, version)
                     }

@@ -201,7 +201,12 @@ impl Engine {
         if queue.hooks.is_none() {
             self.scripts.hooked += 1;
         }
-        queue.hooks.get_or_insert_default().scripts = Arc::new(scripts);
+        let hooks = queue.hooks.get_or_insert_default();
+        let old = core::mem::replace(&mut hooks.scripts, Arc::new(scripts));
+        if old.on_enqueue != hooks.scripts.on_enqueue || old.on_failure != hooks.scripts.on_failure
+        {
+            hooks.last_error = None;
+        }
     }
 
     fn send_job(

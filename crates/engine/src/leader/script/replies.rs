@@ -1,7 +1,9 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
 use crate::leader::Cx;
-use crate::{Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, SettleResult};
+use crate::{
+    Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, ScriptErrors, SettleResult,
+};
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +25,7 @@ struct DeferredReply {
     reply: ReplyTo,
     results: Results,
     sent: Vec<Sent>,
+    script_errors: ScriptErrors,
     /// Undecided items.
     left: u32,
     after: Lsn,
@@ -78,6 +81,7 @@ impl DeferredReplies {
                 reply: new.reply,
                 results: Results::Published(Vec::new()),
                 sent: Vec::new(),
+                script_errors: ScriptErrors::default(),
                 left: 0,
                 after: Lsn::ZERO,
             };
@@ -192,6 +196,13 @@ impl DeferredReplies {
         self.emit_decided(cx, answer);
     }
 
+    /// Keeps the script's error for the sender of a rejected item.
+    pub(crate) fn note_script_error(&mut self, pending_item: PendingItem, error: String) {
+        if let Some(it) = self.at_mut(pending_item) {
+            it.script_errors.push(pending_item.item, error);
+        }
+    }
+
     /// Sets the result of a deferred publish item.
     pub(crate) fn decide_publish(
         &mut self,
@@ -237,6 +248,10 @@ impl DeferredReplies {
             return;
         };
         let token = it.reply.token;
+        if !it.script_errors.is_empty() {
+            let event = Event::Queue(token, QueueEvent::ScriptErrors(it.script_errors));
+            cx.emit(it.reply.conn, it.after, event);
+        }
         let event = match it.results {
             Results::Published(mut results) => {
                 for Sent { item, receivers } in it.sent {

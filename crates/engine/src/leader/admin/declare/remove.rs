@@ -57,7 +57,7 @@ impl Engine {
         if queue.is_dead_letter() {
             let text = self.text_of(index);
             let text = format!(
-                "{text} holds the dead letters of another queue; delete that queue instead"
+                "{text} holds the dead letters of another queue and exists as long as that queue"
             );
             return Err(TopologyError::new(precondition, text));
         }

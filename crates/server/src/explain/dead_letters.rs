@@ -1,0 +1,144 @@
+//! Findings about dead letters: those of a source queue, and those that a queue holds.
+
+use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_engine::{DeadLetterProblem, DeadLetterReason};
+use tanda_text::counted;
+
+use super::{Draft, Facts, text::quoted};
+
+pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
+    let (counts, details) = (&facts.queue.counts, facts.details());
+    let mut findings = Vec::new();
+    if counts.dead_letters_waiting > 0 {
+        let waiting = counted(counts.dead_letters_waiting, "dead letter");
+        findings.push(unsent(facts, &waiting));
+    }
+    findings.extend(dropped(facts));
+    match &details.dead_letter_queue {
+        Some((name, count @ 1..)) => {
+            let count = counted(*count, "message");
+            let cause = format!("The dead-letter queue {} holds {count}.", quoted(name));
+            findings.push(stored(facts, name, cause));
+        }
+        Some(_) => {}
+        None => findings.extend(own(facts)),
+    }
+    findings.extend(sent(facts));
+    findings
+}
+
+/// The dead letters in the explained queue itself.
+pub(super) fn own(facts: &Facts<'_>) -> Option<Finding> {
+    let (details, counts) = (facts.details(), &facts.queue.counts);
+    let has_any = details.is_dead_letter_queue && counts.depth + counts.in_flight > 0;
+    let is_all = has_any && facts.queue.message.is_none();
+    let cause = "The queue holds dead letters.".to_owned();
+    (is_all || details.dead_letter.is_some()).then(|| stored(facts, &facts.queue.name, cause))
+}
+
+/// Dead letters in `queue`. The recorded cause of one of them is appended to `cause`.
+pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Finding {
+    let mut severity = Severity::Warning;
+    if let Some((id, it)) = &facts.details().dead_letter {
+        let source = it.queue.as_deref();
+        let source = source.map(|it| format!(" from queue {}", quoted(it)));
+        // Applications route expired and rejected messages to consumers on purpose.
+        if source.is_some() && facts.queue.counts.active_consumers > 0 {
+            severity = Severity::Info;
+        }
+        let (source, why) = (source.unwrap_or_default(), because(it.reason));
+        cause.push_str(&format!(" Message {id} was dead-lettered{source} {why}."));
+        // An error often quotes the payload.
+        cause.push_str(&match &it.error {
+            Some(error) if facts.visibility.can_read(queue) => {
+                format!(" The last error was {}.", quoted(error))
+            }
+            Some(_) => " Seeing its last error needs permission to consume.".to_owned(),
+            None => String::new(),
+        });
+    }
+    let peek = facts.commands().queue("queue peek", &[queue], "");
+    let redrive = facts.commands().queue("redrive", &[queue], " --dry-run");
+    Draft::new("dead_letters", severity, cause)
+        .object(ObjectKind::Queue, queue)
+        .advice(format!(
+            "{peek} shows each message with its reason. Once the cause is fixed, {redrive} shows \
+             what a redrive would move back."
+        ))
+        .ends("Dead letters stay until they are redriven or consumed.")
+}
+
+/// `held` names messages that wait for the dead-letter exchange.
+pub(super) fn unsent(facts: &Facts<'_>, held: &str) -> Finding {
+    let exchange = facts.details().dead_letter_exchange.as_deref();
+    let exchange = exchange.unwrap_or_default();
+    let cause = format!(
+        "The queue has not yet sent {held} to exchange {}.",
+        quoted(exchange)
+    );
+    let draft = Draft::new("dead_letters_waiting", Severity::Warning, cause);
+    with_problem(
+        draft.object(ObjectKind::Exchange, exchange),
+        facts.queue.dead_letter_problem,
+    )
+    .ends("The broker keeps each dead letter and retries until its target queues accept it.")
+}
+
+fn dropped(facts: &Facts<'_>) -> Option<Finding> {
+    let (count, details) = (facts.queue.counts.dead_letters_dropped, facts.details());
+    let cause = format!(
+        "Since the broker started, {} did not reach every target queue.",
+        counted(count, "dead letter")
+    );
+    let exchange = details.dead_letter_exchange.as_deref().unwrap_or_default();
+    let draft = Draft::new("dead_letters_dropped", Severity::Warning, cause);
+    let finding = with_problem(
+        draft.object(ObjectKind::Exchange, exchange),
+        details.last_dead_letter_drop,
+    )
+    .ends("Those messages are lost, and so are later ones until the cause is fixed.");
+    (count > 0).then_some(finding)
+}
+
+fn with_problem(draft: Draft, problem: Option<DeadLetterProblem>) -> Draft {
+    match problem {
+        Some(problem) => draft.advice(format!("Fix the cause: {}.", problem.advice())),
+        None => draft,
+    }
+}
+
+/// What the queue has sent to its dead-letter exchange.
+fn sent(facts: &Facts<'_>) -> Option<Finding> {
+    let (count, details) = (facts.queue.counts.dead_lettered, facts.details());
+    let exchange = details.dead_letter_exchange.as_deref()?;
+    let cause = format!(
+        "Since the broker started, the queue has sent {} to the dead-letter exchange {}, the last \
+         one {}.",
+        counted(count, "message"),
+        quoted(exchange),
+        because(details.last_dead_letter_reason?)
+    );
+    let bindings = facts.commands().bindings(exchange);
+    let finding = Draft::new("dead_lettered", Severity::Info, cause)
+        .object(ObjectKind::Exchange, exchange)
+        .advice(format!(
+            "{bindings} shows the queues that the exchange can route to."
+        ))
+        .ends("The dead letters stay in the queues that the exchange routed them to.");
+    (count > 0).then_some(finding)
+}
+
+/// A clause about one message, with the reason's code.
+fn because(reason: DeadLetterReason) -> String {
+    let clause = match reason {
+        DeadLetterReason::Rejected => "a consumer rejected it",
+        DeadLetterReason::Expired => "its TTL expired",
+        DeadLetterReason::MaxLength => "the queue was full",
+        DeadLetterReason::DeliveryLimit => "it was requeued too often",
+        DeadLetterReason::MaxAttempts => "its last attempt failed",
+        DeadLetterReason::LeaseExpired => "the lease of its last attempt expired",
+        DeadLetterReason::OnFailure => "the on_failure script decided so",
+        DeadLetterReason::Unclassified => "the on_enqueue script failed on it",
+    };
+    format!("because {clause} ({})", reason.name())
+}

@@ -1,0 +1,171 @@
+//! Findings about one message.
+
+use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_engine::{MessageId, MessageStatus, Millis, manage::consumers::ConsumerStatus};
+use tanda_text::{counted, grouped};
+
+use super::{Draft, Facts, arrivals, consumers, dead_letters, text::quoted, waiting};
+
+/// The message's state, followed by what that state depends on.
+pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Vec<Finding> {
+    let mut findings = vec![state(facts, id, status)];
+    if let MessageStatus::Ready {
+        is_oversized: false,
+        ..
+    } = status
+    {
+        findings.extend(consumers::delivery(facts));
+        findings.extend(consumers::standby(facts));
+    }
+    if !matches!(status, MessageStatus::DeadLettered { .. }) {
+        findings.extend(dead_letters::own(facts));
+    }
+    findings
+}
+
+/// Where a message is.
+pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Finding {
+    let draft = |code: &str, state: &str| {
+        let cause = format!("Message {id} {state}.");
+        Draft::new(code, Severity::Info, cause).object(ObjectKind::Message, id)
+    };
+    match status {
+        MessageStatus::Unknown => draft("message_not_found", "is not in this queue")
+            .ends("It was acknowledged, expired, purged or moved, or was never in this queue."),
+        MessageStatus::Ready {
+            is_oversized: true, ..
+        } => waiting::oversized(format!("Message {id} exceeds"), Some(id)),
+        MessageStatus::Ready {
+            fairness_key,
+            ahead_in_key,
+            keys_in_ring,
+            ..
+        } => draft(
+            "message_ready",
+            &ready(fairness_key, *ahead_in_key, *keys_in_ring),
+        )
+        .ends("It is delivered in its turn, when a consumer can take it."),
+        MessageStatus::Delayed { due_at, attempts } => draft("delayed", &delayed(*attempts))
+            .ends_at(Some(*due_at))
+            .ends(format!("It is due {}.", facts.when(*due_at))),
+        MessageStatus::Throttled {
+            throttle, bucket, ..
+        } => waiting::throttled(facts, &format!("message {id}"), throttle, bucket),
+        MessageStatus::Behind { head, head_place } => {
+            let group = facts.details().groups.iter().find(|it| it.head == *head);
+            let head = state(facts, *head, head_place);
+            waiting::behind(facts, &format!("message {id}"), group, head)
+        }
+        MessageStatus::Leased {
+            expires_at,
+            attempts,
+            consumer,
+        } => leased(facts, id, *expires_at, *attempts, *consumer),
+        MessageStatus::Parked {
+            tries,
+            error,
+            next_try_at,
+            ..
+        } => {
+            let tries = counted((*tries).into(), "time");
+            let cause = format!("Message {id} is parked: on_enqueue failed on it {tries}.");
+            parked(facts, &cause, error.as_deref(), *next_try_at)
+        }
+        MessageStatus::Stopped {
+            first_unclassified,
+            place,
+        } => {
+            let mut first = state(facts, *first_unclassified, place);
+            let own = "waits behind a parked message, whose ordering group is unknown";
+            first.cause = format!("Message {id} {own}. {}", first.cause);
+            first
+        }
+        MessageStatus::Deciding { attempts } => {
+            let attempts = counted((*attempts).into(), "time");
+            draft("script_deciding", &format!("has failed {attempts}"))
+                .ends("The on_failure script is deciding whether to retry or dead-letter it.")
+        }
+        MessageStatus::Redriving => draft("redrive", "is held by a redrive")
+            .ends("It is moved or released before the redrive ends."),
+        MessageStatus::DeadLettering { reason } => {
+            dead_letters::unsent(facts, &format!("message {id} ({reason})"))
+        }
+        MessageStatus::DeadLettered { queue } => {
+            let cause = format!(
+                "Message {id} is in the dead-letter queue {}.",
+                quoted(queue)
+            );
+            dead_letters::stored(facts, queue, cause)
+        }
+    }
+}
+
+fn ready(fairness_key: &str, ahead: u64, keys: u64) -> String {
+    let lane = match fairness_key {
+        "" => "without a fairness key".to_owned(),
+        key => format!("of fairness key {}", quoted(key)),
+    };
+    let turns = match keys {
+        0 | 1 => String::new(),
+        keys => format!("; {} fairness keys take turns", grouped(keys)),
+    };
+    format!(
+        "is ready, behind {} {lane}{turns}",
+        counted(ahead, "message")
+    )
+}
+
+fn delayed(attempts: u32) -> String {
+    match attempts {
+        0 => "was published with a delay".to_owned(),
+        _ => format!(
+            "has failed {} and waits for its retry",
+            counted(attempts.into(), "time")
+        ),
+    }
+}
+
+fn leased(
+    facts: &Facts<'_>,
+    id: MessageId,
+    expires_at: Option<Millis>,
+    attempt: u32,
+    holder: Option<u64>,
+) -> Finding {
+    let mut described = facts.details().consumers.iter();
+    let holder = described.find(|it| Some(it.number) == holder);
+    let name = match holder.map(|it| (it.status, consumers::identity(facts, it))) {
+        None => "a consumer that has unsubscribed or disconnected".to_owned(),
+        Some((ConsumerStatus::Fetching, name)) => format!("a client that fetched it, {name}"),
+        Some((ConsumerStatus::Cancelled, name)) => format!("the cancelled consumer {name}"),
+        Some((_, name)) => format!("consumer {name}"),
+    };
+    let ends = match expires_at {
+        Some(at) => format!(
+            "The lease ends {}, unless it is settled or extended.",
+            facts.when(at)
+        ),
+        None => format!(
+            "The message stays there until the consumer settles it or disconnects.{}",
+            holder
+                .map(|it| consumers::ack_timeout(facts, it))
+                .unwrap_or_default()
+        ),
+    };
+    let cause = format!("Message {id} is in flight to {name}, on attempt {attempt}.");
+    let draft = Draft::new("in_flight", Severity::Info, cause).ends_at(expires_at);
+    match holder {
+        Some(holder) => draft.object(ObjectKind::Consumer, &holder.tag).ends(ends),
+        None => draft.object(ObjectKind::Message, id).ends(ends),
+    }
+}
+
+fn parked(facts: &Facts<'_>, cause: &str, error: Option<&str>, next: Option<Millis>) -> Finding {
+    let also = next.map(|at| format!(" {}, and", facts.when(at)));
+    let also = also.unwrap_or_default();
+    arrivals::parked(facts, cause, error)
+        .ends_at(next)
+        .ends(format!(
+            "The broker tries again{also} when the script changes."
+        ))
+}

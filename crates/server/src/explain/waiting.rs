@@ -1,0 +1,176 @@
+//! Findings about messages that are not ready, or that no consumer can receive.
+
+use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_engine::{BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit};
+use tanda_text::{counted, durations::exact, grouped};
+
+use super::{Draft, Facts, message, text::quoted};
+
+pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
+    let (queue, details) = (facts.queue, facts.details());
+    let mut findings = Vec::new();
+    if let Some(at) = details.unreadable_page_retry_at {
+        let cause = "The broker cannot read a part of the backlog from the disk.";
+        let finding = Draft::new("backlog_unreadable", Severity::Critical, cause)
+            .advice("Check the disk. The broker's log has the error.")
+            .ends_at(Some(at))
+            .ends(format!("The broker tries again {}.", facts.when(at)));
+        findings.push(finding);
+    }
+    if queue.oversized > 0 {
+        let verb = if queue.oversized == 1 {
+            "exceeds"
+        } else {
+            "exceed"
+        };
+        let subject = format!("{} {verb}", counted(queue.oversized, "message"));
+        findings.push(oversized(subject, queue.first_oversized));
+    }
+    findings.extend(throttles(facts));
+    findings.extend(groups(facts));
+    if let Some(due) = queue.next_due_at {
+        let delayed = counted(queue.counts.delayed, "message");
+        let cause = format!("A publisher's delay or a retry backoff holds back {delayed}.");
+        let draft = Draft::new("delayed", Severity::Info, cause).ends_at(Some(due));
+        findings.push(draft.ends(format!("The next one is due {}.", facts.when(due))));
+    }
+    findings
+}
+
+/// `start` is the subject and the verb of the sentence.
+pub(super) fn oversized(start: String, first: Option<MessageId>) -> Finding {
+    let cause = start + " the frame size of every consumer.";
+    let mut draft = Draft::new("oversized", Severity::Warning, cause);
+    if let Some(id) = first {
+        draft = draft.object(ObjectKind::Message, id);
+    }
+    let advice = first
+        .map(|id| format!(" for message {id}"))
+        .unwrap_or_default();
+    draft
+        .advice(format!(
+            "Connect a consumer with a larger frame size, or a Fila consumer{advice}."
+        ))
+        .ends("Other messages are delivered meanwhile, and no attempt is used.")
+}
+
+fn throttles(facts: &Facts<'_>) -> Vec<Finding> {
+    let buckets = facts.details().buckets.iter();
+    let describe = |(throttle, bucket): &(String, BucketStats)| {
+        throttled(facts, &counted(bucket.waiting, "message"), throttle, bucket)
+    };
+    let mut findings: Vec<_> = buckets.clone().map(describe).collect();
+    let named: u64 = buckets.map(|(_, bucket)| bucket.waiting).sum();
+    if let rest @ 1.. = facts.queue.counts.throttled.saturating_sub(named) {
+        let cause = format!(
+            "Throttles hold back {} in other buckets.",
+            counted(rest, "message")
+        );
+        let finding = Draft::new("throttled", Severity::Info, cause)
+            .ends("Each message is delivered when its bucket has capacity.");
+        findings.push(finding);
+    }
+    findings
+}
+
+/// `held` names the messages that wait for `bucket`.
+pub(super) fn throttled(
+    facts: &Facts<'_>,
+    held: &str,
+    name: &str,
+    bucket: &BucketStats,
+) -> Finding {
+    let limit = |it: &ThrottleLimit| format!("{} in {}", it.max_deliveries, exact(it.window_ms));
+    let summary = facts.queue.throttles.iter().find(|it| it.name == name);
+    let limits = summary.map_or(&[][..], |it| &it.limits);
+    let limits = limits.iter().map(limit).collect::<Vec<_>>().join(" and ");
+    let limits = summary
+        .map(|_| format!(" (at most {limits})"))
+        .unwrap_or_default();
+    let parts = summary.map_or(&[][..], |it| &it.key).iter();
+    let values = bucket.values.iter().map(|it| Some(it.as_str()));
+    let place = match key(parts.zip(values)) {
+        _ if bucket.shared => " in the bucket for messages without its key".to_owned(),
+        key if key.is_empty() => key,
+        key => format!(" in the bucket for {key}"),
+    };
+    let cause = format!(
+        "Throttle {}{limits} holds back {held}{place}.",
+        quoted(name)
+    );
+    let at = bucket.next_room_at;
+    Draft::new("throttled", Severity::Info, cause)
+        .object(ObjectKind::Throttle, name)
+        .ends_at(Some(at))
+        .ends(format!("The bucket has capacity {}.", facts.when(at)))
+}
+
+fn groups(facts: &Facts<'_>) -> Vec<Finding> {
+    let groups = &facts.details().groups;
+    let describe = |it: &HeldGroup| {
+        let head = message::state(facts, it.head, &it.head_status);
+        behind(facts, &counted(it.waiting, "message"), Some(it), head)
+    };
+    let mut findings: Vec<_> = groups.iter().map(describe).collect();
+    let named: u64 = groups.iter().map(|it| it.waiting).sum();
+    if let rest @ 1.. = facts.queue.counts.behind.saturating_sub(named) {
+        let all = grouped(facts.queue.groups_held);
+        let rest = counted(rest, "more message");
+        let cause = format!("The rest of the {all} waiting ordering groups hold back {rest}.");
+        let finding = Draft::new("ordering_group", Severity::Info, cause)
+            .ends("Each group advances when its first message is acknowledged or dead-lettered.");
+        findings.push(finding);
+    }
+    findings
+}
+
+/// `held` names the messages that wait in `group`, and `head` is the state of its first message.
+pub(super) fn behind(
+    facts: &Facts<'_>,
+    held: &str,
+    group: Option<&HeldGroup>,
+    head: Finding,
+) -> Finding {
+    // The values of headers and attributes are message content.
+    let can_read = facts.visibility.can_read(&facts.queue.name);
+    let parts = group.map_or(&[][..], |it| &it.key).iter();
+    let name = key(parts.map(|(part, value)| {
+        let is_shown = can_read || part.kind == KeyKind::FairnessKey;
+        (part, value.as_deref().filter(|_| is_shown))
+    }));
+    let (subject, name) = match name.as_str() {
+        "" => (
+            "The order of the queue".to_owned(),
+            facts.queue.name.clone(),
+        ),
+        _ => (format!("The ordering group with {name}"), name),
+    };
+    let cause = format!(
+        "{subject} holds back {held} behind its first. {}",
+        head.cause
+    );
+    let ends = "The group advances when its first message is acknowledged or dead-lettered.";
+    let finding = Draft::new("ordering_group", head.severity, cause)
+        .object(ObjectKind::OrderingGroup, name)
+        .ends(format!("{ends} {}", head.ends));
+    Finding {
+        ends_at_ms: head.ends_at_ms,
+        advice: head.advice,
+        ..finding
+    }
+}
+
+/// `header "account" = "a1"` for each part.
+fn key<'a>(parts: impl Iterator<Item = (&'a KeyPart, Option<&'a str>)>) -> String {
+    let parts = parts.map(|(part, value)| {
+        let name = match part.kind {
+            KeyKind::Header => format!("header {}", quoted(&part.name)),
+            KeyKind::Attribute => format!("attribute {}", quoted(&part.name)),
+            KeyKind::FairnessKey => "fairness key".to_owned(),
+            KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders => "key".to_owned(),
+        };
+        let value = value.map_or_else(|| "(not shown)".to_owned(), quoted);
+        format!("{name} = {value}")
+    });
+    parts.collect::<Vec<_>>().join(", ")
+}
