@@ -11,6 +11,7 @@
 //! ratchet.txt ──> Ratchet ────────────┘
 //! ```
 
+pub mod advice;
 pub mod conformance;
 pub mod docs;
 pub mod folders;

@@ -7,7 +7,7 @@ use tanda_tidy::conformance::{self, Conformance};
 use tanda_tidy::ratchet::{RATCHET_PATH, Ratchet};
 use tanda_tidy::tree::{self, SourceFile};
 use tanda_tidy::workspace::{self, Package};
-use tanda_tidy::{Finding, docs, folders, layers, manifest, modules, sizes, words};
+use tanda_tidy::{Finding, advice, docs, folders, layers, manifest, modules, sizes, words};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -104,6 +104,11 @@ fn nothing_is_left_over() {
 #[test]
 fn documents_do_not_advertise() {
     assert_none(&words::advertising(&files()));
+}
+
+#[test]
+fn no_advice_destroys_messages() {
+    assert_none(&advice::destructive(&files()));
 }
 
 #[test]
