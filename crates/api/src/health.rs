@@ -14,10 +14,22 @@ pub struct Health {
     pub ready: bool,
     /// The resources that are low: `memory`, `disk`.
     pub alarms: Vec<String>,
+    /// What is wrong and what to do, the most severe first.
+    pub alerts: Vec<Alert>,
     /// Why the write-ahead log failed or storage is full.
     pub cause: Option<String>,
     pub uptime_ms: u64,
     pub version: String,
+}
+
+/// The texts are sentences, with options and commands between backticks.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Alert {
+    /// `log`, `disk`, `memory` or `file_descriptors`.
+    pub resource: String,
+    pub cause: String,
+    pub advice: String,
 }
 
 string_enum! {
@@ -57,10 +69,22 @@ pub enum CheckDetails {
         missing: String,
         protocols: Vec<String>,
     },
+    Expiring {
+        expired: Vec<ExpiringCertificate>,
+    },
     VhostsDown {
         #[serde(rename = "virtual-hosts")]
         vhosts: Vec<String>,
     },
+}
+
+/// A TLS listener whose certificate expires soon.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ExpiringCertificate {
+    #[serde(flatten)]
+    pub listener: crate::overview::Listener,
+    /// In RFC 3339.
+    pub certfile_expires_on: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -50,6 +50,7 @@ pub mod health;
 pub mod key;
 pub mod message;
 pub mod node;
+pub mod overview;
 pub mod policy;
 pub mod queue;
 pub mod rabbit_queue;

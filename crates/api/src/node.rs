@@ -1,5 +1,7 @@
 //! Metrics of the node. Counters start at zero with the process.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -154,47 +156,6 @@ pub struct Limits {
     pub waiting_bytes: u64,
 }
 
-/// `GET /api/overview`. Totals cover the objects that the caller may access.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Overview {
-    pub product_name: String,
-    pub product_version: String,
-    pub cluster_name: String,
-    pub node: String,
-    pub object_totals: ObjectTotals,
-    pub queue_totals: QueueTotals,
-    /// Only for a caller who may monitor the whole broker.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub listeners: Option<Vec<Listener>>,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct ObjectTotals {
-    pub exchanges: u64,
-    pub queues: u64,
-    pub consumers: u64,
-    /// Only for a caller who may monitor the whole broker.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub connections: Option<usize>,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct QueueTotals {
-    pub messages: u64,
-    pub messages_ready: u64,
-    pub messages_unacknowledged: u64,
-}
-
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Listener {
-    pub node: String,
-    pub protocol: String,
-    pub ip_address: String,
-    pub port: u16,
-}
-
 /// `GET /api/nodes/{name}`. Sizes are in bytes.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Node {
@@ -204,6 +165,9 @@ pub struct Node {
     pub kind: String,
     /// False once the write-ahead log has failed.
     pub running: bool,
+    /// The broker is shutting down.
+    pub being_drained: bool,
+    pub rabbitmq_version: String,
     /// In milliseconds.
     pub uptime: u64,
     pub os_pid: String,
@@ -214,6 +178,55 @@ pub struct Node {
     pub disk_free: Option<u64>,
     pub disk_free_limit: u64,
     pub disk_free_alarm: bool,
+    pub fd_used: Option<usize>,
+    pub fd_total: u32,
+    /// Connections of all protocols, HTTP included.
+    pub sockets_used: usize,
+    pub sockets_total: usize,
+    /// The same as `sockets_used`: each connection is one task.
+    pub proc_used: usize,
+    pub proc_total: usize,
+    /// Tasks that wait for any thread.
+    pub run_queue: usize,
+    pub processors: usize,
+    /// Always `basic`.
+    pub rates_mode: String,
+    /// RabbitMQ's plugins whose features are built in.
+    pub enabled_plugins: Vec<String>,
     /// Always empty.
     pub partitions: Vec<String>,
+}
+
+/// `GET /api/nodes/{name}/memory`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct NodeMemory {
+    pub memory: MemoryBreakdown,
+}
+
+/// Bytes, under the nearest of RabbitMQ's names.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct MemoryBreakdown {
+    /// Queues, keys and topology.
+    pub queue_procs: u64,
+    /// The cache of the log.
+    pub binary: u64,
+    /// Scripts.
+    pub other_proc: u64,
+    /// The rest of the resident memory.
+    pub other_system: u64,
+    /// Always `rss`.
+    pub strategy: String,
+    pub total: MemoryTotals,
+    /// RabbitMQ's other parts, all 0.
+    #[serde(flatten)]
+    pub unused: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct MemoryTotals {
+    /// What counts against `memory.limit`.
+    pub erlang: u64,
+    pub rss: u64,
+    /// The same as `rss`.
+    pub allocated: u64,
 }

@@ -158,6 +158,8 @@ pub struct Stats {
     /// Quantum of the deficit round robin.
     pub quantum: u32,
     pub fairness_keys: Vec<FairnessKey>,
+    /// Keys that `top` left out.
+    pub fairness_keys_omitted: u64,
     pub throttles: Vec<Throttle>,
 }
 
@@ -167,9 +169,16 @@ pub struct FairnessKey {
     /// Empty for messages without a fairness key.
     pub key: String,
     pub pending: u64,
+    /// 0 for a key without pending messages.
     pub weight: u32,
     /// What remains of the key's turn.
     pub deficit: i64,
+    /// Deliveries since the key became one of the queue's 200 counted keys.
+    pub delivered: u64,
+    /// Deliveries per second.
+    pub delivery_rate: f64,
+    /// The key's part of the queue's recent deliveries, 0 to 1.
+    pub share: f64,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

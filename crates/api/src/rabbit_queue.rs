@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::rates::{MessageStats, Rate};
+use crate::{
+    connection::Consumer,
+    rates::{MessageStats, Rate},
+};
 
 /// `GET /api/queues/{vhost}/{name}`, and an item of `GET /api/queues`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -50,6 +53,9 @@ pub struct Queue {
     /// How long ago the oldest ready message was enqueued.
     pub oldest_message_age_ms: Option<u64>,
     pub consumers: u32,
+    /// Only for a single queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer_details: Option<Vec<Consumer>>,
     /// The share of recent time, 0 to 1, in which a consumer could take a message.
     pub consumer_utilisation: f64,
     /// The same as `consumer_utilisation`.

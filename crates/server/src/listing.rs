@@ -2,13 +2,11 @@
 //! management API.
 
 use tanda_api::{
-    rabbit_queue::Queue,
     topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
 };
 use tanda_engine::{
-    BindingInfo, Destination, ExchangeInfo, QueueInfo, QueueKind, User, VhostId, VhostInfo,
-    admin_call,
+    BindingInfo, Destination, ExchangeInfo, QueueInfo, User, VhostId, VhostInfo, admin_call,
 };
 
 use crate::{
@@ -75,30 +73,6 @@ pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
         destination_type: kind,
         routing_key: it.key.clone(),
         arguments: arguments_json(&it.args),
-    }
-}
-
-/// A queue, as it appears in lists. `messages` is the total: messages that are delayed, behind
-/// their ordering group or throttled are neither ready nor unacknowledged.
-pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
-    let kind = match it.kind {
-        QueueKind::Classic => "classic",
-        QueueKind::Quorum => "quorum",
-    };
-    Queue {
-        name: it.name.clone(),
-        vhost: vhost.to_owned(),
-        kind: kind.to_owned(),
-        durable: it.durable,
-        auto_delete: it.auto_delete,
-        exclusive: it.exclusive,
-        arguments: arguments_json(&it.args),
-        messages: it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting,
-        messages_ready: it.counts.ready,
-        messages_unacknowledged: it.counts.in_flight,
-        message_bytes: it.counts.bytes,
-        consumers: it.counts.active_consumers,
-        ..Queue::default()
     }
 }
 

@@ -250,6 +250,7 @@ impl Server {
             connection_limit: Arc::clone(&connections),
         });
         let (shard, stop) = (self.shard.clone(), self.stop.subscribe());
+        let certificates = self.certificates.clone();
         let api_state = |connection_limit, listeners| http::ApiState {
             principals: shard.principals(),
             authenticator,
@@ -267,6 +268,9 @@ impl Server {
             listeners,
             stop,
             disk,
+            certificates,
+            census: http::Census::default(),
+            history: Arc::default(),
         };
         self.open_http(&config, http, api_state, over_web);
     }
@@ -289,6 +293,7 @@ impl Server {
         let all = self.addresses.iter().copied().chain(http);
         let listeners = all.map(|(name, addr)| http::Listener { name, addr });
         let state = api_state(connection_limit.clone(), listeners.collect());
+        self.helpers.spawn(http::History::record(&state));
         let http = Arc::new(http::Server::new(state, fire));
         for (socket, connection_limit) in sockets.into_iter().flatten().zip(connection_limit) {
             let connection_limit =

@@ -1,6 +1,7 @@
 //! The HTTP monitoring endpoints, and queues in any virtual host.
 
 pub(crate) mod blocked;
+mod statistics;
 
 use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};
@@ -54,8 +55,8 @@ fn the_overview_counts_objects_and_messages() {
     assert!(it["object_totals"]["connections"].as_u64().unwrap() >= 1);
     // Six are predeclared in each virtual host.
     assert_eq!(it["object_totals"]["exchanges"], 12);
-    let totals = json!({"messages": 2, "messages_ready": 2, "messages_unacknowledged": 0});
-    assert_eq!(it["queue_totals"], totals);
+    let totals = ["messages", "messages_ready", "messages_unacknowledged"];
+    assert_eq!(totals.map(|name| &it["queue_totals"][name]), [2, 2, 0]);
     let port = server.address("amqp").port();
     let amqp = json!({
         "node": "tanda", "protocol": "amqp", "ip_address": "127.0.0.1", "port": port,
@@ -160,7 +161,10 @@ fn queues_of_one_name_in_two_virtual_hosts_are_separate() {
     assert_eq!((status, &one["vhost"]), (200, &json!("dev")));
     assert_eq!(one["arguments"], json!({"x-max-length": 7}));
     let listed = server.get("/api/queues/dev").1;
-    assert_eq!(listed[0], one);
+    assert_eq!(
+        (&listed[0]["name"], &listed[0]["arguments"]),
+        (&one["name"], &one["arguments"])
+    );
     let (status, purged) = server.post("/api/tanda/vhosts/dev/queues/jobs/purge");
     assert_eq!((status, &purged["purged"]), (200, &json!(0)));
     assert_eq!(delete(&server, "/api/queues/dev/jobs?if-unused=maybe"), 400);

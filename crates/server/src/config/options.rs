@@ -323,6 +323,11 @@ options! {
     /// closed. 0s disables the timeout.
     limits_ack_timeout: Duration = "limits.ack_timeout", "30m", "0s" ..= "365d";
 
+    /// Maximum queues with their own series in `/metrics`: half the longest, half the busiest.
+    metrics_queues_max: u32 = "metrics.queues_max", "500", "0" ..= "10000";
+    /// Maximum fairness keys per queue with their own series in `/metrics`.
+    metrics_keys_max: u32 = "metrics.keys_max", "10", "0" ..= "200";
+
     /// CPU time limit for loading a queue's script and for each call.
     script_time_limit: Duration = "script.time_limit", "10ms", "1ms" ..= "1s";
     /// Memory limit per script for its data, the message and garbage, on top of a fixed 0.6 MiB.

@@ -8,11 +8,19 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use tanda_api::health::{Alarm, Check, CheckDetails, Status};
+use tanda_api::health::{Alarm, Check, CheckDetails, ExpiringCertificate, Status};
 
 use super::{
-    ApiState, auth::AuthContext, body::Json, overview::NODE, pagination::bad_query,
-    problem::Problem, routes::Routes,
+    ApiState,
+    auth::AuthContext,
+    body::Json,
+    nodes,
+    overview::{NODE, listener},
+    pagination::bad_query,
+    problem::Problem,
+    queue_list::timestamp,
+    routes::Routes,
+    vhosts,
 };
 use crate::listing;
 
@@ -60,6 +68,30 @@ pub(super) fn routes(routes: &mut Routes) {
         )
         .error_object()
         .returns::<Check>();
+    let expiration = path("certificate-expiration/{within}/{unit}");
+    routes
+        .get(
+            &expiration,
+            "Check the TLS certificate",
+            certificate_expiration,
+        )
+        .returns::<Check>();
+    for path in ["/api/healthchecks/node", "/api/healthchecks/node/{name}"] {
+        routes.get(path, "Check the node", node).returns::<Check>();
+    }
+    routes
+        .get(
+            "/api/aliveness-test/{vhost}",
+            "Check that the broker responds",
+            aliveness,
+        )
+        .error_object()
+        .returns::<Check>();
+}
+
+/// As in RabbitMQ, every management tag may run the checks.
+fn authorize(auth: &AuthContext) -> Result<(), Problem> {
+    auth.check(auth.principal.can_manage(), "health check", "")
 }
 
 fn ok(reason: Option<&str>, details: Option<CheckDetails>) -> Response {
@@ -82,7 +114,7 @@ fn failed(reason: &str, details: CheckDetails) -> Response {
 
 /// With a single node, local and cluster-wide alarms are the same.
 async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
-    auth.require_monitoring("health check")?;
+    authorize(&auth)?;
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let mut resources = snapshot.alarms.names();
     if snapshot.failed.is_some() {
@@ -105,7 +137,7 @@ async fn port_listener(
     auth: AuthContext,
     Path(port): Path<String>,
 ) -> Checked {
-    auth.require_monitoring("health check")?;
+    authorize(&auth)?;
     let Ok(port) = port.parse::<u16>() else {
         return Err(bad_query(format!("{port:?} is not a port number")));
     };
@@ -125,7 +157,7 @@ async fn protocol_listener(
     auth: AuthContext,
     Path(protocol): Path<String>,
 ) -> Checked {
-    auth.require_monitoring("health check")?;
+    authorize(&auth)?;
     let wanted = match protocol.to_lowercase().as_str() {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" => "amqp".to_owned(),
         "amqps" | "amqp091s" => "amqp/ssl".to_owned(),
@@ -144,18 +176,102 @@ async fn protocol_listener(
 
 /// One shard serves all virtual hosts, so they are up if it responds.
 async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
-    auth.require_monitoring("health check")?;
+    authorize(&auth)?;
     let vhosts = listing::vhosts(&state.admin).await?;
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     if snapshot.failed.is_none() {
         return Ok(ok(None, None));
     }
-    let vhosts = vhosts.into_iter().map(|it| it.name).collect();
+    let names = vhosts.into_iter().map(|it| it.name);
+    let vhosts = names
+        .filter(|it| auth.principal.can_see_vhost(it))
+        .collect();
     let more = CheckDetails::VhostsDown { vhosts };
     Ok(failed("Some virtual hosts are down", more))
 }
 
 async fn quorum_critical(auth: AuthContext) -> Checked {
-    auth.require_monitoring("health check")?;
+    authorize(&auth)?;
     Ok(ok(Some("single node cluster"), None))
+}
+
+async fn certificate_expiration(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path((within, unit)): Path<(String, String)>,
+) -> Checked {
+    const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+    authorize(&auth)?;
+    let Ok(within) = within.parse::<u16>() else {
+        return Err(bad_query(format!(
+            "{within:?} is not a number from 0 to 65535"
+        )));
+    };
+    let days = match unit.as_str() {
+        "days" => 1,
+        "weeks" => 7,
+        "months" => 30,
+        "years" => 365,
+        _ => {
+            return Err(bad_query(format!(
+                "{unit:?} is not days, weeks, months or years"
+            )));
+        }
+    };
+    let deadline = state
+        .clock
+        .now()
+        .after_ms(u64::from(within) * days * DAY_MS);
+    let expires_at = state.certificates.as_ref().map(|it| it.expires_at());
+    let Some(expires_at) = expires_at.filter(|at| *at < deadline) else {
+        return Ok(ok(None, None));
+    };
+    let with_tls = state
+        .listeners
+        .iter()
+        .filter(|it| it.name.ends_with(" tls"));
+    let expired = with_tls.map(|it| ExpiringCertificate {
+        listener: listener(it),
+        certfile_expires_on: vec![timestamp(expires_at)],
+    });
+    let expired = expired.collect();
+    Ok(failed(
+        "Certificates expiring",
+        CheckDetails::Expiring { expired },
+    ))
+}
+
+/// RabbitMQ's older check, which reports a failure with status 200.
+async fn node(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    name: Option<Path<String>>,
+) -> Checked {
+    authorize(&auth)?;
+    let name = name.as_ref().map_or(NODE, |it| &it.0);
+    let alerts = super::alerts::of(&nodes::status_of(&state, name).await?);
+    let reason = alerts.into_iter().next().map(|it| it.cause);
+    let status = reason.as_ref().map_or(Status::Ok, |_| Status::Failed);
+    let details = None;
+    Ok(Json(Check {
+        status,
+        reason,
+        details,
+    })
+    .into_response())
+}
+
+/// Checks that the virtual host exists and that the broker responds, which includes waiting for the
+/// disk.
+async fn aliveness(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    vhost: Path<String>,
+) -> Checked {
+    vhosts::visible(&state, &auth, Some(vhost), "aliveness-test").await?;
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    if snapshot.failed.is_some() {
+        return Err(Problem::storage_failed());
+    }
+    Ok(ok(None, None))
 }

@@ -36,6 +36,7 @@ pub(super) fn health(state: &ApiState, snapshot: &ShardStatus) -> Health {
         status,
         warnings: warning.into_iter().collect(),
         ready: snapshot.failed.is_none(),
+        alerts: super::alerts::of(snapshot),
         alarms: snapshot
             .alarms
             .names()
@@ -305,10 +306,12 @@ pub(super) fn stats(stats: &QueueStats) -> queue::Stats {
         pending: it.pending,
         weight: it.weight,
         deficit: it.deficit,
+        ..queue::FairnessKey::default()
     };
     queue::Stats {
         counts: counts(&stats.counts),
         quantum: stats.quantum,
+        fairness_keys_omitted: 0,
         fairness_keys: stats.keys.iter().map(key).collect(),
         throttles: stats.throttles.iter().map(throttle).collect(),
     }

@@ -5,24 +5,30 @@
 //! FireMQ connections.
 
 mod activity;
+mod alerts;
 mod api;
 mod auth;
 mod backup;
 mod body;
 mod broker;
+mod census;
 mod connections;
 mod cookie;
 mod definitions;
 mod explain;
+mod fairness;
 mod fire;
 mod guard;
 mod health_checks;
+mod history;
 mod json;
 mod keys;
 mod limits;
 mod login;
 mod message_state;
 mod messages;
+mod metrics;
+mod nodes;
 mod openapi;
 mod overview;
 mod pagination;
@@ -45,7 +51,9 @@ mod ui;
 mod users;
 mod vhosts;
 
+pub(crate) use census::Census;
 pub(crate) use fire::Fire;
+pub(crate) use history::History;
 pub(crate) use json::config as queue_config;
 pub(crate) use serve::Server;
 pub(crate) use sessions::Sessions;
@@ -65,6 +73,7 @@ use crate::{
     disk::RealDisk,
     registry::Registry,
     shard::Shard,
+    tls::Certificates,
     users::{Authenticator, Principals},
 };
 
@@ -94,6 +103,9 @@ pub(crate) struct ApiState {
     pub(crate) stop: watch::Receiver<bool>,
     /// The log's directory.
     pub(crate) disk: Arc<RealDisk>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) census: Census,
+    pub(crate) history: Arc<History>,
 }
 
 /// An open listener and its address.

@@ -1,98 +1,165 @@
-//! Overview and node endpoints, with the fields of RabbitMQ's management API that apply to Tanda.
-//! Documented in `docs/http-api.md`.
+//! The overview of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
-use axum::{
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::extract::State;
 use tanda_api::{
-    health::{Check, Status},
-    node::{self, Node, ObjectTotals, Overview, QueueTotals},
+    overview::{self, Context, ExchangeType, ObjectTotals, Overview, QueueTotals},
+    rates::{ChurnRates, MessageStats, Rate},
 };
-use tanda_wal::Disk;
-use tokio::task::spawn_blocking;
+use tanda_engine::{
+    VhostInfo,
+    manage::monitor::{BrokerReadings, Depths, ReadBroker, Readings},
+};
 
 use super::{
-    ApiState, Listener, auth::AuthContext, body::Json, problem::Problem, routes::Routes,
-    users::no_vhost,
+    ApiState, Listener, auth::AuthContext, body::Json, census, parameters, principal::Principal,
+    problem::Problem, queue_list::message_stats, routes::Routes,
 };
-use crate::{listing, platform};
+use crate::{definitions::RABBITMQ_VERSION, listing, registry::Totals};
 
 /// The name of the only node.
 pub(super) const NODE: &str = "tanda";
 
-type Answer<T> = Result<Json<T>, Problem>;
+const EXCHANGE_TYPES: [&str; 7] = [
+    "direct",
+    "fanout",
+    "headers",
+    "topic",
+    "x-consistent-hash",
+    "x-delayed-message",
+    "x-local-random",
+];
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
-        .get("/api/overview", "Show broker totals", overview)
-        .error_object();
-    routes.get("/api/nodes", "List nodes", nodes).error_object();
-    routes
-        .get("/api/nodes/{name}", "Show a node", node)
-        .error_object();
-    routes
-        .get(
-            "/api/aliveness-test/{vhost}",
-            "Check that the broker responds",
-            aliveness,
-        )
+        .get("/api/overview", "Show broker totals", show)
         .error_object();
 }
 
-/// Totals over the objects that the caller can access.
-#[derive(Default)]
-struct Totals {
-    objects: ObjectTotals,
-    messages: QueueTotals,
-}
-
-async fn totals(state: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> {
-    let mut totals = Totals::default();
-    for vhost in listing::vhosts(&state.admin).await? {
-        for queue in listing::queues(&state.admin, vhost.id).await? {
-            if !auth.principal.has_any_permission(&vhost.name, &queue.name) {
-                continue;
-            }
-            let counts = &queue.counts;
-            totals.objects.queues += 1;
-            totals.objects.consumers += u64::from(counts.active_consumers);
-            totals.messages.messages +=
-                counts.depth + counts.in_flight + counts.dead_letters_waiting;
-            totals.messages.messages_ready += counts.ready;
-            totals.messages.messages_unacknowledged += counts.in_flight;
-        }
-        let exchanges = listing::exchanges(&state.admin, vhost.id).await?;
-        let permitted = exchanges
-            .iter()
-            .filter(|it| auth.principal.has_any_permission(&vhost.name, &it.name));
-        totals.objects.exchanges += permitted.count() as u64;
-    }
-    Ok(totals)
-}
-
-async fn overview(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Overview> {
-    let totals = totals(&state, &auth).await?;
-    let sees_all = auth.principal.can_monitor();
-    let listeners = || state.listeners.iter().map(listener).collect();
+async fn show(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+) -> Result<Json<Overview>, Problem> {
+    let principal = &auth.principal;
+    let mut vhosts = listing::vhosts(&state.admin).await?;
+    vhosts.retain(|it| principal.can_see_vhost(&it.name));
+    let exchanges = count_exchanges(&state, principal, &vhosts).await?;
+    let broker = state.admin.ask(ReadBroker {}).await?;
+    let (depths, message_stats) = if census::sees_all_queues(principal) {
+        (census::sum(&state.admin).await?, broker_stats(&broker))
+    } else {
+        visible_totals(&state, principal, vhosts).await?
+    };
+    let totals = principal.can_monitor().then(|| state.registry.totals());
+    let listeners = || state.listeners.iter();
     Ok(Json(Overview {
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
-        cluster_name: NODE.to_owned(),
+        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
+        management_version: RABBITMQ_VERSION.to_owned(),
+        erlang_version: String::new(),
+        erlang_full_version: String::new(),
+        cluster_name: parameters::cluster_name(&state).await?,
         node: NODE.to_owned(),
+        rates_mode: "basic".to_owned(),
+        statistics_db_event_queue: 0,
+        exchange_types: EXCHANGE_TYPES.into_iter().map(exchange_type).collect(),
         object_totals: ObjectTotals {
-            connections: sees_all.then(|| state.fila.now()),
-            ..totals.objects
+            exchanges,
+            queues: depths.queues,
+            consumers: depths.consumers,
+            connections: totals.map(|_| state.fila.now()),
+            channels: totals.map(|it| it.channels),
         },
-        queue_totals: totals.messages,
-        listeners: sees_all.then(listeners),
+        queue_totals: queue_totals(&depths),
+        message_stats,
+        churn_rates: totals.map(|it| churn(&state, &it, &broker)),
+        listeners: totals.map(|_| listeners().map(listener).collect()),
+        contexts: totals.map(|_| listeners().filter_map(context).collect()),
     }))
 }
 
-fn listener(it: &Listener) -> node::Listener {
-    node::Listener {
+async fn count_exchanges(
+    state: &ApiState,
+    principal: &Principal,
+    vhosts: &[VhostInfo],
+) -> Result<u64, Problem> {
+    let mut count = 0;
+    for vhost in vhosts {
+        let all = listing::exchanges(&state.admin, vhost.id).await?;
+        let visible = all
+            .iter()
+            .filter(|it| principal.has_any_permission(&vhost.name, &it.name));
+        count += visible.count() as u64;
+    }
+    Ok(count)
+}
+
+/// Sums over the queues that the caller can access.
+async fn visible_totals(
+    state: &ApiState,
+    principal: &Principal,
+    vhosts: Vec<VhostInfo>,
+) -> Result<(Depths, MessageStats), Problem> {
+    census::with_queues(state, principal, vhosts, |rows| {
+        let (mut depths, mut readings) = (Depths::default(), Readings::ZERO);
+        for row in rows {
+            depths = depths + row.sample.depths;
+            readings += row.sample.readings();
+        }
+        (depths, message_stats(&readings))
+    })
+    .await
+}
+
+fn broker_stats(broker: &BrokerReadings) -> MessageStats {
+    message_stats(&broker.queues)
+        .publish(broker.publish)
+        .confirm(broker.confirm)
+        .drop_unroutable(broker.dropped)
+        .return_unroutable(broker.returned)
+}
+
+fn queue_totals(depths: &Depths) -> QueueTotals {
+    let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
+    QueueTotals {
+        messages: depths.messages,
+        messages_details: all,
+        messages_ready: depths.ready,
+        messages_ready_details: ready,
+        messages_unacknowledged: depths.unacked,
+        messages_unacknowledged_details: unacked,
+        messages_delayed: depths.delayed,
+        messages_throttled: depths.throttled,
+        messages_behind: depths.behind,
+        messages_parked: depths.parked,
+        message_bytes: depths.bytes,
+    }
+}
+
+fn churn(state: &ApiState, totals: &Totals, broker: &BrokerReadings) -> ChurnRates {
+    let rated = |of| state.history.rated(state.clock.now(), totals, of);
+    ChurnRates::default()
+        .connection_created(rated(|it| it.connections_opened))
+        .connection_closed(rated(|it| it.connections_closed))
+        .channel_created(rated(|it| it.channels_opened))
+        .channel_closed(rated(|it| it.channels_closed))
+        .queue_declared(broker.queues_declared)
+        .queue_created(broker.queues_created)
+        .queue_deleted(broker.queues_deleted)
+}
+
+fn exchange_type(name: &str) -> ExchangeType {
+    ExchangeType {
+        name: name.to_owned(),
+        description: format!("{name} exchange"),
+        enabled: true,
+    }
+}
+
+pub(super) fn listener(it: &Listener) -> overview::Listener {
+    overview::Listener {
         node: NODE.to_owned(),
         protocol: it.protocol(),
         ip_address: it.addr.ip().to_string(),
@@ -100,70 +167,11 @@ fn listener(it: &Listener) -> node::Listener {
     }
 }
 
-async fn nodes(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<Node>> {
-    auth.require_monitoring("ListNodes")?;
-    Ok(Json(vec![node_stats(&state).await?]))
-}
-
-async fn node(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Answer<Node> {
-    auth.require_monitoring("GetNode")?;
-    if name != NODE {
-        return Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            "node_not_found",
-            format!("no node is named {name:?}"),
-            "GET /api/nodes lists the only node",
-        ));
-    }
-    Ok(Json(node_stats(&state).await?))
-}
-
-async fn node_stats(state: &ApiState) -> Result<Node, Problem> {
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    let disk = Arc::clone(&state.disk);
-    // A network file system may block.
-    let free = spawn_blocking(move || disk.free_bytes()).await;
-    let alarms = snapshot.alarms;
-    Ok(Node {
-        name: NODE.to_owned(),
-        kind: "disc".to_owned(),
-        running: snapshot.failed.is_none(),
-        uptime: state.clock.uptime_ms(),
-        os_pid: std::process::id().to_string(),
-        mem_used: snapshot.node.memory_bytes,
-        mem_limit: snapshot.node.memory_limit_bytes,
-        mem_alarm: alarms.memory,
-        resident_bytes: platform::resident_bytes(),
-        disk_free: free.ok().flatten(),
-        disk_free_limit: state.config.disk_alarm.0,
-        disk_free_alarm: alarms.disk_low || alarms.disk_full,
-        partitions: Vec::new(),
+fn context(it: &Listener) -> Option<Context> {
+    it.name.starts_with("http").then(|| Context {
+        node: NODE.to_owned(),
+        description: "Tanda Management".to_owned(),
+        path: "/".to_owned(),
+        port: it.addr.port().to_string(),
     })
-}
-
-/// Checks that the virtual host exists and that the broker responds, which includes waiting for the
-/// disk.
-async fn aliveness(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(vhost): Path<String>,
-) -> Answer<Check> {
-    auth.require_monitoring("aliveness-test")?;
-    let vhosts = listing::vhosts(&state.admin).await?;
-    if !vhosts.iter().any(|it| it.name == vhost) {
-        return Err(no_vhost(&vhost));
-    }
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    if snapshot.failed.is_some() {
-        return Err(Problem::storage_failed());
-    }
-    Ok(Json(Check {
-        status: Status::Ok,
-        reason: None,
-        details: None,
-    }))
 }

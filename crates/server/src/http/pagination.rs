@@ -12,6 +12,8 @@ pub(super) use columns::Columns;
 pub(super) use query::{Query, bad_query};
 pub(super) use sort_key::SortKey;
 
+use std::cmp::Ordering;
+
 use serde::Serialize;
 use serde_json::json;
 use tanda_api::topology::{Listing, Page};
@@ -55,6 +57,11 @@ pub(super) trait Row {
     fn sort_key(&self, _path: &str) -> Option<SortKey<'_>> {
         None
     }
+
+    /// The order without `sort`, and among equal keys.
+    fn default_order(&self, _other: &Self) -> Ordering {
+        Ordering::Equal
+    }
 }
 
 /// The options of a list.
@@ -94,17 +101,19 @@ impl Pages {
         all: Vec<T>,
         name: fn(&T) -> &str,
     ) -> Result<Listing<T>, Problem> {
-        let selected = self.select(&all, name, |it, path| SortKey::at(it, path))?;
+        let selected = self.select(
+            &all,
+            name,
+            |it, path| SortKey::at(it, path),
+            |_, _| Ordering::Equal,
+        )?;
         let mut all: Vec<_> = all.into_iter().map(Some).collect();
         Ok(self.convert(selected, |index| all.get_mut(index)?.take()))
     }
 
     /// Applies the options to a long list. Rows that compare equal keep their order.
     pub(super) fn rows<R: Row>(&self, all: &[R]) -> Result<Listing<R::Json>, Problem> {
-        let selected = self.select(all, R::name, |row, path| {
-            let key = row.sort_key(path);
-            key.unwrap_or_else(|| SortKey::at(&row.json(), path))
-        })?;
+        let selected = self.select(all, R::name, sort_key, R::default_order)?;
         Ok(self.convert(selected, |index| all.get(index).map(R::json)))
     }
 
@@ -114,6 +123,7 @@ impl Pages {
         all: &'a [T],
         name: fn(&T) -> &str,
         key: impl Fn(&'a T, &str) -> SortKey<'a>,
+        default_order: impl Fn(&T, &T) -> Ordering,
     ) -> Result<Page<usize>, Problem> {
         let passed = self.filter.apply(all.iter().map(name))?;
         let filtered = passed.len();
@@ -133,7 +143,17 @@ impl Pages {
             };
             (key, index)
         });
-        let items = self.sorted_range(keyed.collect(), (page - 1) * size, size);
+        let order = |a: &Keyed<'_>, b: &Keyed<'_>| {
+            let items = all.get(a.1).zip(all.get(b.1));
+            let by_default = || items.map_or(Ordering::Equal, |(a, b)| default_order(a, b));
+            let order = a.0.compare(&b.0).then_with(by_default).then(a.1.cmp(&b.1));
+            if self.is_reversed {
+                order.reverse()
+            } else {
+                order
+            }
+        };
+        let items = sorted_range(keyed.collect(), (page - 1) * size, size, order);
         Ok(Page {
             total_count: all.len(),
             filtered_count: filtered,
@@ -143,33 +163,6 @@ impl Pages {
             page_count,
             items,
         })
-    }
-
-    /// Sorts only the range that is returned.
-    fn sorted_range(
-        &self,
-        mut keyed: Vec<(SortKey<'_>, usize)>,
-        start: usize,
-        len: usize,
-    ) -> Vec<usize> {
-        let order = |a: &(SortKey<'_>, usize), b: &(SortKey<'_>, usize)| {
-            let order = a.0.compare(&b.0).then(a.1.cmp(&b.1));
-            if self.is_reversed {
-                order.reverse()
-            } else {
-                order
-            }
-        };
-        if start + len < keyed.len() {
-            keyed.select_nth_unstable_by(start + len, order);
-            keyed.truncate(start + len);
-        }
-        if start > 0 {
-            keyed.select_nth_unstable_by(start, order);
-            keyed.drain(..start);
-        }
-        keyed.sort_unstable_by(order);
-        keyed.into_iter().map(|(_, index)| index).collect()
     }
 
     fn convert<T: Serialize>(
@@ -201,4 +194,31 @@ impl Pages {
             items,
         })
     }
+}
+
+/// An item's sort key and index.
+type Keyed<'a> = (SortKey<'a>, usize);
+
+fn sort_key<'a>(row: &'a impl Row, path: &str) -> SortKey<'a> {
+    let key = row.sort_key(path);
+    key.unwrap_or_else(|| SortKey::at(&row.json(), path))
+}
+
+/// Sorts only the range that is returned.
+fn sorted_range<'a>(
+    mut keyed: Vec<Keyed<'a>>,
+    start: usize,
+    len: usize,
+    order: impl Fn(&Keyed<'a>, &Keyed<'a>) -> Ordering + Copy,
+) -> Vec<usize> {
+    if start + len < keyed.len() {
+        keyed.select_nth_unstable_by(start + len, order);
+        keyed.truncate(start + len);
+    }
+    if start > 0 {
+        keyed.select_nth_unstable_by(start, order);
+        keyed.drain(..start);
+    }
+    keyed.sort_unstable_by(order);
+    keyed.into_iter().map(|(_, index)| index).collect()
 }

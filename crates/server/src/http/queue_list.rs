@@ -1,26 +1,47 @@
 //! Queue lists, at the paths of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
+use std::{
+    cmp::Ordering,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
-use axum::extract::{Path, RawQuery, State};
-use tanda_api::{rabbit_queue::Queue, topology::Listing};
+use axum::{
+    extract::{Path, RawQuery, State},
+    response::{IntoResponse, Response},
+};
+use tanda_api::{
+    rabbit_queue::Queue,
+    rates::{MessageStats, Rate},
+    topology::Listing,
+};
+use tanda_engine::{
+    Millis, QueueKind,
+    manage::monitor::{Counter, Readings},
+};
 
 use super::{
     ApiState,
     auth::AuthContext,
-    body::Json,
-    pagination::{LIST_OPTIONS, Pages},
+    census::{self, QueueRow},
+    overview::NODE,
+    pagination::{LIST_OPTIONS, Pages, Row, SortKey},
     problem::Problem,
     routes::Routes,
     users::no_vhost,
 };
-use crate::listing;
+use crate::{definitions::arguments_json, listing};
+
+/// A queue is idle once all its rates have fallen to 0.
+const IDLE_MS: u64 = 10_000;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/queues", "/api/queues/{vhost}"] {
-        let route = routes.get(path, "List queues", list);
-        route.query(LIST_OPTIONS).error_object();
+        let route = routes.get(path, "List queues", list).query(LIST_OPTIONS);
+        route.returns::<Listing<Queue>>().error_object();
     }
+    let route = routes.get("/api/queues/detailed", "List queues", detailed);
+    route.query(LIST_OPTIONS).returns::<Listing<Queue>>();
 }
 
 async fn list(
@@ -28,20 +49,177 @@ async fn list(
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
-) -> Result<Json<Listing<Queue>>, Problem> {
+) -> Result<Response, Problem> {
     let pages = Pages::read(query.0.as_deref())?;
     let mut vhosts = listing::vhosts(&state.admin).await?;
     if let Some(Path(name)) = vhost {
         vhosts.retain(|it| it.name == name);
-        vhosts.first().ok_or_else(|| no_vhost(&name))?;
+        // A caller without access gets an empty list whether or not the virtual host exists.
+        if vhosts.is_empty() && auth.principal.can_see_vhost(&name) {
+            return Err(no_vhost(&name));
+        }
     }
-    let mut visible = Vec::new();
-    for vhost in vhosts {
-        let all = listing::queues(&state.admin, vhost.id).await?;
-        let permitted = all
-            .iter()
-            .filter(|it| auth.principal.has_any_permission(&vhost.name, &it.name));
-        visible.extend(permitted.map(|it| listing::queue_json(&vhost.name, it)));
+    vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
+    census::with_queues(&state, &auth.principal, vhosts, move |rows| {
+        // `body::Json` would first build a tree of the whole list.
+        Ok(axum::Json(pages.rows(&rows)?).into_response())
+    })
+    .await?
+}
+
+/// Every list has all fields. A virtual host named `detailed` keeps its path.
+async fn detailed(
+    state: State<Arc<ApiState>>,
+    auth: AuthContext,
+    query: RawQuery,
+) -> Result<Response, Problem> {
+    let names = listing::vhosts(&state.admin)
+        .await?
+        .into_iter()
+        .map(|it| it.name);
+    let mut visible = names.filter(|it| auth.principal.can_see_vhost(it));
+    let vhost = visible.find(|it| it == "detailed").map(Path);
+    list(state, auth, vhost, query).await
+}
+
+impl QueueRow<'_> {
+    pub(super) fn oldest_age_ms(&self) -> Option<u64> {
+        self.sample.oldest_at.map(|it| it.until(self.sample.at))
     }
-    Ok(Json(pages.of(visible, |it| &it.name)?))
+
+    /// The pending bytes are divided in proportion to the number of messages.
+    fn ready_bytes(&self) -> u64 {
+        let depths = &self.sample.depths;
+        let pending_bytes = u128::from(depths.bytes - self.sample.unacked_bytes);
+        let pending = (depths.messages - depths.unacked).max(1);
+        let bytes = pending_bytes * u128::from(depths.ready) / u128::from(pending);
+        u64::try_from(bytes).unwrap_or(u64::MAX)
+    }
+
+    fn idle_since(&self) -> Option<Millis> {
+        Some(self.sample.active_at).filter(|it| it.until(self.sample.at) >= IDLE_MS)
+    }
+
+    const fn kind(&self) -> &'static str {
+        match self.sample.kind {
+            QueueKind::Classic => "classic",
+            QueueKind::Quorum => "quorum",
+        }
+    }
+
+    /// The field at `message_stats.{path}`.
+    fn stats_key(&self, path: &str) -> Option<SortKey<'static>> {
+        let rated = path.strip_suffix("_details.rate");
+        let readings = self.sample.readings();
+        let reading = match rated.unwrap_or(path) {
+            "deliver_get" => readings.deliver_get(),
+            "publish" => readings[Counter::Enqueue],
+            "deliver" => readings[Counter::Deliver],
+            "ack" => readings[Counter::Ack],
+            "redeliver" => readings[Counter::Redeliver],
+            "dead_letter" => readings[Counter::DeadLetter],
+            _ => return Some(SortKey::at(&message_stats(readings), path)),
+        };
+        Some(rated.map_or(reading.total, |_| reading.rate_milli).into())
+    }
+}
+
+impl Row for QueueRow<'_> {
+    type Json = Queue;
+
+    fn name(&self) -> &str {
+        &self.sample.name
+    }
+
+    fn json(&self) -> Queue {
+        let (it, depths) = (self.sample, &self.sample.depths);
+        let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
+        Queue {
+            name: it.name.to_string(),
+            vhost: self.vhost.to_owned(),
+            kind: self.kind().to_owned(),
+            durable: it.durable,
+            auto_delete: it.auto_delete,
+            exclusive: it.exclusive,
+            arguments: arguments_json(&it.args),
+            node: NODE.to_owned(),
+            state: "running".to_owned(),
+            memory: it.memory_bytes,
+            idle_since: self.idle_since().map(timestamp),
+            messages: depths.messages,
+            messages_details: all,
+            messages_ready: depths.ready,
+            messages_ready_details: ready,
+            messages_unacknowledged: depths.unacked,
+            messages_unacknowledged_details: unacked,
+            messages_delayed: depths.delayed,
+            messages_throttled: depths.throttled,
+            messages_behind: depths.behind,
+            messages_parked: depths.parked,
+            message_bytes: depths.bytes,
+            message_bytes_ready: self.ready_bytes(),
+            message_bytes_unacknowledged: it.unacked_bytes,
+            head_message_timestamp: it.oldest_at.map(|at| at.0 / 1000),
+            oldest_message_age_ms: self.oldest_age_ms(),
+            consumers: u32::try_from(depths.consumers).unwrap_or(u32::MAX),
+            consumer_details: None,
+            consumer_utilisation: it.utilisation,
+            consumer_capacity: it.utilisation,
+            message_stats: message_stats(it.readings()),
+        }
+    }
+
+    fn sort_key(&self, path: &str) -> Option<SortKey<'_>> {
+        let (it, depths) = (self.sample, &self.sample.depths);
+        let optional = |it: Option<u64>| it.map_or(SortKey::Missing, SortKey::from);
+        Some(match path {
+            "vhost" => self.vhost.into(),
+            "type" => self.kind().into(),
+            "node" | "state" => SortKey::Missing,
+            "messages" => depths.messages.into(),
+            "messages_ready" => depths.ready.into(),
+            "messages_unacknowledged" => depths.unacked.into(),
+            "messages_delayed" => depths.delayed.into(),
+            "messages_throttled" => depths.throttled.into(),
+            "messages_behind" => depths.behind.into(),
+            "messages_parked" => depths.parked.into(),
+            "message_bytes" => depths.bytes.into(),
+            "message_bytes_ready" => self.ready_bytes().into(),
+            "consumers" => depths.consumers.into(),
+            "memory" => it.memory_bytes.into(),
+            "consumer_utilisation" | "consumer_capacity" => SortKey::Number(it.utilisation),
+            "oldest_message_age_ms" => optional(self.oldest_age_ms()),
+            "head_message_timestamp" => optional(it.oldest_at.map(|at| at.0)),
+            "idle_since" => optional(self.idle_since().map(|at| at.0)),
+            _ => return self.stats_key(path.strip_prefix("message_stats.")?),
+        })
+    }
+
+    fn default_order(&self, other: &Self) -> Ordering {
+        (self.vhost, self.name()).cmp(&(other.vhost, other.name()))
+    }
+}
+
+/// The counters of one queue, or their sums.
+pub(super) fn message_stats(readings: &Readings) -> MessageStats {
+    MessageStats::default()
+        .publish(readings[Counter::Enqueue])
+        .deliver(readings[Counter::Deliver])
+        .deliver_no_ack(readings[Counter::DeliverNoAck])
+        .get(readings[Counter::Get])
+        .get_no_ack(readings[Counter::GetNoAck])
+        .get_empty(readings[Counter::GetEmpty])
+        .deliver_get(readings.deliver_get())
+        .ack(readings[Counter::Ack])
+        .redeliver(readings[Counter::Redeliver])
+        .dead_letter(readings[Counter::DeadLetter])
+        .expire(readings[Counter::Expire])
+}
+
+/// In RFC 3339.
+pub(super) fn timestamp(at: Millis) -> String {
+    /// The end of the year 9999, after which formatting would panic.
+    const LAST_MS: u64 = 253_402_300_799_999;
+    let time = UNIX_EPOCH + Duration::from_millis(at.0.min(LAST_MS));
+    humantime::format_rfc3339_millis(time).to_string()
 }

@@ -15,20 +15,24 @@ use tanda_api::{
 };
 use tanda_engine::{
     MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
+    manage::consumers::CONSUMERS_MAX,
+    manage::monitor::{QueueSample, SampleQueue, ServedKeys},
 };
+use tokio::task::spawn_blocking;
 
 use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
+    census::{self, QueueRow},
+    connections::consumers,
     explain::Viewer,
-    json,
-    pagination::Query,
+    fairness, json,
+    pagination::{Columns, Query, Row},
     problem::Problem,
     routes::Routes,
     users::no_vhost,
 };
-use crate::listing;
 
 type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
@@ -56,11 +60,16 @@ pub(super) fn routes(routes: &mut Routes) {
         "Inspect a queue",
         inspect,
     );
-    routes.get(
-        "/api/tanda/vhosts/{vhost}/queues/{name}/stats",
-        "Show fairness keys and throttles",
-        stats,
-    );
+    routes
+        .get(
+            "/api/tanda/vhosts/{vhost}/queues/{name}/stats",
+            "Show fairness keys and throttles",
+            stats,
+        )
+        .query(&[(
+            "top",
+            "Returns only this many fairness keys, the busiest and the longest",
+        )]);
     routes.get(
         "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
         "Explain why messages wait",
@@ -73,6 +82,8 @@ pub(super) fn routes(routes: &mut Routes) {
     );
     routes
         .get("/api/queues/{vhost}/{name}", "Show a queue", one)
+        .query(&[("columns", "The dotted paths of the fields to return")])
+        .returns::<Queue>()
         .error_object();
     routes
         .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
@@ -102,6 +113,20 @@ impl<'a> QueueRef<'a> {
         Self::open(state, vhost, name).await
     }
 
+    /// Like [`Self::find`], for a read that the `monitoring` tag allows too.
+    async fn watch(
+        state: &'a ApiState,
+        auth: &AuthContext,
+        vhost: &str,
+        name: &'a str,
+        action: &str,
+    ) -> Result<Self, Problem> {
+        if census::sees_all_queues(&auth.principal) {
+            return Self::open(state, vhost, name).await;
+        }
+        Self::find(state, auth, vhost, name, action).await
+    }
+
     async fn open(state: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
         let audit_name = match vhost {
             "/" => name.to_owned(),
@@ -127,6 +152,15 @@ impl<'a> QueueRef<'a> {
         };
         let outcome = self.state.admin.ask(request).await?;
         outcome.map_err(|QueueNotFound| self.not_found())
+    }
+
+    async fn sample(&self) -> Result<Box<QueueSample>, Problem> {
+        let request = SampleQueue {
+            vhost: self.vhost,
+            name: self.name.to_owned(),
+        };
+        let sample = self.state.admin.ask(request).await?;
+        sample.ok_or_else(|| self.not_found())
     }
 
     fn not_found(&self) -> Problem {
@@ -177,7 +211,7 @@ async fn inspect(
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Details> {
-    let queue = QueueRef::find(&state, &auth, &vhost, &name, "inspect").await?;
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = *state.shard.alarms().borrow();
     Ok(Json(json::details(&vhost, &details, alarms)))
@@ -187,15 +221,28 @@ async fn stats(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
+    RawQuery(query): RawQuery,
 ) -> Answer<Stats> {
-    let queue = QueueRef::find(&state, &auth, &vhost, &name, "stats").await?;
+    let top = Query::read(query.as_deref())?.number("top")?;
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
     let request = admin_call::QueueStats {
         vhost: queue.vhost,
         name: name.clone(),
     };
     let outcome = state.admin.ask(request).await?;
     let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
-    Ok(Json(json::stats(&stats)))
+    let request = ServedKeys {
+        queues: vec![queue.sample().await?.id],
+        top: usize::MAX,
+    };
+    let served = state.admin.ask(request).await?.pop().unwrap_or_default();
+    // A queue may have a million keys.
+    let stats = spawn_blocking(move || {
+        let mut stats = json::stats(&stats);
+        fairness::add_deliveries(&mut stats, &served, top);
+        stats
+    });
+    stats.await.ok().map(Json).ok_or_else(Problem::stopped)
 }
 
 async fn explain(
@@ -204,7 +251,7 @@ async fn explain(
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Answer<Explanation> {
-    let queue = QueueRef::find(&state, &auth, &vhost, &name, "explain").await?;
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "explain").await?;
     let message = message_of(query.as_deref())?;
     let request = admin_call::Explain {
         vhost: queue.vhost,
@@ -245,18 +292,27 @@ async fn purge(
     Ok(Json(Purged { purged: count }))
 }
 
-/// One queue, with the same fields as in the list.
+/// One queue, with the fields of the list and its consumers.
 async fn one(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
-) -> Answer<Queue> {
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
     if !auth.principal.has_any_permission(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }
     let queue = QueueRef::open(&state, &vhost, &name).await?;
-    let info = queue.details().await?.info();
-    Ok(Json(listing::queue_json(&vhost, &info)))
+    let (vhost, sample) = (&*vhost, &*queue.sample().await?);
+    let consumers = consumers::of_queue(&state, queue.vhost, &name, CONSUMERS_MAX).await?;
+    let json = Queue {
+        consumer_details: Some(consumers.consumers),
+        ..QueueRow { vhost, sample }.json()
+    };
+    Ok(match Columns::read(&Query::read(query.as_deref())?) {
+        Some(columns) => Json(columns.of(&json)).into_response(),
+        None => Json(json).into_response(),
+    })
 }
 
 async fn remove(

@@ -424,6 +424,7 @@ impl<D: Disk> Driver<D> {
                         node: self.node.stats(),
                         failed: self.node.failed().map(str::to_owned),
                         alarms: *self.watches.alarms.borrow(),
+                        commits: self.pace.histogram.clone(),
                     };
                     // The caller may have timed out.
                     drop(reply.send(snapshot));

@@ -35,6 +35,7 @@ use std::{
     time::Duration,
 };
 
+use prometheus_client::metrics::histogram::Histogram;
 use tanda_engine::{ConnId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
 use tanda_wal::Disk;
@@ -94,6 +95,8 @@ pub(crate) struct ShardStatus {
     /// Why the log failed, if it has.
     pub(crate) failed: Option<String>,
     pub(crate) alarms: Alarms,
+    /// The durations of flushes, in seconds.
+    pub(crate) commits: Histogram,
 }
 
 /// A handle to the shard. Cheap to clone.

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+
 /// Maximum size of an inline flush for a single request.
 const SINGLE_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of an inline flush for several requests.
@@ -30,16 +32,22 @@ pub(super) enum Round {
 #[derive(Debug)]
 pub(super) struct Pace {
     average: Duration,
+    /// Every flush time, in seconds.
+    pub(super) histogram: Histogram,
 }
 
 impl Pace {
     /// Assumes a slow disk until measurements show otherwise.
     pub(super) fn new() -> Self {
-        Self { average: 4 * QUICK }
+        Self {
+            average: 4 * QUICK,
+            histogram: Histogram::new(exponential_buckets(0.000_125, 2.0, 17)),
+        }
     }
 
     /// Records a flush time.
     pub(super) fn note(&mut self, took: Duration) {
+        self.histogram.observe(took.as_secs_f64());
         self.average = (self.average * (SMOOTHING - 1) + took) / SMOOTHING;
     }
 

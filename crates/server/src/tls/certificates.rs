@@ -6,18 +6,19 @@ use std::{
 };
 
 use rustls::ServerConfig;
+use tanda_engine::Millis;
 use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
 
 use super::{
     error::TlsFileError,
-    files::{Stamps, TlsFiles},
+    files::{Loaded, Stamps, TlsFiles},
 };
 
 /// The TLS configuration for new connections.
 #[derive(Debug)]
 pub(crate) struct Certificates {
     files: TlsFiles,
-    current: RwLock<Arc<ServerConfig>>,
+    current: RwLock<Loaded>,
     reload_requested: Notify,
 }
 
@@ -31,13 +32,27 @@ impl Certificates {
         warn(&loaded.warnings);
         Ok(Arc::new(Self {
             files,
-            current: RwLock::new(loaded.config),
+            current: RwLock::new(loaded),
             reload_requested: Notify::new(),
         }))
     }
 
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(
+            &self
+                .current
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .config,
+        )
+    }
+
+    /// When the certificate chain in use expires.
+    pub(crate) fn expires_at(&self) -> Millis {
+        self.current
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .expires_at
     }
 
     /// Schedules a reload, whether or not the files have changed.
@@ -73,9 +88,9 @@ impl Certificates {
         let this = Arc::clone(self);
         match spawn_blocking(move || this.files.load()).await {
             Ok(Ok(loaded)) => {
-                *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded.config;
-                tracing::info!("reloaded the TLS certificate; new connections use it");
                 warn(&loaded.warnings);
+                *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+                tracing::info!("reloaded the TLS certificate; new connections use it");
             }
             Ok(Err(error)) => tracing::error!(
                 %error,

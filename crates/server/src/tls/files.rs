@@ -18,10 +18,11 @@ use rustls::{
     server::{WebPkiClientVerifier, danger::ClientCertVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
 };
+use tanda_engine::Millis;
 
 use super::{
     error::{TlsFileError, TlsFileProblem},
-    validity::certificate_warning,
+    validity::{certificate_warning, expiry},
 };
 use crate::config::{ClientAuth, Config};
 
@@ -44,6 +45,8 @@ pub(crate) struct TlsFiles {
 pub(crate) struct Loaded {
     pub(crate) config: Arc<ServerConfig>,
     pub(crate) warnings: Vec<String>,
+    /// The earliest expiry in the certificate chain.
+    pub(crate) expires_at: Millis,
 }
 
 /// Each file's modification time in ns, length, inode and device, for change detection. This also
@@ -70,6 +73,7 @@ impl TlsFiles {
         let provider = Arc::new(ring::default_provider());
         let mut warnings = Vec::new();
         let certified = self.certified(&provider, &mut warnings)?;
+        let expires_at = certified.cert.iter().filter_map(expiry).min();
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| self.about_certificate(TlsFileProblem::Certificate(error)))?;
@@ -81,6 +85,7 @@ impl TlsFiles {
         Ok(Loaded {
             config: Arc::new(config),
             warnings,
+            expires_at: expires_at.unwrap_or(Millis::NEVER),
         })
     }
 

@@ -6,11 +6,20 @@ use rustls::{
     crypto::CryptoProvider,
     pki_types::{CertificateDer, UnixTime},
 };
+use tanda_engine::Millis;
 use webpki::{EndEntityCert, Error, KeyUsage};
+use x509_cert::{Certificate, der::Decode};
 
 /// How long before expiry to warn.
 const SOON: Duration = Duration::from_hours(14 * 24);
 const DAY_SECS: u64 = 24 * 60 * 60;
+
+/// When a certificate expires; `None` if it cannot be parsed.
+pub(super) fn expiry(certificate: &CertificateDer<'_>) -> Option<Millis> {
+    let certificate = Certificate::from_der(certificate).ok()?;
+    let not_after = certificate.tbs_certificate().validity().not_after;
+    Some(Millis(not_after.to_unix_duration().as_secs() * 1000))
+}
 
 /// A warning about a server certificate, if there is any.
 pub(super) fn certificate_warning(

@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use crate::api::meter::WINDOW_MS;
 use crate::{Meter, Millis, Reading};
 
-const KEYS_MAX: usize = 256;
+const KEYS_MAX: usize = 200;
 /// Longer keys are not counted individually.
 const KEY_BYTES_MAX: usize = 255;
 

@@ -1,0 +1,72 @@
+//! The counters and gauges of one scrape.
+
+use std::fmt;
+
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder},
+    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
+};
+
+pub(super) type Labels = Vec<(&'static str, String)>;
+
+#[derive(Debug, Default)]
+pub(super) struct Families(Vec<Family>);
+
+#[derive(Debug)]
+pub(super) struct Family {
+    /// A name that ends in `_total` is a counter, and any other a gauge.
+    name: &'static str,
+    help: &'static str,
+    series: Vec<(Labels, f64)>,
+}
+
+impl Families {
+    pub(super) fn family(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+        let series = Vec::new();
+        self.0.push_mut(Family { name, help, series })
+    }
+
+    /// Adds a metric without labels; `None` leaves it out.
+    pub(super) fn one(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        value: impl Into<Option<u64>>,
+    ) {
+        if let Some(value) = value.into() {
+            self.family(name, help).add(Labels::new(), value as f64);
+        }
+    }
+}
+
+impl Family {
+    pub(super) fn add(&mut self, labels: Labels, value: f64) {
+        self.series.push((labels, value));
+    }
+}
+
+impl Collector for Families {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for family in &self.0 {
+            // The encoder appends the suffix of a counter.
+            let counter = family.name.strip_suffix("_total");
+            let kind = counter.map_or(MetricType::Gauge, |_| MetricType::Counter);
+            let name = counter.unwrap_or(family.name);
+            let encode = |value, encoder: MetricEncoder<'_>| match counter {
+                Some(_) => ConstCounter::<f64>::new(value).encode(encoder),
+                None => ConstGauge::<f64>::new(value).encode(encoder),
+            };
+            let mut metric = encoder.encode_descriptor(name, family.help, None, kind)?;
+            match family.series.as_slice() {
+                [(labels, value)] if labels.is_empty() => encode(*value, metric)?,
+                series => {
+                    for (labels, value) in series {
+                        encode(*value, metric.encode_family(labels)?)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
