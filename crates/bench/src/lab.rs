@@ -42,6 +42,8 @@ pub(crate) struct Scale {
     pub(crate) backlog: u64,
     /// Messages in a keyed backlog, and the maximum number of keys.
     pub(crate) keyed_backlog: u32,
+    /// Queues of the monitoring workload, which opens a tenth as many connections.
+    pub(crate) queues: u32,
     /// Rates of the latency workload, in messages per second.
     pub(crate) rates: &'static [u32],
     /// Repetitions of workloads that alternate.
@@ -56,6 +58,7 @@ impl Scale {
         step_max: Duration::from_secs(60),
         backlog: 1_000_000,
         keyed_backlog: 1_000_000,
+        queues: 100_000,
         rates: &[1_000, 10_000, 50_000],
         alternations: 4,
     };
@@ -66,6 +69,7 @@ impl Scale {
         step_max: Duration::from_secs(20),
         backlog: 100_000,
         keyed_backlog: 100_000,
+        queues: 4_000,
         rates: &[1_000],
         alternations: 1,
     };

@@ -13,6 +13,7 @@ mod idle;
 mod keys;
 mod latency;
 mod memory;
+mod monitoring;
 mod scripts;
 mod single;
 mod steady;
@@ -44,6 +45,7 @@ pub(crate) const ALL: &[Workload] = &[
     memory::WORKLOAD,
     half_frames::WORKLOAD,
     beside::WORKLOAD,
+    monitoring::WORKLOAD,
     amqp::STREAM,
     amqp::CONFIRM,
     amqp::BACKLOG,

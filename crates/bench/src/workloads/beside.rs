@@ -81,7 +81,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
 }
 
 /// A queue with paced messages and a consumer that acks each.
-fn load(lab: &Lab, server: &Server, pump: &mut Pump) -> Result<(), BenchError> {
+pub(super) fn load(lab: &Lab, server: &Server, pump: &mut Pump) -> Result<(), BenchError> {
     let queue = lab.queue(server)?;
     let reading = Reading {
         window: 0,
@@ -101,7 +101,7 @@ fn load(lab: &Lab, server: &Server, pump: &mut Pump) -> Result<(), BenchError> {
     pump.add(Lab::link(server)?, producer, Timing::Timed)
 }
 
-fn measure(lab: &Lab, pump: &mut Pump) -> Result<Latencies, BenchError> {
+pub(super) fn measure(lab: &Lab, pump: &mut Pump) -> Result<Latencies, BenchError> {
     pump.run(lab.scale.warm_up, Goal::Time)?;
     pump.counters.end_to_end.clear();
     pump.run(lab.scale.measure, Goal::Time)?;
