@@ -19,6 +19,7 @@ mod format_1;
 mod keys;
 mod logins;
 mod pages;
+mod prometheus;
 mod queues;
 mod repair;
 mod scripts;

@@ -1,0 +1,145 @@
+//! `/metrics`, the dashboard and the alert rules, checked with `promtool`.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+    path::{Path, PathBuf},
+};
+
+use serde_json::{Value, json};
+
+use super::broker::{Broker, clean, new_dir, run};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn shipped(name: &str) -> PathBuf {
+    root().join("packaging/monitoring").join(name)
+}
+
+fn promtool(arguments: &[&str], input: &str) {
+    let program = root().join("target/clients/bin/promtool");
+    assert!(program.exists(), "promtool is missing: run `make clients`");
+    let mut command = clean(program);
+    command.args(arguments).current_dir(shipped(""));
+    let output = run(command, input.as_bytes());
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+}
+
+fn http(broker: &Broker, request: &str, body: &Value) -> String {
+    let mut stream = TcpStream::connect(&broker.http).unwrap();
+    let body = body.to_string();
+    let head = format!(
+        "Host: localhost\r\nConnection: close\r\nContent-Length: {}",
+        body.len()
+    );
+    write!(stream, "{request} HTTP/1.1\r\n{head}\r\n\r\n{body}").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 20"), "{request}: {response}");
+    response.split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+/// Scrapes a broker with room for two of its three queues. The longest has a name that needs
+/// escaping, two fairness keys and a dead letter.
+fn scrape() -> String {
+    let options = ["--metrics-queues-max", "2", "--metrics-keys-max", "1"];
+    let broker = Broker::start_with(new_dir(), &options);
+    let arguments = json!({"x-fairness-key": "tenant", "x-dead-letter-exchange": "amq.fanout"});
+    for path in ["a%22%5Cb", "second", "third"] {
+        http(
+            &broker,
+            &format!("PUT /api/queues/%2F/{path}"),
+            &json!({"arguments": arguments}),
+        );
+    }
+    let queues = ["a\"\\b"; 6].into_iter().chain(["second", "third"]);
+    for (queue, tenant) in queues.zip(["x\ny", "z"].into_iter().cycle()) {
+        let message = json!({
+            "routing_key": queue, "payload": "", "payload_encoding": "string",
+            "properties": {"headers": {"tenant": tenant}},
+        });
+        http(
+            &broker,
+            "POST /api/exchanges/%2F/amq.default/publish",
+            &message,
+        );
+    }
+    let get = json!({"count": 4, "ackmode": "reject_requeue_false", "encoding": "auto"});
+    http(&broker, "POST /api/queues/%2F/a%22%5Cb/get", &get);
+    http(&broker, "GET /metrics", &json!({}))
+}
+
+fn metric_names(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    let names = words.filter(|it| it.starts_with("rabbitmq_") || it.starts_with("tanda_"));
+    names.collect()
+}
+
+#[test]
+fn a_scrape_is_valid_bounded_and_has_every_metric_that_is_used() {
+    let scrape = scrape();
+    promtool(&["check", "metrics"], &scrape);
+    let value = |series: &str| {
+        let found = scrape
+            .lines()
+            .find_map(|it| it.strip_prefix(series)?.strip_prefix(' '));
+        found
+            .unwrap_or_else(|| panic!("{series} is not in {scrape}"))
+            .trim_end_matches(".0")
+    };
+    for (series, expected) in [
+        (r#"rabbitmq_queue_messages{vhost="/",queue="a\"\\b"}"#, "2"),
+        (r#"rabbitmq_queue_messages{vhost="",queue=""}"#, "1"),
+        (
+            r#"tanda_fairness_key_delivered_total{vhost="/",queue="a\"\\b",key="x\ny"}"#,
+            "2",
+        ),
+        (
+            r#"tanda_messages_dead_lettered_total{reason="rejected"}"#,
+            "4",
+        ),
+        ("rabbitmq_global_messages_received_total", "8"),
+        ("rabbitmq_queues", "3"),
+        ("tanda_metrics_omitted_queues", "1"),
+        ("tanda_metrics_omitted_fairness_keys", "1"),
+    ] {
+        assert_eq!(value(series), expected, "{series}");
+    }
+    let series = scrape.lines().filter(|it| !it.starts_with('#'));
+    let exposed: BTreeSet<_> = series
+        .filter_map(|it| it.split([' ', '{']).next())
+        .collect();
+    let manual = root().join("docs/monitoring.md");
+    for file in [shipped("dashboard.json"), shipped("alerts.yml"), manual] {
+        let text = fs::read_to_string(&file).unwrap();
+        let mut used = metric_names(&text);
+        // Prefixes and a field of the management API.
+        used.retain(|it| !it.ends_with('_') && *it != "rabbitmq_version");
+        assert!(used.len() > 10, "{file:?}");
+        used.retain(|it| !exposed.contains(it) && !exposed.contains(&*format!("{it}_count")));
+        assert_eq!(used, BTreeSet::new(), "{file:?}");
+    }
+}
+
+#[test]
+fn the_alert_rules_pass_their_unit_tests() {
+    promtool(&["check", "rules", "alerts.yml"], "");
+    promtool(&["test", "rules", "alerts_test.yml"], "");
+}
+
+#[test]
+fn the_queries_of_the_dashboard_parse() {
+    let text = fs::read_to_string(shipped("dashboard.json")).unwrap();
+    let dashboard: Value = serde_json::from_str(&text.replace("$__rate_interval", "1m")).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.flat_map(|it| it["targets"].as_array().unwrap());
+    let rule =
+        |(number, it): (usize, &Value)| json!({"record": format!("q{number}"), "expr": it["expr"]});
+    let rules: Vec<_> = targets.enumerate().map(rule).collect();
+    let groups = json!({"groups": [{"name": "dashboard", "rules": rules}]});
+    promtool(&["check", "rules", "/dev/stdin"], &groups.to_string());
+}

@@ -1,0 +1,79 @@
+# Prometheus alert rules for Tanda. TandaDown assumes that the scrape job is named "tanda".
+groups:
+  - name: tanda
+    rules:
+      - alert: TandaDown
+        expr: up{job="tanda"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot scrape the broker.
+      - alert: TandaAlarm
+        expr: tanda_alarm == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Publishing has stopped. Run `tanda health` for the cause.
+      - alert: TandaMemoryHigh
+        expr: tanda_memory_used_bytes > 0.7 * rabbitmq_resident_memory_limit_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Memory use is above 70% of memory.limit. Add consumers or memory.
+      - alert: TandaDiskFilling
+        expr: >-
+          predict_linear(rabbitmq_disk_space_available_bytes[30m], 4 * 3600)
+          < rabbitmq_disk_space_available_limit_bytes
+          and on (job, instance) tanda_build_info
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk alarm is expected within four hours. Add consumers or space.
+      - alert: TandaSlowCommits
+        expr: histogram_quantile(0.99, rate(tanda_commit_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Syncs of the log take more than 250 ms. Check the disk.
+      - alert: TandaSnapshotsFailing
+        expr: increase(tanda_snapshot_failures_total[30m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Snapshots fail, so the log grows. Check the broker's log.
+      - alert: TandaQueueStalled
+        expr: >-
+          tanda_queue_oldest_message_age_seconds > 900 and rabbitmq_queue_consumers > 0
+          and rate(tanda_queue_messages_delivered_total[5m]) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue has consumers but delivers nothing. Run `tanda queue explain`.
+      - alert: TandaQueueLostConsumers
+        expr: >-
+          rabbitmq_queue_messages_ready{queue!=""} > 0 and rabbitmq_queue_consumers == 0
+          and max_over_time(rabbitmq_queue_consumers[1d]) > 0
+          and rate(tanda_queue_messages_delivered_total[5m]) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue has messages, and its consumers have left.
+      - alert: TandaMessagesParked
+        expr: tanda_queue_messages_parked > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue's on_enqueue script fails. Run `tanda queue explain`.
+      - alert: TandaDeadLetters
+        expr: rate(tanda_messages_dead_lettered_total{reason!="expired"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Messages keep failing. Run `tanda queue peek` on the dead-letter queue.
+      - alert: TandaUnroutableMessages
+        expr: >-
+          rate(rabbitmq_global_messages_unroutable_dropped_total[5m]) > 0
+          and on (job, instance) tanda_build_info
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Messages match no binding and are dropped. Check the routing keys.

@@ -1,0 +1,158 @@
+# Run with `promtool test rules alerts_test.yml`. Each input turns bad after 20 minutes.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - series: 'up{job="tanda"}'
+        values: 1x20 0x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaDown}
+      - eval_time: 60m
+        alertname: TandaDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: tanda}
+            exp_annotations:
+              summary: Prometheus cannot scrape the broker.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_alarm{resource="disk"}'
+        values: 0x20 1x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaAlarm}
+      - eval_time: 60m
+        alertname: TandaAlarm
+        exp_alerts:
+          - exp_labels: {severity: critical, resource: disk}
+            exp_annotations:
+              summary: Publishing has stopped. Run `tanda health` for the cause.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_memory_used_bytes'
+        values: 60x20 75x40
+      - series: 'rabbitmq_resident_memory_limit_bytes'
+        values: 100x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaMemoryHigh}
+      - eval_time: 60m
+        alertname: TandaMemoryHigh
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Memory use is above 70% of memory.limit. Add consumers or memory.
+  - interval: 1m
+    input_series:
+      - series: 'rabbitmq_disk_space_available_bytes'
+        values: 1000x20 1000-10x40
+      - series: 'rabbitmq_disk_space_available_limit_bytes'
+        values: 100x61
+      - series: 'tanda_build_info'
+        values: 1x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaDiskFilling}
+      - eval_time: 60m
+        alertname: TandaDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The disk alarm is expected within four hours. Add consumers or space.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_commit_duration_seconds_bucket{le="0.128"}'
+        values: 0+60x20 1200x40
+      - series: 'tanda_commit_duration_seconds_bucket{le="0.512"}'
+        values: 0+60x61
+      - series: 'tanda_commit_duration_seconds_bucket{le="+Inf"}'
+        values: 0+60x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaSlowCommits}
+      - eval_time: 60m
+        alertname: TandaSlowCommits
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Syncs of the log take more than 250 ms. Check the disk.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_snapshot_failures_total'
+        values: 0x20 1+1x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaSnapshotsFailing}
+      - eval_time: 60m
+        alertname: TandaSnapshotsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Snapshots fail, so the log grows. Check the broker's log.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="jobs"}'
+        values: 1000x61
+      - series: 'rabbitmq_queue_consumers{queue="jobs"}'
+        values: 1x61
+      - series: 'tanda_queue_messages_delivered_total{queue="jobs"}'
+        values: 0+5x20 100x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaQueueStalled}
+      - eval_time: 60m
+        alertname: TandaQueueStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: The queue has consumers but delivers nothing. Run `tanda queue explain`.
+  - interval: 1m
+    input_series:
+      - series: 'rabbitmq_queue_messages_ready{queue="jobs"}'
+        values: 5x61
+      - series: 'rabbitmq_queue_consumers{queue="jobs"}'
+        values: 2x20 0x40
+      - series: 'tanda_queue_messages_delivered_total{queue="jobs"}'
+        values: 7x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaQueueLostConsumers}
+      - eval_time: 60m
+        alertname: TandaQueueLostConsumers
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: The queue has messages, and its consumers have left.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_queue_messages_parked{queue="jobs"}'
+        values: 0x20 3x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaMessagesParked}
+      - eval_time: 60m
+        alertname: TandaMessagesParked
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: The queue's on_enqueue script fails. Run `tanda queue explain`.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_messages_dead_lettered_total{reason="rejected"}'
+        values: 0x20 1+1x40
+      - series: 'tanda_messages_dead_lettered_total{reason="expired"}'
+        values: 0+1x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaDeadLetters}
+      - eval_time: 60m
+        alertname: TandaDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, reason: rejected}
+            exp_annotations:
+              summary: Messages keep failing. Run `tanda queue peek` on the dead-letter queue.
+  - interval: 1m
+    input_series:
+      - series: 'rabbitmq_global_messages_unroutable_dropped_total'
+        values: 0x20 1+1x40
+      - series: 'tanda_build_info'
+        values: 1x61
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaUnroutableMessages}
+      - eval_time: 60m
+        alertname: TandaUnroutableMessages
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Messages match no binding and are dropped. Check the routing keys.
