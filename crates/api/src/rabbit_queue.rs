@@ -22,6 +22,12 @@ pub struct Queue {
     pub auto_delete: bool,
     pub exclusive: bool,
     pub arguments: Value,
+    pub policy: Option<String>,
+    pub operator_policy: Option<String>,
+    /// The definitions of both policies, merged.
+    pub effective_policy_definition: Value,
+    /// Keys of the definition that cannot take effect yet.
+    pub pending_policy_keys: Vec<String>,
     pub node: String,
     /// Always `running`.
     pub state: String,

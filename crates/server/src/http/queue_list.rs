@@ -142,6 +142,15 @@ impl Row for QueueRow<'_> {
             auto_delete: it.auto_delete,
             exclusive: it.exclusive,
             arguments: arguments_json(&it.args),
+            policy: it.policy.policy.as_deref().map(str::to_owned),
+            operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
+            effective_policy_definition: arguments_json(&it.policy.definition),
+            pending_policy_keys: it
+                .policy
+                .pending
+                .iter()
+                .map(|&key| key.to_owned())
+                .collect(),
             node: NODE.to_owned(),
             state: "running".to_owned(),
             memory: it.memory_bytes,
@@ -176,6 +185,9 @@ impl Row for QueueRow<'_> {
             "vhost" => self.vhost.into(),
             "type" => self.kind().into(),
             "node" | "state" => SortKey::Missing,
+            "policy" => it.policy.policy.as_deref().unwrap_or_default().into(),
+            "durable" => u64::from(it.durable).into(),
+            "messages_details.rate" => SortKey::Number(depths.rates[0]),
             "messages" => depths.messages.into(),
             "messages_ready" => depths.ready.into(),
             "messages_unacknowledged" => depths.unacked.into(),

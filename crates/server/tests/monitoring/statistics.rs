@@ -130,6 +130,20 @@ fn a_list_of_several_slices_is_complete_and_sorted() {
 }
 
 #[test]
+fn a_queue_shows_its_policy() {
+    let (_dir, server) = started(&[]);
+    send(&server, "PUT /api/queues/%2F/work", &json!({}));
+    let definition = json!({"max-length": 5});
+    let policy = json!({"pattern": "^work$", "definition": definition});
+    send(&server, "PUT /api/policies/%2F/short", &policy);
+    let expected = json!({
+        "policy": "short", "operator_policy": null, "effective_policy_definition": definition,
+    });
+    assert_fields(&server.get("/api/queues/%2F/work").1, &expected);
+    assert_fields(&server.get("/api/queues").1[0], &expected);
+}
+
+#[test]
 fn fairness_keys_report_their_deliveries() {
     let (_dir, server) = started(&[]);
     let mut peer = server.connect();
