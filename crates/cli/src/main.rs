@@ -10,7 +10,9 @@ mod completions;
 mod config;
 mod config_args;
 mod confirm;
+mod connection;
 mod consume;
+mod consumer;
 mod credentials;
 mod definitions;
 mod demo;
@@ -97,6 +99,12 @@ enum Command {
     Amaquet(amaquet::AmaquetArgs),
     /// Move messages from a dead-letter queue back to its queue.
     Redrive(redrive::RedriveArgs),
+    /// List, show and close client connections.
+    #[command(subcommand)]
+    Connection(connection::ConnectionCommand),
+    /// List consumers with their unacknowledged messages.
+    #[command(subcommand)]
+    Consumer(consumer::ConsumerCommand),
     /// Back up a running broker to a file.
     Backup(backup::BackupArgs),
     /// Create a data directory from a backup.
@@ -172,6 +180,8 @@ fn main() -> ExitCode {
         Command::Exchange(command) => block_on(exchange::run(command, cli.target)),
         Command::Amaquet(args) => block_on(amaquet::run(args, cli.target)),
         Command::Redrive(args) => block_on(redrive::run(args, cli.target)),
+        Command::Connection(command) => block_on(connection::run(command, cli.target)),
+        Command::Consumer(command) => block_on(consumer::run(command, cli.target)),
         Command::Config(command) => block_on(config::run(command, cli.target)),
         Command::Throttle(command) => block_on(throttle::run(command, cli.target)),
         Command::Key(command) => block_on(key::run(command, cli.target)),

@@ -6,6 +6,7 @@ mod amqp_peer;
 mod backup;
 pub(crate) mod broker;
 mod completions;
+mod connections;
 mod consume;
 mod container;
 mod deploy;
