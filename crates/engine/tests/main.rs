@@ -7,6 +7,7 @@
     reason = "a test stops at the first surprise"
 )]
 
+mod browse;
 mod dead_letters;
 mod declared;
 mod harness;

@@ -5,6 +5,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod atomic;
+pub(crate) mod browse;
 pub(crate) mod cleanup;
 pub(crate) mod dead_letter;
 pub(crate) mod delivery;

@@ -11,6 +11,7 @@ use crate::api::ids::QueueIndex;
 use crate::record::image::encode_page_loaded;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
+use crate::storage::page_ref::PageRef;
 use crate::{Engine, PageErrors, PageSlot};
 
 /// Maximum pages read per step; each is one disk read.
@@ -37,6 +38,13 @@ pub(crate) enum TakeResult<T = Slot> {
     Nothing,
     /// A page must be read, but this step's read budget is exhausted.
     OutOfReads,
+}
+
+/// The messages of a page that was loaded out of turn, with their positions.
+#[derive(Debug)]
+pub(crate) struct LoadedPage {
+    lane: u32,
+    messages: Vec<(Slot, u64)>,
 }
 
 impl Engine {
@@ -98,14 +106,54 @@ impl Engine {
     /// Loads the first page of a lane whose front is empty. If the page cannot be read, the lane
     /// loses its turns for a while.
     pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) {
-        let queue = self.state.queues.at_mut(index);
-        let Some(page) = queue.keys.at(lane).pages().front() else {
+        if self.state.queues.at(index).keys.at(lane).pages().is_empty() {
             return;
-        };
-        let id = queue.identity().id;
-        let Some(messages) = &self.storage.read_page(cx.journal, id, page) else {
-            return queue.stall(lane, cx.now.after_ms(RETRY_MS));
-        };
+        }
+        let slots = self.page_in(cx, index, lane, 0);
+        let queue = self.state.queues.at_mut(index);
+        match slots {
+            Some(slots) => queue.lanes.take_page(&mut queue.state, lane, &slots),
+            None => queue.stall(lane, cx.now.after_ms(RETRY_MS)),
+        }
+    }
+
+    /// Loads the page with the message at `position`, wherever it is in its lane. `None` if the
+    /// page cannot be read or the lane is stalled.
+    pub(crate) fn load_page_of(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        lane: u32,
+        position: u64,
+    ) -> Option<LoadedPage> {
+        let queue = self.state.queues.at(index);
+        if queue.lanes.at(lane).is_stalled() {
+            return None;
+        }
+        let pages = queue.keys.at(lane).pages();
+        let number = pages.partition_point(|page| page.last < position);
+        let slots = self.page_in(cx, index, lane, number)?;
+        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        lanes.take_any_page(state, lane, &slots);
+        let messages = slots.iter().map(|it| (*it, state.entries.at(*it).position));
+        let messages = messages.collect();
+        Some(LoadedPage { lane, messages })
+    }
+
+    /// Brings the messages of a lane's page `number` into memory. The caller adds them to the lane.
+    fn page_in(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        lane: u32,
+        number: usize,
+    ) -> Option<Vec<Slot>> {
+        let queue = self.state.queues.at(index);
+        let (id, page) = (
+            queue.identity().id,
+            queue.keys.at(lane).pages().get(number)?,
+        );
+        let messages = &self.storage.read_page(cx.journal, id, page)?;
         let (page, page_slot, mut slots) = (page.id, page.slot, Vec::new());
         encode_page_loaded(&mut self.record, id, cx.now, page);
         let end = self.append(cx);
@@ -122,8 +170,26 @@ impl Engine {
         // Even a delivery that needs no recorded lease waits for this record. A restart would
         // otherwise find its message in the page again.
         (queue.stored_lsn, queue.last_lsn) = (end, end);
-        queue.lanes.take_page(&mut queue.state, lane, &slots);
+        queue.windows.on_paged_in(&queue.state.entries, &slots);
         cx.journal.free_page(page_slot);
+        Some(slots)
+    }
+
+    /// Pages out what remains of a page from [`Self::load_page_of`], if its lane allows that.
+    pub(crate) fn page_out_rest(&mut self, cx: &mut Cx<'_>, index: QueueIndex, it: &LoadedPage) {
+        let queue = self.state.queues.at(index);
+        let slots = queue.lanes.rest_of_page(queue, it.lane, &it.messages);
+        // Throttles refer to the messages that they have woken by slot.
+        if slots.is_empty() || queue.throttled.has_woken() {
+            return;
+        }
+        let Some(page) = self.write_page(cx, index, it.lane, &slots) else {
+            return;
+        };
+        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        lanes.release_rest(&state.entries, it.lane, &slots);
+        state.page_out(it.lane, &slots, page);
+        lanes.attach_rest(state, it.lane, &slots);
     }
 
     /// Writes at most `most` pages of long lanes. The caller must have finished the open `Stored`
@@ -161,22 +227,33 @@ impl Engine {
             lanes.add_page(&state.entries, lane, None);
             return true;
         }
-        // The last id may come from a record.
-        let Some(id) = self.storage.last_page_id.checked_add(1) else {
+        let Some(page) = self.write_page(cx, index, lane, &slots) else {
             return false;
         };
+        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        lanes.add_page(&state.entries, lane, Some(&page));
+        state.page_out(lane, &slots, page);
+        true
+    }
+
+    /// Writes messages of a lane to a page. The caller replaces them by it.
+    fn write_page(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        lane: u32,
+        slots: &[Slot],
+    ) -> Option<PageRef> {
+        // The last id may come from a record.
+        let id = self.storage.last_page_id.checked_add(1)?;
+        let Queue { state, windows, .. } = self.state.queues.at_mut(index);
         let messages: Vec<_> = slots
             .iter()
             .map(|it| state.entries.at(*it).into())
             .collect();
-        let Some(page) = self
-            .storage
-            .write_page(cx.journal, state.identity().id, id, &messages)
-        else {
-            return false;
-        };
-        lanes.add_page(&state.entries, lane, Some(&page));
-        state.page_out(lane, &slots, page);
-        true
+        let queue = state.identity().id;
+        let page = self.storage.write_page(cx.journal, queue, id, &messages)?;
+        windows.on_paged_out(lane, &messages);
+        Some(page)
     }
 }

@@ -34,7 +34,7 @@ mod script_enqueue;
 mod script_failures;
 mod script_parking;
 mod script_redrive;
-mod scripted;
+pub(crate) mod scripted;
 mod several_queues;
 mod slices;
 mod statistics;

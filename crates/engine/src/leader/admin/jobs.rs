@@ -1,12 +1,15 @@
-//! Long operations that run in slices: redrive, purge, message search, statistics and listings.
+//! Long operations that run in slices: peek, redrive, purge, search, statistics and listings.
 
 use super::declare::purge::Purge;
 use super::find::Search;
 use crate::leader::Cx;
+use crate::leader::browse::peek::Peeking;
+use crate::leader::browse::redrive::Redriving;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::script::redrive::{Candidates, Redrive};
+use crate::manage::browse::{self, BrowseError};
 use crate::{AdminReply, Engine, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 /// A long operation and the destination of its reply.
@@ -22,6 +25,8 @@ pub(crate) struct Job {
 #[derive(Debug)]
 pub(crate) enum Work {
     Redrive(Redrive),
+    RedriveStep(Box<Redriving>),
+    Peek(Box<Peeking>),
     Purge(Purge),
     Find(Search),
     Stats(FairnessKeyWalk),
@@ -77,6 +82,8 @@ impl Engine {
         };
         let reply = match &mut job.work {
             Work::Redrive(work) => return self.redrive_slice(cx, index, work),
+            Work::RedriveStep(step) => return step.slice(self, cx),
+            Work::Peek(peek) => peek.slice(cx, &mut self.state.queues, &mut self.storage, index),
             Work::Purge(work) => self.purge_slice(cx, index, work),
             Work::Find(search) => self.find_slice(cx, index, search),
             Work::Stats(walk) => self.inspector().stats_slice(index, walk),
@@ -107,6 +114,8 @@ impl Job {
     pub(crate) fn abandoned(&self) -> AdminReply {
         match &self.work {
             Work::Redrive(work) => AdminReply::Redriven(Ok(work.done)),
+            Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
+            Work::Peek(_) => browse::Reply::Peek(Err(BrowseError::NotFound)).into(),
             Work::Purge(work) => work.reply(),
             Work::Find(_) => AdminReply::Explained(Err(QueueNotFound)),
             Work::Stats(_) => AdminReply::Stats(Err(QueueNotFound)),

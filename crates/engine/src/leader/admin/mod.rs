@@ -15,8 +15,6 @@ pub(crate) mod users;
 pub(crate) mod validate;
 pub(crate) mod vhosts;
 
-use tanda_base::collections::ChunkedDeque;
-
 use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
@@ -27,7 +25,7 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{
     AdminReply, AdminRequest, ConnId, CreateQueueError, DeleteQueueError, DeliveryDurability,
-    Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError, Redriven, ReplyTo,
+    Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError, ReplyTo,
     UpdateQueueError, VhostCounts, VhostId,
 };
 
@@ -365,14 +363,7 @@ impl Engine {
                 let queue = self.state.queues.at(index);
                 let left = if count == 0 { u64::MAX } else { count };
                 let limit = queue.next_position();
-                let work = Work::Redrive(Redrive {
-                    limit,
-                    left,
-                    reclassify,
-                    done: Redriven::default(),
-                    held_for_redrive: ChunkedDeque::new(),
-                    is_over: false,
-                });
+                let work = Work::Redrive(Redrive::new(limit, left, reclassify));
                 self.agenda.jobs.push_back(Job {
                     reply,
                     queue: Some(queue.identity().id),

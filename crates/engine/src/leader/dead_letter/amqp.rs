@@ -64,7 +64,6 @@ pub(super) fn rewrite_properties(
 }
 
 /// The history in the headers of these properties.
-#[cfg(test)]
 pub(super) fn history_of(raw: &[u8]) -> History {
     let properties = Properties::decode(raw).unwrap_or(Properties::EMPTY);
     read(properties.headers().unwrap_or_default())

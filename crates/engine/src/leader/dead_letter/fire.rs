@@ -71,7 +71,7 @@ fn text<'a>(value: &Value<'a>) -> Option<&'a str> {
     }
 }
 
-fn read(headers: RawMap<'_>) -> History {
+pub(super) fn read(headers: RawMap<'_>) -> History {
     let Some(Value::Array(deaths)) = headers.find(DEATHS) else {
         return History::default();
     };

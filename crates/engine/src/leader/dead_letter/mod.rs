@@ -17,6 +17,7 @@ pub(crate) mod death;
 pub(crate) mod fire;
 #[cfg(test)]
 mod journeys;
+pub(crate) mod origin;
 pub(crate) mod pending;
 #[cfg(test)]
 mod tests;

@@ -65,7 +65,7 @@ impl Lane {
     }
 
     /// Whether the lane is waiting to retry an unreadable first page.
-    pub(super) fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.paged_part
             .as_ref()
             .is_some_and(|paged_part| paged_part.stalled)

@@ -38,7 +38,7 @@ impl Fifo {
 pub(crate) struct PagedPart {
     /// The first and last position in pages, while there are any.
     pub(super) first_paged: u64,
-    last_paged: u64,
+    pub(super) last_paged: u64,
     pub(crate) paged: u32,
     pub(crate) back: Fifo,
     /// Messages in the back.
@@ -228,7 +228,7 @@ impl Lanes {
     }
 
     /// Makes a lane short again if it has no pages and no back.
-    fn drop_empty_paged_part(&mut self, lane: u32) {
+    pub(super) fn drop_empty_paged_part(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         it.paged_part.take_if(|paged_part| paged_part.is_empty());
     }

@@ -8,6 +8,7 @@ pub(crate) mod counts;
 pub(crate) mod dead_lettering;
 pub(crate) mod delayed;
 pub(crate) mod expiry;
+pub(crate) mod extract;
 pub(crate) mod groups;
 pub(crate) mod lane_checks;
 pub(crate) mod lanes;
@@ -26,6 +27,7 @@ pub(crate) mod take;
 pub(crate) mod throttled;
 pub(crate) mod turns;
 pub(crate) mod wait_lists;
+pub(crate) mod windows;
 
 use core::ops::Deref;
 use std::collections::VecDeque;
@@ -41,6 +43,7 @@ use oldest::Subset;
 use parking::Parking;
 use throttled::Throttled;
 use turns::Turns;
+use windows::Windows;
 
 use tanda_base::collections::IncrementalMap;
 
@@ -81,6 +84,8 @@ pub(crate) struct Queue {
     pub(crate) deciding: IncrementalMap<Slot, Option<Millis>>,
     /// Messages held by a redrive.
     pub(super) held_for_redrive: u32,
+    /// The next messages of the peeks and redrives in progress.
+    pub(crate) windows: Windows,
     /// The queue's scripts and their pending work.
     pub(crate) hooks: Option<Box<Hooks>>,
     /// Messages dropped since startup because late classification made them duplicates.
@@ -146,6 +151,7 @@ impl QueueRole for Queue {
             parking: Parking::default(),
             deciding: IncrementalMap::new(hasher.clone()),
             held_for_redrive: 0,
+            windows: Windows::default(),
             hooks: None,
             late_duplicates: 0,
             behind_due: IncrementalMap::new(hasher),

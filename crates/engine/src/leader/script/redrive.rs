@@ -30,8 +30,44 @@ pub(super) struct Candidate {
 }
 
 /// Dead letters held until a script has run.
-#[derive(Debug)]
-pub(crate) struct Candidates(Vec<Candidate>);
+#[derive(Debug, Default)]
+pub(crate) struct Candidates {
+    list: Vec<Candidate>,
+    /// The script calls that they need, and the content bytes of those.
+    calls: usize,
+    bytes: usize,
+}
+
+impl Candidates {
+    /// Adds a held dead letter of `from`, whose source queue is `to`.
+    pub(crate) fn push(&mut self, from: &Queue, to: &Queue, slot: Slot, reclassify: Reclassify) {
+        let entry = from.entries.at(slot);
+        let needs_script = to.has_on_enqueue()
+            && match reclassify {
+                Reclassify::All => true,
+                Reclassify::Unclassified => entry.flags.has(Flags::UNCLASSIFIED),
+                Reclassify::None => false,
+            };
+        if needs_script {
+            self.calls += 1;
+            self.bytes += entry.len as usize;
+        }
+        self.list.push(Candidate {
+            slot,
+            id: entry.id,
+            needs_script,
+        });
+    }
+
+    pub(crate) const fn len(&self) -> u64 {
+        self.list.len() as u64
+    }
+
+    /// Whether they fill a script job.
+    pub(crate) const fn is_full(&self) -> bool {
+        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES
+    }
+}
 
 /// A finished job and its results.
 #[derive(Debug)]
@@ -53,6 +89,19 @@ pub(crate) struct Redrive {
     pub(crate) held_for_redrive: ChunkedDeque<Slot>,
     /// Moving is done; the skipped ones are being restored.
     pub(crate) is_over: bool,
+}
+
+impl Redrive {
+    pub(crate) fn new(limit: u64, left: u64, reclassify: Reclassify) -> Self {
+        Self {
+            limit,
+            left,
+            reclassify,
+            done: Redriven::default(),
+            held_for_redrive: ChunkedDeque::new(),
+            is_over: false,
+        }
+    }
 }
 
 /// Messages moved in one slice.
@@ -80,11 +129,10 @@ impl Engine {
         if work.is_over {
             return self.end_redrive(from, work);
         }
-        let (mut candidates, mut finished) = (Vec::new(), work.left == 0);
-        let (mut reads, mut calls, mut bytes) = (READS_MAX, 0, 0);
-        let budget = usize::try_from(work.left).unwrap_or(usize::MAX).min(SLICE);
+        let (mut candidates, mut finished) = (Candidates::default(), work.left == 0);
+        let mut reads = READS_MAX;
         for _ in 0..SLICE {
-            if candidates.len() >= budget || calls >= JOB_CALLS || bytes >= JOB_BYTES {
+            if candidates.len() >= work.left || candidates.is_full() {
                 break;
             }
             let (slot, due) = match self.take_dead_letter(cx, from, work.limit, &mut reads) {
@@ -95,48 +143,41 @@ impl Engine {
                     break;
                 }
             };
-            let has_script = self.state.queues.at(to).has_on_enqueue();
             let queue = self.state.queues.at_mut(from);
             queue.hold_for_redrive(slot, due);
-            let entry = queue.entries.at(slot);
-            let unclassified = entry.flags.has(Flags::UNCLASSIFIED);
-            let needs_script = match work.reclassify {
-                Reclassify::All => has_script,
-                Reclassify::Unclassified => has_script && unclassified,
-                Reclassify::None => false,
-            };
+            let unclassified = queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED);
             if unclassified && work.reclassify == Reclassify::None {
                 work.done.left_unclassified += 1;
                 work.held_for_redrive.push_back(slot);
                 continue;
             }
-            if needs_script {
-                calls += 1;
-                bytes += entry.len as usize;
-            }
-            candidates.push(Candidate {
-                slot,
-                id: entry.id,
-                needs_script,
-            });
+            let queues = &self.state.queues;
+            candidates.push(queues.at(from), queues.at(to), slot, work.reclassify);
         }
-        if calls > 0 {
-            return SliceResult::Ask(Candidates(candidates));
+        if let ask @ SliceResult::Ask(_) = self.move_or_classify(cx, from, candidates, work) {
+            return ask;
         }
-        self.redrive(
-            cx,
-            Move {
-                from,
-                to,
-                reason: MoveReason::Redrive,
-            },
-            candidates,
-            None,
-            work,
-        );
         work.is_over = finished || work.left == 0;
         if work.is_over {
             return self.end_redrive(from, work);
+        }
+        SliceResult::More
+    }
+
+    /// Moves candidates to their source queue, unless its script must run first.
+    pub(crate) fn move_or_classify(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: QueueIndex,
+        candidates: Candidates,
+        work: &mut Redrive,
+    ) -> SliceResult {
+        if candidates.calls > 0 {
+            return SliceResult::Ask(candidates);
+        }
+        if let Some(to) = self.state.queues.source_of(from) {
+            let reason = MoveReason::Redrive;
+            self.redrive(cx, Move { from, to, reason }, candidates.list, None, work);
         }
         SliceResult::More
     }
@@ -161,7 +202,7 @@ impl Engine {
 
     /// Sends candidates to the source queue's script; the redrive resumes with the result.
     pub(crate) fn classify_dead_letters(&mut self, job: Job, candidates: Candidates) {
-        let Candidates(candidates) = candidates;
+        let candidates = candidates.list;
         let from = job.queue.and_then(|id| self.state.queues.index_of(id));
         let Some((from, to)) =
             from.and_then(|from| Some((from, self.state.queues.source_of(from)?)))
@@ -185,8 +226,14 @@ impl Engine {
         let Some(from) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
             return;
         };
-        if let (Work::Redrive(work), Some(to)) = (&mut job.work, self.state.queues.source_of(from))
-        {
+        let work = if let Work::RedriveStep(step) = &mut job.work {
+            Some(&mut step.to_parent)
+        } else if let Work::Redrive(work) = &mut job.work {
+            Some(work)
+        } else {
+            None
+        };
+        if let (Some(work), Some(to)) = (work, self.state.queues.source_of(from)) {
             self.redrive(
                 cx,
                 Move {

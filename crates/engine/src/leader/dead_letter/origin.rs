@@ -1,0 +1,52 @@
+//! Where a dead letter came from, according to its `x-death` header.
+
+use super::death::Death;
+use super::{amqp, fire, put_name};
+use crate::record::put_long;
+use crate::{Content, Form};
+
+/// The entries of `x-death`, newest first. A publisher may have written them.
+#[derive(Debug)]
+pub(crate) struct Origins(Vec<Death>);
+
+impl Origins {
+    pub(crate) fn of(content: Content<'_>) -> Self {
+        Self(match content.form() {
+            Form::Fila => Vec::new(),
+            Form::Amqp => amqp::history_of(content.properties()).deaths,
+            Form::Fire => fire::read(content.fire_message().headers).deaths,
+        })
+    }
+
+    /// The queue and the reason of the latest dead-lettering.
+    pub(crate) fn latest(&self) -> Option<(&str, &str)> {
+        let death = self
+            .0
+            .first()
+            .filter(|it| it.queue.len() <= NAME_BYTES_MAX)?;
+        let reason = death
+            .reason
+            .get(..death.reason.floor_char_boundary(NAME_BYTES_MAX));
+        Some((&death.queue, reason?))
+    }
+
+    /// The content for a return to `queue`. It has the exchange and routing key that it had there,
+    /// if the broker recorded them. It has no attributes, so its next dead-lettering starts a new
+    /// history and is not a cycle.
+    pub(crate) fn restore(&self, content: Content<'_>, queue: &str) -> Vec<u8> {
+        let is_recorded = content.attribute(b"").is_some();
+        let death = self.0.iter().find(|it| is_recorded && it.queue == queue);
+        let Some((exchange, key)) = death.and_then(|it| Some((&it.exchange, it.keys.first()?)))
+        else {
+            return content.without_attributes().to_vec();
+        };
+        let mut out = Vec::new();
+        put_name(&mut out, exchange);
+        put_name(&mut out, key);
+        put_long(&mut out, content.properties());
+        put_long(&mut out, content.payload().unwrap_or_default());
+        out
+    }
+}
+
+const NAME_BYTES_MAX: usize = 255;

@@ -1,0 +1,135 @@
+//! The next messages of a queue in position order, for peeks and redrives in progress.
+//!
+//! A queue has no index by position, so a window is filled by one pass over its slots and pages,
+//! keeping the lowest positions. Paging reports the messages that it moves meanwhile, so that the
+//! pass misses none.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::ReplyTo;
+use crate::state::queue::entries::{Entries, Slot};
+use crate::storage::page::PagedMessage;
+
+/// The windows of one queue, by the request that they serve.
+#[derive(Debug, Default)]
+pub(crate) struct Windows(Vec<(ReplyTo, Window)>);
+
+#[derive(Debug)]
+pub(crate) struct Window {
+    /// The start rises as messages are visited, and the end falls to keep within `capacity`.
+    positions: Range<u64>,
+    capacity: usize,
+    places: BTreeMap<u64, Place>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Place {
+    /// Stale once the message has left the queue.
+    Memory(Slot),
+    Page {
+        lane: u32,
+        message: PagedMessage,
+    },
+}
+
+/// A message of a window.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Found {
+    pub(crate) message: PagedMessage,
+    pub(crate) lane: u32,
+    /// `None` while the message is in a page.
+    pub(crate) slot: Option<Slot>,
+}
+
+impl Windows {
+    pub(crate) fn open(&mut self, owner: ReplyTo, positions: Range<u64>, capacity: usize) {
+        let window = Window {
+            positions,
+            capacity,
+            places: BTreeMap::new(),
+        };
+        self.0.push((owner, window));
+    }
+
+    /// Removes a window and returns the position to continue at.
+    pub(crate) fn close(&mut self, owner: ReplyTo) -> Option<u64> {
+        let at = self.0.iter().position(|(other, _)| *other == owner)?;
+        let (_, window) = self.0.swap_remove(at);
+        self.0.shrink_to_fit();
+        let first = window.places.keys().next();
+        Some(first.copied().unwrap_or(window.positions.end))
+    }
+
+    pub(crate) fn of(&mut self, owner: ReplyTo) -> Option<&mut Window> {
+        let found = self.0.iter_mut().find(|(other, _)| *other == owner);
+        found.map(|(_, window)| window)
+    }
+
+    pub(crate) fn on_paged_in(&mut self, entries: &Entries, slots: &[Slot]) {
+        for (_, window) in &mut self.0 {
+            for slot in slots {
+                window.offer(entries.at(*slot).position, Place::Memory(*slot));
+            }
+        }
+    }
+
+    pub(crate) fn on_paged_out(&mut self, lane: u32, messages: &[PagedMessage]) {
+        for (_, window) in &mut self.0 {
+            window.offer_page(lane, messages);
+        }
+    }
+}
+
+impl Window {
+    pub(crate) const fn overlaps(&self, first: u64, last: u64) -> bool {
+        first < self.positions.end && last >= self.positions.start
+    }
+
+    pub(crate) fn offer(&mut self, position: u64, place: Place) {
+        if !self.positions.contains(&position) {
+            return;
+        }
+        self.places.insert(position, place);
+        if self.places.len() > self.capacity
+            && let Some((last, _)) = self.places.pop_last()
+        {
+            self.positions.end = last;
+        }
+    }
+
+    pub(crate) fn offer_page(&mut self, lane: u32, messages: &[PagedMessage]) {
+        for &message in messages {
+            self.offer(message.position, Place::Page { lane, message });
+        }
+    }
+
+    /// The first message that is still in the queue.
+    pub(crate) fn first(&mut self, entries: &Entries) -> Option<Found> {
+        loop {
+            let (&position, &place) = self.places.first_key_value()?;
+            let (message, lane, slot) = match place {
+                Place::Page { lane, message } => (message, lane, None),
+                Place::Memory(slot) => match entries.live(slot) {
+                    Some(it) if it.position == position => (it.into(), it.lane, Some(slot)),
+                    Some(_) | None => {
+                        self.advance();
+                        continue;
+                    }
+                },
+            };
+            return Some(Found {
+                message,
+                lane,
+                slot,
+            });
+        }
+    }
+
+    /// Passes the first message.
+    pub(crate) fn advance(&mut self) {
+        if let Some((position, _)) = self.places.pop_first() {
+            self.positions.start = position + 1;
+        }
+    }
+}
