@@ -20,6 +20,8 @@ pub struct Page {
 #[serde(default)]
 pub struct Message {
     pub id: String,
+    /// The `cursor` of the page that follows this message.
+    pub cursor: String,
     pub state: State,
     pub fairness_key: String,
     pub weight: u32,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::message::Filter;
 
 /// The body of `POST .../queues/{name}/redrives`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Start {
     pub filter: Filter,
@@ -27,14 +27,14 @@ string_enum! {
 }
 
 /// `GET .../queues/{name}/redrives`: running and recently ended jobs, oldest first.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct List {
     pub redrives: Vec<Job>,
 }
 
 /// A job and its progress. In a dry run, `moved` and `destinations` count what would move.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Job {
     pub id: String,
@@ -62,7 +62,7 @@ string_enum! {
     State { Running, Done, Cancelled, Failed }
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Destination {
     pub queue: String,
@@ -70,7 +70,7 @@ pub struct Destination {
 }
 
 /// Messages that were skipped for one reason.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Skipped {
     /// A stable code, such as `destination_full`.

@@ -252,6 +252,7 @@ impl Server {
         let (shard, stop) = (self.shard.clone(), self.stop.subscribe());
         let certificates = self.certificates.clone();
         let api_state = |connection_limit, listeners| http::ApiState {
+            browsing: http::Browsing::default(),
             principals: shard.principals(),
             authenticator,
             sessions: http::Sessions::default(),

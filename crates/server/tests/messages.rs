@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 
 use crate::support::{
     TempDir, TestServer,
-    api_keys::{create_key, enter, set_acl},
+    api_keys::{create_key, enter, revoke, set_acl},
     dial,
 };
 
 const ROOT: &str = "a-bootstrap-key-that-is-long-enough-for-the-check";
+
+const REDRIVES: &str = "/api/tanda/vhosts/%2F/queues/q.dlq/redrives";
 
 struct Broker {
     server: TestServer,
@@ -32,13 +34,10 @@ impl Broker {
 
     fn call_as(&self, key: &str, request: &str, body: &Value) -> (u16, Value) {
         let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}");
-        let body = match body {
-            Value::Null => String::new(),
-            Value::Bool(_)
-            | Value::Number(_)
-            | Value::String(_)
-            | Value::Array(_)
-            | Value::Object(_) => body.to_string(),
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
         };
         self.server.http_with(&head, &body)
     }
@@ -59,6 +58,19 @@ impl Broker {
         let details = self.call(&format!("GET /api/tanda/queues/{queue}"), &Value::Null);
         let count = |name: &str| details["counts"][name].as_u64().unwrap();
         (count("depth"), count("in_flight"))
+    }
+
+    /// Polls a redrive of `q.dlq` until `is_reached`.
+    fn await_job(&self, job: &Value, is_reached: impl Fn(&Value) -> bool) -> Value {
+        let request = format!("GET {REDRIVES}/{}", job["id"].as_str().unwrap());
+        let mut polls = std::iter::repeat_with(|| self.call(&request, &Value::Null));
+        polls.find(is_reached).unwrap()
+    }
+
+    fn redrive_as(&self, key: &str, body: &Value) -> Value {
+        let (status, job) = self.call_as(key, &format!("POST {REDRIVES}"), body);
+        assert_eq!(status, 201, "{job}");
+        self.await_job(&job, |it| it["state"] != "running")
     }
 
     fn key(&self, grants: &[(&str, &str)]) -> String {
@@ -151,6 +163,9 @@ fn messages_need_the_permission_to_consume() {
     let get = json!({"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"});
     for (request, body) in [
         ("POST /api/queues/%2F/q/get", &get),
+        ("GET /api/tanda/queues/q/messages", &Value::Null),
+        ("GET /api/tanda/queues/q/redrives", &Value::Null),
+        ("POST /api/tanda/queues/q/redrives", &Value::Null),
         ("DELETE /api/queues/%2F/q/contents", &Value::Null),
     ] {
         assert_eq!(broker.call_as(&producer, request, body).0, 403, "{request}");
@@ -159,4 +174,100 @@ fn messages_need_the_permission_to_consume() {
             "{request}"
         );
     }
+}
+
+#[test]
+fn a_monitoring_user_sees_no_payload() {
+    let broker = Broker::with(&[b"a"]);
+    let user = json!({"password": "pw", "tags": "monitoring"});
+    broker.call("PUT /api/users/eye", &user);
+    let head = "GET /api/tanda/queues/q/messages HTTP/1.1\r\nHost: localhost\r\n\
+                Authorization: Basic ZXllOnB3";
+    assert_eq!(broker.server.http(head).0, 403);
+    let read = json!({"configure": "", "write": "", "read": "^q$"});
+    broker.call("PUT /api/permissions/%2F/eye", &read);
+    assert_eq!(broker.server.http(head).1["messages"][0]["payload"], "a");
+}
+
+#[test]
+fn a_peek_is_paged_filtered_and_truncated() {
+    let broker = Broker::with(&[b"one fish", b"two", b"red fish"]);
+    let path = "GET /api/tanda/vhosts/%2F/queues/q/messages";
+    let peek = |query: &str| broker.call(&format!("{path}?{query}"), &Value::Null);
+    let first = peek("limit=1&contains=+fish&payload_bytes=3&state=ready");
+    let message = &first["messages"][0];
+    let shown = ["payload", "payload_bytes", "truncated"].map(|it| message[it].clone());
+    assert_eq!(json!(shown), json!(["one", 8, true]));
+    // The cursor stays valid when earlier messages leave.
+    assert_eq!(
+        broker.get("q", 1, "ack_requeue_false")[0]["redelivered"],
+        false
+    );
+    let rest = peek(&format!(
+        "contains=fish&cursor={}",
+        first["next_cursor"].as_str().unwrap()
+    ));
+    assert_eq!(column(&rest["messages"], "payload"), json!(["red fish"]));
+    assert_eq!(rest["next_cursor"], Value::Null);
+    for query in [
+        "limit=0",
+        "limit=1001",
+        "cursor=x",
+        "state=x",
+        "header=x",
+        "colour=red",
+    ] {
+        let (status, _) = broker.call_as(ROOT, &format!("{path}?{query}"), &Value::Null);
+        assert_eq!(status, 400, "{query}");
+    }
+}
+
+#[test]
+fn a_redrive_is_filtered_counted_and_needs_the_permission_to_write() {
+    let broker = Broker::with(&[b"a1", b"b", b"a2", b"a3"]);
+    broker.get("q", 4, "reject_requeue_false");
+    let mut body = json!({"filter": {"contains": "a", "reason": "rejected"}, "dry_run": true});
+    let job = broker.redrive_as(ROOT, &body);
+    assert_eq!(job["destinations"], json!([{"queue": "q", "count": 3}]));
+    body["dry_run"] = false.into();
+    let reader = broker.key(&[("consume", "q.dlq")]);
+    let job = broker.redrive_as(&reader, &body);
+    assert_eq!(
+        column(&job["skipped_reasons"], "reason"),
+        json!(["destination_forbidden"])
+    );
+    assert_eq!(broker.counts("q.dlq"), (4, 0));
+    body["count"] = 2.into();
+    assert_eq!(broker.redrive_as(ROOT, &body)["moved"], 2);
+    let moved = broker.get("q", 9, "ack_requeue_false");
+    assert_eq!(column(&moved, "payload"), json!(["a1", "a2"]));
+    let start = |key, body: Value| broker.call_as(key, &format!("POST {REDRIVES}"), &body).0;
+    assert_eq!(start(&reader, json!({"to": "q"})), 403);
+    assert_eq!(start(ROOT, json!({"dryrun": true})), 400);
+    assert_eq!(start(ROOT, json!({"rate": 0})), 400);
+}
+
+#[test]
+fn a_slow_redrive_ends_when_it_is_cancelled_or_its_key_is_revoked() {
+    let broker = Broker::with(&[b"m".as_slice(); 60]);
+    broker.get("q", 60, "reject_requeue_false");
+    let (start, slow) = (format!("POST {REDRIVES}"), json!({"rate": 2}));
+    let job = broker.await_job(&broker.call(&start, &slow), |it| it["moved"] != 0);
+    assert_eq!(broker.call_as(ROOT, &start, &slow).0, 409);
+    let cancel = format!("DELETE {REDRIVES}/{}", job["id"].as_str().unwrap());
+    let job = broker.call(&cancel, &Value::Null);
+    assert_eq!(job["state"], "cancelled");
+    assert_eq!(job["moved"], broker.counts("q").0);
+
+    let mut root = enter(&broker.server, ROOT);
+    let key = create_key(&mut root, "admin", 0, true);
+    let (_, job) = broker.call_as(&key.secret, &start, &slow);
+    revoke(&mut root, &key.id);
+    let job = broker.await_job(&job, |it| it["state"] != "running");
+    assert_eq!(job["state"], "failed");
+    let list = broker.call(&format!("GET {REDRIVES}"), &Value::Null);
+    assert_eq!(
+        column(&list["redrives"], "state"),
+        json!(["cancelled", "failed"])
+    );
 }

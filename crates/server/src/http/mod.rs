@@ -55,6 +55,7 @@ pub(crate) use census::Census;
 pub(crate) use fire::Fire;
 pub(crate) use history::History;
 pub(crate) use json::config as queue_config;
+pub(crate) use messages::Browsing;
 pub(crate) use serve::Server;
 pub(crate) use sessions::Sessions;
 
@@ -82,6 +83,7 @@ use crate::{
 pub(crate) struct ApiState {
     pub(crate) shard: Shard,
     pub(crate) admin: AdminHandle,
+    pub(crate) browsing: Browsing,
     pub(crate) clock: Clock,
     pub(crate) config: Arc<Config>,
     pub(crate) authentication: Authentication,

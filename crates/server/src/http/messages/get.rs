@@ -9,7 +9,7 @@ use std::{
 
 use axum::{
     body::{Body, Bytes},
-    extract::{Path, State},
+    extract::State,
     http::header,
     response::{IntoResponse, Response},
 };
@@ -24,7 +24,7 @@ use tanda_engine::{
     Settlement, Take,
 };
 
-use super::{Source, connection::Connection, view};
+use super::{QueuePath, Source, connection::Connection, view};
 use crate::{
     admin_handle::AdminError,
     http::{
@@ -55,10 +55,10 @@ struct Held {
 pub(super) async fn get(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path(names): Path<(String, String)>,
+    path: QueuePath,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let queue = Source::open(&state, &auth, names, "get").await?;
+    let queue = Source::open(&state, &auth, path, "get").await?;
     let options = Options::read(&object(&body)?)?;
     let mut held = Held {
         connection: Connection::open(&state.shard)?,
@@ -97,14 +97,7 @@ impl Options {
                 )));
             }
         };
-        let encoding = match body.encoding.valid().map(String::as_str) {
-            Some("auto") => Encoding::String,
-            Some("base64") => Encoding::Base64,
-            other => {
-                let other = other.unwrap_or_default();
-                return Err(bad(format!("encoding is {other:?}; use auto or base64")));
-            }
-        };
+        let encoding = view::encoding(body.encoding.valid().map_or("", String::as_str))?;
         let count = number(&body.count, "count")?;
         let count = count.ok_or_else(|| bad("count is missing; give the number of messages"))?;
         Ok(Self {

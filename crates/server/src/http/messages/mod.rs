@@ -1,7 +1,10 @@
 //! Endpoints that read, remove or move the messages of a queue.
 
 mod connection;
+mod filter;
 mod get;
+mod peek;
+mod redrive;
 mod view;
 
 use std::sync::Arc;
@@ -10,8 +13,13 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
-use tanda_api::message::{Get, Got};
-use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call};
+use serde::Deserialize;
+use tanda_api::{
+    message::{Get, Got},
+    redrive::Start,
+};
+use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError};
+use tokio::sync::Semaphore;
 
 use super::{ApiState, auth::AuthContext, problem::Problem, routes::Routes, users::no_vhost};
 
@@ -22,6 +30,52 @@ pub(super) fn routes(routes: &mut Routes) {
         .body::<Get>()
         .returns::<Vec<Got>>();
     routes.delete(&format!("{queue}/contents"), "Purge a queue", purge);
+    for queue in [
+        "/api/tanda/vhosts/{vhost}/queues/{name}",
+        "/api/tanda/queues/{name}",
+    ] {
+        routes
+            .get(&format!("{queue}/messages"), "Peek at messages", peek::peek)
+            .query(peek::PARAMETERS);
+        let (jobs, job) = (
+            format!("{queue}/redrives"),
+            format!("{queue}/redrives/{{id}}"),
+        );
+        routes
+            .post(&jobs, "Start a redrive", redrive::start)
+            .body::<Start>();
+        routes.get(&jobs, "List redrives", redrive::list);
+        routes.get(&job, "Show a redrive", redrive::show);
+        routes.delete(&job, "Cancel a redrive", redrive::cancel);
+    }
+}
+
+/// Peeks that run at once. Others wait, so that peeks do not crowd out other admin requests.
+const PEEKS_MAX: usize = 8;
+
+/// The peeks and redrives in progress.
+#[derive(Debug)]
+pub(crate) struct Browsing {
+    peeks: Arc<Semaphore>,
+    redrives: redrive::Jobs,
+}
+
+impl Default for Browsing {
+    fn default() -> Self {
+        Self {
+            peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
+            redrives: redrive::Jobs::default(),
+        }
+    }
+}
+
+type QueuePath = Path<Names>;
+
+#[derive(Deserialize)]
+struct Names {
+    /// `None` = the virtual host that Fila serves.
+    vhost: Option<String>,
+    name: String,
 }
 
 /// A queue that the caller may consume from. It need not exist.
@@ -37,9 +91,10 @@ impl Source {
     async fn open(
         state: &ApiState,
         auth: &AuthContext,
-        (vhost_name, name): (String, String),
+        Path(Names { vhost, name }): QueuePath,
         action: &str,
     ) -> Result<Self, Problem> {
+        let vhost_name = vhost.unwrap_or_else(|| state.config.fila_vhost.clone());
         auth.require_on_queue(Permission::Consume, &vhost_name, &name, action)?;
         let request = admin_call::OpenVhost {
             name: vhost_name.clone(),
@@ -60,6 +115,23 @@ impl Source {
         }
     }
 
+    fn problem(&self, error: BrowseError) -> Problem {
+        match error {
+            BrowseError::NotFound => self.not_found(),
+            BrowseError::Exclusive => self.exclusive(),
+            BrowseError::Storage => Problem::storage_full(),
+            BrowseError::Unreadable => Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "unreadable",
+                format!(
+                    "a part of the queue {:?} cannot be read from the disk",
+                    self.name
+                ),
+                "GET /api/tanda/health names the cause; try again once the disk works",
+            ),
+        }
+    }
+
     fn not_found(&self) -> Problem {
         Problem::queue_not_found(&self.name)
     }
@@ -77,9 +149,9 @@ impl Source {
 async fn purge(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path(names): Path<(String, String)>,
+    path: QueuePath,
 ) -> Result<StatusCode, Problem> {
-    let queue = Source::open(&state, &auth, names, "purge").await?;
+    let queue = Source::open(&state, &auth, path, "purge").await?;
     let request = admin_call::PurgeQueue {
         vhost: queue.vhost,
         name: queue.name.clone(),

@@ -9,10 +9,22 @@ use tanda_wire::{
     mapping::{FilaMessage, FireMessage, write_amqp_properties},
 };
 
-use crate::definitions::arguments_json;
+use crate::{
+    definitions::arguments_json,
+    http::{body::bad, problem::Problem},
+};
 
 /// Converted properties that exceed this are omitted.
 const PROPERTIES_BYTES_MAX: usize = 16 << 20;
+
+/// The preferred encoding that a request names.
+pub(super) fn encoding(name: &str) -> Result<Encoding, Problem> {
+    match name {
+        "auto" => Ok(Encoding::String),
+        "base64" => Ok(Encoding::Base64),
+        _ => Err(bad(format!("encoding is {name:?}; use auto or base64"))),
+    }
+}
 
 /// Encodes a payload as text if that is `preferred` and possible. A payload that `is_cut` within a
 /// character loses that character.

@@ -1,0 +1,180 @@
+//! `GET .../queues/{name}/messages`.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use axum::extract::{Query, State, rejection::QueryRejection};
+use serde_json::{Map, Value};
+use tanda_api::message::{self, DeadLetter, Encoding, Filter, Message, Page};
+use tanda_engine::{
+    Content, Form,
+    manage::browse::{MessageState, Peek, Peeked},
+};
+
+use super::{QueuePath, Source, filter, view};
+use crate::http::{
+    ApiState,
+    auth::AuthContext,
+    body::{Json, bad},
+    problem::Problem,
+    routes::Parameter,
+};
+
+pub(super) const PARAMETERS: &[Parameter] = &[
+    (
+        "cursor",
+        "The `next_cursor` of a page, or the `cursor` of a message",
+    ),
+    (
+        "limit",
+        "The most messages to return: 1 to 1000, by default 20",
+    ),
+    ("state", "Only messages in this state"),
+    ("fairness_key", "Only messages with this fairness key"),
+    (
+        "header",
+        "Only messages with this header, as NAME:VALUE; may be repeated",
+    ),
+    ("contains", "Only messages with this text in the payload"),
+    ("reason", "Only dead letters with this reason"),
+    (
+        "payload_bytes",
+        "The most bytes to return of each payload, by default 4096",
+    ),
+    ("encoding", "`auto` for text where possible, or `base64`"),
+];
+
+struct Options {
+    from: u64,
+    limit: usize,
+    payload_bytes: usize,
+    encoding: Encoding,
+    filter: Filter,
+}
+
+pub(super) async fn peek(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+    path: QueuePath,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Result<Json<Page>, Problem> {
+    let queue = Source::open(&state, &auth, path, "peek").await?;
+    let Query(query) = query.map_err(|error| bad(error.body_text()))?;
+    let options = Options::read(query)?;
+    let request = Peek {
+        vhost: queue.vhost,
+        name: queue.name.clone(),
+        from: options.from,
+        limit: options.limit,
+        filter: filter::read(options.filter)?,
+        payload_bytes_max: options.payload_bytes,
+    };
+    // The request runs to its end even if the client disconnects, so its permit does too.
+    let peeking = tokio::spawn({
+        let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
+        async move { (state.admin.ask(request).await, drop(permit)).0 }
+    });
+    let page = peeking.await.map_err(|_cancelled| Problem::stopped())??;
+    let page = page.map_err(|error| queue.problem(error))?;
+    let messages = page.messages.into_iter();
+    Ok(Json(Page {
+        messages: messages.map(|it| message(it, &options.encoding)).collect(),
+        next_cursor: page.next.map(|it| it.to_string()),
+    }))
+}
+
+impl Options {
+    fn read(query: Vec<(String, String)>) -> Result<Self, Problem> {
+        let mut it = Self {
+            from: 0,
+            limit: 20,
+            payload_bytes: 4096,
+            encoding: Encoding::String,
+            filter: Filter::default(),
+        };
+        for (name, value) in query {
+            match name.as_str() {
+                "cursor" => {
+                    let invalid = |_| bad(format!("cursor is {value:?}; use a next_cursor"));
+                    it.from = value.parse().map_err(invalid)?;
+                }
+                "limit" => it.limit = number(&name, &value, 1..=1000)?,
+                "payload_bytes" => it.payload_bytes = number(&name, &value, 0..=1 << 31)?,
+                "encoding" => it.encoding = view::encoding(&value)?,
+                "state" => it.filter.state = Some(message::State::Other(value)),
+                "fairness_key" => it.filter.fairness_key = Some(value),
+                "header" => it.filter.header.push(value),
+                "contains" => it.filter.contains = Some(value),
+                "reason" => it.filter.reason = Some(value),
+                _ => {
+                    let known: Vec<_> = PARAMETERS.iter().map(|(name, _)| *name).collect();
+                    let known = known.join(", ");
+                    return Err(bad(format!("{name:?} is not a parameter; use {known}")));
+                }
+            }
+        }
+        Ok(it)
+    }
+}
+
+fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize, Problem> {
+    let (min, max) = (range.start(), range.end());
+    let number = text.parse().ok().filter(|it| range.contains(it));
+    number.ok_or_else(|| {
+        bad(format!(
+            "{name} is {text:?}; use a number from {min} to {max}"
+        ))
+    })
+}
+
+fn message(it: Peeked, encoding: &Encoding) -> Message {
+    let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
+    let shown = content.payload().unwrap_or_default();
+    let truncated = (shown.len() as u64) < it.payload_bytes;
+    let (payload, payload_encoding) = view::payload(shown, truncated, encoding);
+    let (properties, headers) = properties_and_headers(content, &it);
+    Message {
+        id: it.id.to_string(),
+        cursor: (it.position + 1).to_string(),
+        state: filter::api_state(it.state),
+        fairness_key: it.fairness_key,
+        weight: it.weight,
+        priority: it.priority,
+        attempts: it.failures,
+        redelivered: it.deliveries > u32::from(it.state == MessageState::Leased),
+        redrives: it.redrives,
+        enqueued_at_ms: it.id.enqueued_at().0,
+        due_at_ms: it.due_at.map(|at| at.0),
+        persistent: !it.is_transient,
+        exchange: content.exchange().to_owned(),
+        routing_key: content.routing_key().to_owned(),
+        properties,
+        headers,
+        payload,
+        payload_encoding,
+        payload_bytes: it.payload_bytes,
+        truncated,
+        unreadable: it.content.is_none(),
+        dead_letter: it.dead_letter.map(|it| DeadLetter {
+            reason: it.reason,
+            error: it.error,
+            queue: it.queue,
+        }),
+    }
+}
+
+fn properties_and_headers(
+    content: Content<'_>,
+    it: &Peeked,
+) -> (Map<String, Value>, Map<String, Value>) {
+    if it.form == Form::Fila {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let headers = content.headers();
+        let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
+        return (Map::new(), headers.collect());
+    }
+    let mut properties = view::properties(content, it.id);
+    match properties.remove("headers") {
+        Some(Value::Object(headers)) => (properties, headers),
+        Some(_) | None => (properties, Map::new()),
+    }
+}

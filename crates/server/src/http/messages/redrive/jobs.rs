@@ -1,0 +1,159 @@
+//! The running and recently ended redrive jobs. They are kept in memory only.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use axum::http::StatusCode;
+use tanda_api::redrive::{Job, State};
+use tanda_engine::{Millis, VhostId};
+use tokio::sync::{Notify, watch};
+
+use crate::http::{messages::Source, problem::Problem};
+
+const RUNNING_MAX: usize = 16;
+/// Lower than the total, so that one tenant cannot use it up.
+const RUNNING_PER_VHOST_MAX: usize = 4;
+const ENDED_MAX: usize = 100;
+const KEPT_MS: u64 = 10 * 60 * 1000;
+
+#[derive(Debug, Default)]
+pub(in crate::http::messages) struct Jobs(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// Oldest first.
+    entries: Vec<Arc<Entry>>,
+    started: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    vhost: VhostId,
+    pub(super) status: watch::Sender<Job>,
+    pub(super) cancelled: Notify,
+}
+
+impl Jobs {
+    /// Registers a job and gives it an ID.
+    pub(super) fn add(&self, vhost: VhostId, mut job: Job) -> Result<Arc<Entry>, Problem> {
+        let mut table = self.table(Millis(job.started_at_ms));
+        table.check_room(vhost, &job)?;
+        table.started += 1;
+        // With the time, an ID from before a restart names no new job.
+        job.id = format!("{:x}-{}", job.started_at_ms, table.started);
+        let entry = Arc::new(Entry {
+            vhost,
+            status: watch::Sender::new(job),
+            cancelled: Notify::new(),
+        });
+        table.entries.push(Arc::clone(&entry));
+        Ok(entry)
+    }
+
+    pub(super) fn of(&self, queue: &Source, now: Millis) -> Vec<Arc<Entry>> {
+        let table = self.table(now);
+        let is_of_queue =
+            |it: &&Arc<Entry>| it.vhost == queue.vhost && it.status.borrow().queue == queue.name;
+        table.entries.iter().filter(is_of_queue).cloned().collect()
+    }
+
+    /// The table, without the jobs that are no longer kept.
+    fn table(&self, now: Millis) -> MutexGuard<'_, Table> {
+        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended = table.entries.iter().filter(|it| !it.is_running()).count();
+        let mut excess = ended.saturating_sub(ENDED_MAX);
+        table.entries.retain(|it| {
+            let Some(ended_at_ms) = it.status.borrow().ended_at_ms else {
+                return true;
+            };
+            let is_kept = excess == 0 && now.0 < ended_at_ms + KEPT_MS;
+            excess = excess.saturating_sub(1);
+            is_kept
+        });
+        table
+    }
+}
+
+impl Table {
+    fn check_room(&self, vhost: VhostId, new: &Job) -> Result<(), Problem> {
+        let running = self.entries.iter().filter(|it| it.is_running());
+        let in_vhost = running.clone().filter(|it| it.vhost == vhost);
+        let in_vhost: Vec<_> = in_vhost.map(|it| it.job()).collect();
+        let conflicts = |it: &&Job| it.queue == new.queue && !it.dry_run && !new.dry_run;
+        if let Some(other) = in_vhost.iter().find(conflicts) {
+            return Err(Problem::new(
+                StatusCode::CONFLICT,
+                "redrive_running",
+                format!("the redrive {} of {:?} is running", other.id, other.queue),
+                "wait for it, or cancel it with `tanda redrive QUEUE --cancel`",
+            ));
+        }
+        if running.count() >= RUNNING_MAX || in_vhost.len() >= RUNNING_PER_VHOST_MAX {
+            return Err(Problem::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "too_many_redrives",
+                format!(
+                    "at most {RUNNING_PER_VHOST_MAX} redrives run in a virtual host, and \
+                     {RUNNING_MAX} in the broker"
+                ),
+                "wait for one to end, or cancel one",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Entry {
+    pub(super) fn job(&self) -> Job {
+        self.status.borrow().clone()
+    }
+
+    fn is_running(&self) -> bool {
+        self.status.borrow().state == State::Running
+    }
+
+    /// Stops the job after its current step, and waits for that.
+    pub(super) async fn cancel(&self) {
+        self.cancelled.notify_one();
+        let mut status = self.status.subscribe();
+        drop(status.wait_for(|job| job.state != State::Running).await);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(jobs: &Jobs, vhost: u32, queue: &str) -> Option<Arc<Entry>> {
+        let job = Job {
+            queue: queue.to_owned(),
+            state: State::Running,
+            ..Job::default()
+        };
+        jobs.add(VhostId(vhost), job).ok()
+    }
+
+    #[test]
+    fn running_jobs_are_limited_per_queue_virtual_host_and_broker() {
+        let jobs = Jobs::default();
+        let accepted = |vhost| {
+            let queues = ["a", "a", "b", "c", "d", "e"];
+            queues.map(|queue| add(&jobs, vhost, queue).is_some())
+        };
+        for vhost in 0..4 {
+            assert_eq!(accepted(vhost), [true, false, true, true, true, false]);
+        }
+        assert_eq!(accepted(4), [false; 6]);
+    }
+
+    #[test]
+    fn ended_jobs_are_kept_briefly() {
+        let jobs = Jobs::default();
+        for _ in 0..2 * ENDED_MAX {
+            let entry = add(&jobs, 0, "a").unwrap();
+            (entry.status).send_modify(|it| (it.state, it.ended_at_ms) = (State::Done, Some(0)));
+        }
+        add(&jobs, 0, "a").unwrap();
+        let kept = |now| jobs.table(Millis(now)).entries.len();
+        assert_eq!([kept(KEPT_MS - 1), kept(KEPT_MS)], [ENDED_MAX + 1, 1]);
+    }
+}
