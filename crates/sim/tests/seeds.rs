@@ -58,6 +58,8 @@ fn the_fixed_seeds_hold_every_invariant() {
         sum.nacked += counts.nacked;
         sum.dead_lettered += counts.dead_lettered;
         sum.redriven += counts.redriven;
+        sum.redriven_by_job += counts.redriven_by_job;
+        sum.peeked += counts.peeked;
         sum.forbidden += counts.forbidden;
         sum.unauthorized += counts.unauthorized;
         sum.inherited += counts.inherited;
@@ -90,6 +92,7 @@ fn the_fixed_seeds_hold_every_invariant() {
         sum.forbidden,
         sum.unauthorized,
     ];
+    assert!(sum.peeked > 0 && sum.redriven_by_job > 0, "{sum:?}");
     assert!(sum.inherited > 0, "{sum:?}");
     assert!(backups > SEEDS / 2, "{backups} backups");
     assert!(

@@ -67,6 +67,10 @@ pub struct Counts {
     pub dead_lettered: u64,
     /// Deliveries of redriven messages.
     pub redriven: u64,
+    /// Messages that redrive jobs moved.
+    pub redriven_by_job: u64,
+    /// Messages that peeks returned.
+    pub peeked: u64,
     /// Forbidden publishes, settlements and subscriptions.
     pub forbidden: u64,
     /// Connections rejected or closed because of an invalid API key.

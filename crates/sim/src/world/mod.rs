@@ -3,6 +3,7 @@
 mod amaquet;
 mod amqp;
 mod backup;
+mod browse;
 mod emptied;
 mod examine;
 mod heal;

@@ -13,9 +13,12 @@ use super::World;
 const PURGE_OF: u64 = 12;
 
 impl World {
-    /// Reads the pending response or sends a purge. Returns 0 if there was nothing to do.
+    /// Reads the pending response or sends a request. Returns 0 if there was nothing to do.
     pub(super) fn step_http(&mut self) -> Result<usize, Violation> {
         if let Some(answer) = self.host.take_http_response() {
+            if self.on_browsed(&answer)? {
+                return Ok(1);
+            }
             self.history.on_purge_ended(self.now);
             let deleted = deleted(&answer)?;
             self.trace
@@ -23,7 +26,7 @@ impl World {
             return Ok(1);
         }
         if !self.purges || !self.process.one_in(PURGE_OF) {
-            return Ok(0);
+            return Ok(self.browse());
         }
         let names: Vec<String> = self.history.queues.keys().cloned().collect();
         let Some(name) = self.process.pick(&names).cloned() else {
