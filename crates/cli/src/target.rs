@@ -53,6 +53,8 @@ pub(crate) struct TargetArgs {
 pub(crate) struct Target {
     addr: String,
     http: String,
+    /// `addr` was chosen more explicitly than `http`, which may therefore be another broker.
+    is_fila_only: bool,
     /// Set until a command takes it. Connecting fails while it is still set.
     vhost: Option<String>,
     key: KeyArgs,
@@ -89,10 +91,13 @@ impl TargetArgs {
         } else {
             ("TANDA_FILA", ADDR_DEFAULT)
         };
-        let addr = self.addr.or(before.addr).or_else(|| variable(ADDR_ENV));
+        let (addr, http) = (self.addr.or(before.addr), self.http.or(before.http));
+        let is_fila_flag_only = addr.is_some() && http.is_none();
+        let addr = addr.or_else(|| variable(ADDR_ENV));
         let addr = addr.or_else(|| variable(listener_env));
-        let http = self.http.or(before.http).or_else(|| variable(HTTP_ENV));
+        let http = http.or_else(|| variable(HTTP_ENV));
         Target {
+            is_fila_only: is_fila_flag_only || (addr.is_some() && http.is_none()),
             addr: addr.unwrap_or_else(|| addr_default.to_owned()),
             http: http.unwrap_or_else(|| HTTP_DEFAULT.to_owned()),
             vhost: self.vhost.or(before.vhost),
@@ -217,6 +222,21 @@ impl Target {
     /// Builds an HTTP API client. May prompt for a password, so call it once per command.
     pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
         self.http_with(|userinfo| self.login.credentials(&self.key, userinfo))
+    }
+
+    /// The HTTP API and the value of `--vhost`, for a command that can also use Fila. `None` if it
+    /// must use Fila, because only that address is known or the HTTP API does not respond.
+    pub(crate) async fn http_if_available(
+        &mut self,
+    ) -> Result<Option<(HttpClient, Option<String>)>, Failure> {
+        if self.is_fila_only {
+            return Ok(None);
+        }
+        let vhost = self.take_vhost();
+        let api = self.http()?;
+        let needs_http = vhost.is_some() || self.login.is_given();
+        let is_available = needs_http || api.status("/api/tanda/health").await.is_ok();
+        Ok(is_available.then_some((api, vhost)))
     }
 
     /// Builds an HTTP API client that leaves the credentials of the environment unused.

@@ -45,7 +45,7 @@ impl Workers {
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let taken = self.take_all().await;
         let rest = self.take.rest().await;
-        self.counts.requeued = requeue(rest, "not started by tanda consume").await;
+        self.counts.requeued = requeue(rest).await;
         let finished = self.finish().await;
         let Counts {
             done,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tanda_client::{Delivery, Subscription};
+use tanda_wire::fila::REQUEUE_ERROR;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep_until},
@@ -99,11 +100,11 @@ impl Intake {
     }
 }
 
-/// Requeues messages for immediate redelivery and returns how many succeeded. A message whose lease
-/// has expired is already requeued.
-pub(super) async fn requeue(deliveries: Vec<Delivery>, reason: &'static str) -> u64 {
+/// Requeues messages without using an attempt, and returns how many succeeded. A message whose
+/// lease has expired is already requeued.
+pub(super) async fn requeue(deliveries: Vec<Delivery>) -> u64 {
     let give = |delivery: Delivery| async move {
-        let given = delivery.retry_after(Duration::ZERO, reason).await;
+        let given = delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await;
         given.is_ok()
     };
     let in_flight: JoinSet<bool> = deliveries.into_iter().map(give).collect();

@@ -3,6 +3,7 @@
 mod exec;
 mod intake;
 mod job;
+mod peek;
 mod print;
 mod throttle;
 
@@ -13,6 +14,7 @@ use tanda_client::{Client, ErrorCode, Subscription, Throttle};
 
 use crate::{
     failure::Failure,
+    http_client::queue_path,
     signals::StopSignals,
     target::{Target, TargetArgs, WhenLost},
 };
@@ -26,9 +28,9 @@ const RETRY_DELAY: &str = "10s";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Without --ack or --exec, the command peeks: it prints the first messages (10, or --count), waits 1s
-for more (or --wait), and requeues them. The broker counts a peek as a failed attempt of each
-message shown, and a message that has used all its attempts goes to the dead-letter queue.
+Without --ack or --exec, the command peeks: it prints the oldest ready messages (10, or --count)
+and waits 1s for more (or --wait). The messages stay in the queue and use no attempt. It reads them
+through the HTTP API; with --throttle or only --addr, it leases and then requeues them.
 
 --exec runs `sh -c COMMAND` for each message, with the payload on standard input and these
 environment variables: TANDA_MESSAGE_ID, TANDA_QUEUE, TANDA_FAIRNESS_KEY, TANDA_WEIGHT,
@@ -97,27 +99,40 @@ pub(crate) struct ConsumeArgs {
 const PREFETCH: u32 = 100;
 
 pub(crate) async fn run(mut args: ConsumeArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = std::mem::take(&mut args.target).or(before);
+    let mut target = std::mem::take(&mut args.target).or(before);
     if args.raw && target.json {
         return Err(Failure::Usage(
             "--raw cannot be used with --json".to_owned(),
         ));
     }
+    let form = match (target.json, args.raw) {
+        (true, _) => print::Form::Json,
+        (false, true) => print::Form::Raw,
+        (false, false) => print::Form::Human,
+    };
     let mut signals = StopSignals::listen()?;
+    let needs_leases = args.ack || args.exec.is_some() || !args.throttle.is_empty();
+    if !needs_leases && let Some((api, vhost)) = target.http_if_available().await? {
+        let peek = peek::Peek {
+            api,
+            path: queue_path(vhost.as_deref(), &args.queue),
+            queue: &args.queue,
+            count: args.count.unwrap_or(PEEK_COUNT),
+            wait: args.wait.unwrap_or(PEEK_WAIT),
+            form,
+        };
+        return tokio::select! {
+            outcome = peek.run() => outcome,
+            () = signals.arrived() => Ok(()),
+        };
+    }
     let client = tokio::select! {
         client = connect(&target) => client?,
         () = signals.arrived() => return Ok(()),
     };
     let outcome = match args.exec.take() {
         Some(command) => exec(&client, &args, command, signals).await,
-        None => {
-            let form = match (target.json, args.raw) {
-                (true, _) => print::Form::Json,
-                (false, true) => print::Form::Raw,
-                (false, false) => print::Form::Human,
-            };
-            print(&client, &args, form, signals).await
-        }
+        None => print(&client, &args, form, signals).await,
     };
     client.close().await;
     outcome

@@ -1,6 +1,6 @@
 //! Prints messages, then acknowledges or requeues them.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tanda_client::{Consumer, Delivery, RequestError};
 
 use super::intake::{Intake, requeue};
@@ -25,11 +25,45 @@ pub(super) enum Form {
 }
 
 impl Form {
-    fn print(self, out: &mut Output, delivery: &Delivery) -> Result<(), Failure> {
+    pub(super) fn print(self, out: &mut Output, message: &Shown) -> Result<(), Failure> {
         match self {
-            Self::Human => out.line(human(delivery)),
-            Self::Json => out.json(as_json(delivery)),
-            Self::Raw => out.payload(delivery.payload()),
+            Self::Human => out.line(human(message)),
+            Self::Json => out.json(as_json(message)),
+            Self::Raw => out.payload(&message.payload),
+        }
+    }
+}
+
+/// A delivered or peeked message.
+pub(super) struct Shown {
+    pub(super) id: String,
+    pub(super) queue: String,
+    pub(super) fairness_key: String,
+    pub(super) weight: u32,
+    pub(super) headers: Vec<(String, String)>,
+    pub(super) attempt: u32,
+    pub(super) redrives: u32,
+    pub(super) enqueued_at_ms: u64,
+    pub(super) leased_at_ms: u64,
+    pub(super) lease_expires_at_ms: u64,
+    pub(super) payload: Vec<u8>,
+}
+
+impl From<&Delivery> for Shown {
+    fn from(it: &Delivery) -> Self {
+        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        Self {
+            id: it.id().to_string(),
+            queue: it.queue().to_owned(),
+            fairness_key: it.fairness_key().to_owned(),
+            weight: it.weight(),
+            headers: it.headers().iter().map(owned).collect(),
+            attempt: it.attempt(),
+            redrives: it.redrives(),
+            enqueued_at_ms: it.enqueued_at_ms(),
+            leased_at_ms: it.leased_at_ms(),
+            lease_expires_at_ms: it.lease_expires_at_ms(),
+            payload: it.payload().to_vec(),
         }
     }
 }
@@ -49,10 +83,10 @@ pub(super) async fn acknowledge(
         }
         let printed = batch
             .iter()
-            .try_for_each(|delivery| form.print(&mut out, delivery));
+            .try_for_each(|delivery| form.print(&mut out, &delivery.into()));
         if let Err(failure) = printed.and_then(|()| out.flush()) {
-            requeue(batch, "tanda consume could not print it").await;
-            requeue(take.rest().await, "tanda consume did not print it").await;
+            requeue(batch).await;
+            requeue(take.rest().await).await;
             return Err(failure);
         }
         for error in consumer
@@ -64,7 +98,7 @@ pub(super) async fn acknowledge(
             late = Some(late.map_or((1, error), |(count, first)| (count + 1, first)));
         }
     }
-    requeue(take.rest().await, "tanda consume did not print it").await;
+    requeue(take.rest().await).await;
     match late {
         None => Ok(()),
         Some((count, error)) => Err(Failure::Refused(format!(
@@ -75,7 +109,7 @@ pub(super) async fn acknowledge(
     }
 }
 
-/// Prints messages, then requeues them.
+/// Prints leased messages, then requeues them.
 pub(super) async fn peek(mut take: Intake, form: Form) -> Result<(), Failure> {
     let mut out = Output::new();
     let mut held = Vec::new();
@@ -86,76 +120,64 @@ pub(super) async fn peek(mut take: Intake, form: Form) -> Result<(), Failure> {
         }
         let printed = batch
             .iter()
-            .try_for_each(|delivery| form.print(&mut out, delivery));
+            .try_for_each(|delivery| form.print(&mut out, &delivery.into()));
         held.extend(batch);
         if let Err(failure) = printed.and_then(|()| out.flush()) {
             break Err(failure);
         }
     };
     held.extend(take.rest().await);
-    let attempt = held.iter().map(Delivery::attempt).max();
-    let given = requeue(held, "peeked at by tanda consume").await;
-    if let Some(attempt) = attempt {
-        note(format_args!(
-            "requeued {}; peeking used one attempt of each (highest now: {attempt}). Use --ack \
-             to remove them from the queue",
-            counted(given, "message")
-        ));
+    let given = requeue(held).await;
+    if given > 0 {
+        let messages = counted(given, "message");
+        note(format_args!("requeued {messages}; --ack removes them"));
     }
     outcome
 }
 
-fn human(delivery: &Delivery) -> String {
-    let key = match delivery.fairness_key() {
+fn human(it: &Shown) -> String {
+    let key = match it.fairness_key.as_str() {
         "" => "-".to_owned(),
         key => printable(key.as_bytes()),
     };
-    let payload = printable(delivery.payload());
-    let mut line = format!("{}  {key:<8}  {payload}", delivery.id());
-    if !delivery.headers().is_empty() {
-        let header = |(name, value): (&str, &str)| {
-            format!(
-                "{}={}",
-                printable(name.as_bytes()),
-                printable(value.as_bytes())
-            )
-        };
-        let headers: Vec<String> = delivery.headers().iter().map(header).collect();
+    let mut line = format!("{}  {key:<8}  {}", it.id, printable(&it.payload));
+    if !it.headers.is_empty() {
+        let header =
+            |(name, value): &(String, String)| printable(format!("{name}={value}").as_bytes());
+        let headers: Vec<String> = it.headers.iter().map(header).collect();
         line.push_str(&format!("  [{}]", headers.join(" ")));
     }
-    if delivery.attempt() > 1 {
-        line.push_str(&format!("  (attempt {})", delivery.attempt()));
+    if it.attempt > 1 {
+        line.push_str(&format!("  (attempt {})", it.attempt));
     }
-    if delivery.redrives() > 0 {
-        line.push_str(&format!("  (redriven {}x)", delivery.redrives()));
+    if it.redrives > 0 {
+        line.push_str(&format!("  (redriven {}x)", it.redrives));
     }
     line
 }
 
 pub(super) fn headers_json(delivery: &Delivery) -> Value {
-    let header = |(name, value): (&str, &str)| (name.to_owned(), Value::from(value));
-    Value::Object(delivery.headers().iter().map(header).collect::<Map<_, _>>())
+    delivery.headers().iter().collect()
 }
 
 /// A payload that is not UTF-8 appears as an array of numbers in `payload_bytes`.
-fn as_json(delivery: &Delivery) -> Value {
-    let payload = delivery.payload();
-    let text = std::str::from_utf8(payload).ok();
+fn as_json(it: &Shown) -> Value {
+    let text = std::str::from_utf8(&it.payload).ok();
     let mut value = json!({
-        "id": delivery.id().to_string(),
-        "queue": delivery.queue(),
-        "fairness_key": delivery.fairness_key(),
-        "weight": delivery.weight(),
-        "headers": headers_json(delivery),
-        "attempt": delivery.attempt(),
-        "redrives": delivery.redrives(),
-        "enqueued_at_ms": delivery.enqueued_at_ms(),
-        "leased_at_ms": delivery.leased_at_ms(),
-        "lease_expires_at_ms": delivery.lease_expires_at_ms(),
+        "id": it.id,
+        "queue": it.queue,
+        "fairness_key": it.fairness_key,
+        "weight": it.weight,
+        "headers": it.headers.iter().cloned().collect::<Value>(),
+        "attempt": it.attempt,
+        "redrives": it.redrives,
+        "enqueued_at_ms": it.enqueued_at_ms,
+        "leased_at_ms": it.leased_at_ms,
+        "lease_expires_at_ms": it.lease_expires_at_ms,
         "payload": text,
     });
     if let (None, Some(fields)) = (text, value.as_object_mut()) {
-        fields.insert("payload_bytes".to_owned(), Value::from(payload));
+        fields.insert("payload_bytes".to_owned(), it.payload.as_slice().into());
     }
     value
 }

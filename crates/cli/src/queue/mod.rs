@@ -5,6 +5,7 @@ mod delete;
 mod explain;
 mod inspect;
 mod list;
+pub(crate) mod peek;
 mod policies;
 mod purge;
 mod scripts;
@@ -24,6 +25,8 @@ pub(crate) enum QueueCommand {
     List(list::ListArgs),
     /// Show a queue's policies, counts and fairness keys.
     Inspect(inspect::InspectArgs),
+    /// Show messages without consuming or changing them.
+    Peek(peek::PeekArgs),
     /// Delete a queue, its dead-letter queue and all their messages.
     Delete(delete::DeleteArgs),
     /// Remove all waiting messages from a queue; leased messages are kept.
@@ -38,6 +41,7 @@ pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(),
         QueueCommand::Update(args) => update::run(*args, before).await,
         QueueCommand::List(args) => list::run(args, before).await,
         QueueCommand::Inspect(args) => inspect::run(args, before).await,
+        QueueCommand::Peek(args) => peek::run(args, before).await,
         QueueCommand::Delete(args) => delete::run(args, before).await,
         QueueCommand::Purge(args) => purge::run(args, before).await,
         QueueCommand::Explain(args) => explain::run(args, before).await,

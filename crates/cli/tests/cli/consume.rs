@@ -8,27 +8,28 @@ use std::{
 use crate::cli::broker::{Broker, run};
 
 #[test]
-fn a_peek_requeues_messages_and_reports_the_attempts_used() {
+fn a_peek_uses_no_attempt_over_http_or_fila() {
     let broker = Broker::start();
-    broker.ok("queue create q");
-    broker.ok("send q a b c");
-    let ran = broker.run("consume q --count 2");
-    assert_eq!(ran.code, 0, "{ran:?}");
-    assert_eq!(ran.out.lines().count(), 2);
-    assert!(
-        ran.err
-            .contains("requeued 2 messages; peeking used one attempt of each"),
-        "{ran:?}"
-    );
-    // Only the printed messages were leased.
-    let counts = &broker.json("queue inspect q")["counts"];
-    assert_eq!(
-        (&counts["depth"], &counts["in_flight"]),
-        (&3.into(), &0.into()),
-        "{counts}"
-    );
+    broker.ok("queue create q --max-attempts 1");
+    broker.ok("send q --header h=v --fairness-key k a b c");
+    let only_fila = format!("--addr {}", broker.address("fila"));
+    let [over_http, over_fila] = ["", &only_fila].map(|flags| {
+        let out = broker.ok(&format!("consume q --count 2 --json {flags}"));
+        let untimed = |line| {
+            let mut message: serde_json::Value = serde_json::from_str(line).unwrap();
+            for time in ["leased_at_ms", "lease_expires_at_ms"] {
+                assert!(message[time].take().is_u64(), "{line}");
+            }
+            message
+        };
+        out.lines().map(untimed).collect::<Vec<_>>()
+    });
+    assert_eq!((over_http.len(), &over_http), (2, &over_fila));
     let again = broker.ok("consume q --count 3 --ack");
-    assert_eq!(again.matches("(attempt 2)").count(), 2, "{again}");
+    assert!(
+        again.lines().count() == 3 && !again.contains("attempt"),
+        "{again}"
+    );
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod logins;
 mod pages;
 mod prometheus;
 mod queues;
+mod redrive;
 mod repair;
 mod scripts;
 mod secrets;

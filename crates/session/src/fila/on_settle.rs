@@ -3,6 +3,7 @@
 use tanda_engine::{
     MessageId, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
 };
+use tanda_wire::fila::REQUEUE_ERROR;
 use tanda_wire::fila::batch::Batch;
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::{AckItem, ExtendItem, NackItem};
@@ -24,9 +25,12 @@ pub(super) fn on_nack(link: &mut Link, call: Call) {
     let items = decode_items(link, &call, |item: &NackItem<'_>| SettleItem {
         queue: SettleQueue::Name(span(item.queue_start, item.queue.len())),
         id: MessageId::from_bytes(item.message_id),
-        settlement: Settlement::Fail {
-            error: span(item.error_start, item.error.len()),
-            retry_after_ms: item.retry_after_ms,
+        settlement: match (item.error, item.retry_after_ms) {
+            (REQUEUE_ERROR, Some(0)) => Settlement::Requeue,
+            (error, retry_after_ms) => Settlement::Fail {
+                error: span(item.error_start, error.len()),
+                retry_after_ms,
+            },
         },
     });
     settle(link, call, items, Kind::Nack);

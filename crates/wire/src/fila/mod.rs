@@ -65,6 +65,9 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// The TCP port of the protocol.
 pub const DEFAULT_PORT: u16 = 5555;
 
+/// A Tanda extension: a nack with this error and a retry delay of 0 uses no attempt.
+pub const REQUEUE_ERROR: &str = "tanda:requeue";
+
 /// A message ID: a UUIDv7 in network byte order.
 pub type MessageId = [u8; 16];
 

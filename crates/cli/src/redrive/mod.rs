@@ -1,0 +1,210 @@
+//! `tanda redrive`.
+
+mod fila;
+mod job;
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+use tanda_api::redrive::{self, Job, Start, State};
+use tanda_client::admin::Reclassify;
+
+use self::job::Redrives;
+use crate::{
+    failure::Failure, output::Output, queue::peek::FilterArgs, table::counted, target::TargetArgs,
+};
+
+const DEAD_LETTER_SUFFIX: &str = ".dlq";
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Each message joins the back of the queue that dead-lettered it: the parent of a Fila dead-letter
+queue, or the queue in its x-death header. A message stays where it is if that queue is full or
+missing, or if you may not write to it. Ctrl-C cancels the redrive.
+
+--reclassify selects the Fila dead letters that run through the current on_enqueue script:
+  all           every message
+  unclassified  only messages that were never classified; the others keep their classification
+  none          no message; unclassified messages stay in the dead-letter queue")]
+pub(crate) struct RedriveArgs {
+    /// The queue that holds the dead letters; NAME stands for NAME.dlq if that exists
+    #[arg(value_name = "QUEUE_OR_DLQ")]
+    queue: String,
+    /// Move at most this many messages [default: all that are in the dead-letter queue now]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// Which messages to run through the queue's on_enqueue script again, if it has one
+    #[arg(long, value_enum, default_value_t = Mode::All, hide_possible_values = true,
+        value_name = "all|unclassified|none")]
+    reclassify: Mode,
+    #[command(flatten)]
+    job: JobArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The flags that need the HTTP API.
+#[derive(Args, Debug, Default, PartialEq, Eq)]
+struct JobArgs {
+    /// Move at most this many messages per second
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Move the messages to this queue instead
+    #[arg(long, value_name = "QUEUE")]
+    to: Option<String>,
+    /// Count what would move, and move nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Take messages from the named queue, even if NAME.dlq exists
+    #[arg(long)]
+    exact: bool,
+    /// Cancel the queue's running redrive
+    #[arg(long, conflicts_with_all = [
+        "count", "reclassify", "rate", "to", "dry_run",
+        "state", "fairness_key", "header", "contains", "reason",
+    ])]
+    cancel: bool,
+    #[command(flatten)]
+    filter: FilterArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Mode {
+    All,
+    Unclassified,
+    None,
+}
+
+impl Mode {
+    const fn to_client(self) -> Reclassify {
+        match self {
+            Self::All => Reclassify::All,
+            Self::Unclassified => Reclassify::UnclassifiedOnly,
+            Self::None => Reclassify::None,
+        }
+    }
+
+    const fn to_api(self) -> redrive::Reclassify {
+        match self {
+            Self::All => redrive::Reclassify::All,
+            Self::Unclassified => redrive::Reclassify::Unclassified,
+            Self::None => redrive::Reclassify::None,
+        }
+    }
+}
+
+pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let (flags, name) = (args.job, args.queue);
+    let dlq = match flags.exact || name.ends_with(DEAD_LETTER_SUFFIX) {
+        true => name.clone(),
+        false => format!("{name}{DEAD_LETTER_SUFFIX}"),
+    };
+    let api = target.http_if_available().await?;
+    let over_fila = async || {
+        let admin = target.connect().await?.admin();
+        let job = fila::redrive(&admin, &dlq, args.count, args.reclassify.to_client()).await;
+        let job = job.map_err(|error| Failure::request(format!("redrive {dlq:?}"), &error))?;
+        report(&job, None, target.json)
+    };
+    let needs_http = flags != JobArgs::default();
+    let (api, vhost) = match api {
+        Some(api) => api,
+        None if needs_http => {
+            let text = "these flags need the broker's HTTP API; pass its address with --http URL";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        None => return over_fila().await,
+    };
+    // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
+    let may_use_fila = !needs_http && vhost.is_none() && !target.is_user();
+    let redrives = match Redrives::of(api, vhost.as_deref(), &dlq, &name).await? {
+        Some(redrives) => redrives,
+        None if may_use_fila => return over_fila().await,
+        None => {
+            return Err(Failure::Refused(format!(
+                "you may not consume from {dlq:?}; ask for the permission, or pass --exact if \
+                 {name:?} itself holds the dead letters"
+            )));
+        }
+    };
+    if flags.cancel {
+        return report(&redrives.cancel_running().await?, None, target.json);
+    }
+    let start = Start {
+        filter: flags.filter.into_api(),
+        count: args.count,
+        rate: flags.rate,
+        dry_run: flags.dry_run,
+        to: flags.to,
+        reclassify: Some(args.reclassify.to_api()),
+    };
+    let job = redrives.run(&start).await?;
+    let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
+    if is_forbidden && job.moved == 0 && may_use_fila && over_fila().await.is_ok() {
+        return Ok(());
+    }
+    report(&job, start.to.as_deref(), target.json)?;
+    match job.error {
+        Some(error) => Err(Failure::Refused(format!("the redrive stopped: {error}"))),
+        None if job.state == State::Done => Ok(()),
+        None => Err(Failure::Refused(format!("the redrive was {}", job.state))),
+    }
+}
+
+fn skipped(job: &Job, reason: &str) -> u64 {
+    let all = job.skipped_reasons.iter().filter(|it| it.reason == reason);
+    all.map(|it| it.count).sum()
+}
+
+fn report(job: &Job, to: Option<&str>, is_json: bool) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if is_json {
+        out.document(&document(job))?;
+    } else {
+        let mut sentences = sentences(job, to).into_iter();
+        sentences.try_for_each(|sentence| out.line(sentence))?;
+    }
+    out.flush()
+}
+
+fn document(job: &Job) -> Value {
+    json!({
+        "dead_letter_queue": job.queue,
+        "redriven": job.moved,
+        "left_unclassified": skipped(job, "unclassified"),
+        "rejected_by_script": skipped(job, "script_failed"),
+        "state": job.state,
+        "dry_run": job.dry_run,
+        "destinations": job.destinations,
+        "skipped_reasons": job.skipped_reasons,
+    })
+}
+
+fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
+    let dlq = &job.queue;
+    let (moved, left) = match job.dry_run {
+        true => ("would move", "would leave"),
+        false => ("moved", "left"),
+    };
+    let back = if to.is_some() { "" } else { " back" };
+    let sentence = |count, queue: Option<&str>| {
+        let to = queue.map_or_else(String::new, |queue| format!("{back} to {queue}"));
+        format!("{moved} {} from {dlq}{to}", counted(count, "message"))
+    };
+    let named = job.destinations.iter();
+    let mut sentences: Vec<_> = named
+        .map(|it| sentence(it.count, Some(&it.queue)))
+        .collect();
+    let named: u64 = job.destinations.iter().map(|it| it.count).sum();
+    if sentences.is_empty() {
+        let queue = to.or_else(|| dlq.strip_suffix(DEAD_LETTER_SUFFIX));
+        sentences.push(sentence(0, queue));
+    } else if job.moved > named {
+        sentences.push(sentence(job.moved - named, Some("other queues")));
+    }
+    sentences.extend(job.skipped_reasons.iter().map(|it| {
+        let messages = counted(it.count, "message");
+        format!("{left} {messages} in {dlq}: {}", it.message)
+    }));
+    sentences
+}
