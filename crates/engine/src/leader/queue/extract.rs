@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use super::Queue;
 use super::lanes::Lanes;
 use super::long_lane::PagedPart;
-use crate::manage::browse::Load;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, NIL, Slot};
 
@@ -186,14 +185,4 @@ impl Lanes {
 
 fn count<T>(items: &[T]) -> u32 {
     u32::try_from(items.len()).unwrap_or(u32::MAX)
-}
-
-impl Queue {
-    /// Whether the queue stays within its length limits with `added`.
-    pub(crate) fn has_room_for(&self, added: Load) -> bool {
-        let config = self.config();
-        let max_bytes = config.amqp.as_ref().and_then(|it| it.max_bytes);
-        (config.max_length).is_none_or(|max| self.depth() + added.messages <= max.messages)
-            && max_bytes.is_none_or(|max| self.pending_body_bytes + added.bytes <= max)
-    }
 }

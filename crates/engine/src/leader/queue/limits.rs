@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Queue;
 use crate::leader::publish::incoming::Incoming;
+use crate::manage::browse::Load;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{AmqpOverflow, Content, Form, Overflow, ReachedLimit};
 
@@ -136,6 +137,13 @@ impl Queue {
             .max_length
             .is_some_and(|max| depth > max.messages)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
+    }
+
+    /// Whether the queue stays within its limits with `added`.
+    pub(crate) fn has_room_for(&self, added: Load) -> bool {
+        let (depth, bytes) = (self.depth(), self.body_lens.pending);
+        (self.config().max_length).is_none_or(|max| depth + added.messages <= max.messages)
+            && (self.max_bytes()).is_none_or(|max| bytes + added.bytes <= max)
     }
 
     /// Whether this message, after `before` others, would exceed a limit.
