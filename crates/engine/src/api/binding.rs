@@ -26,6 +26,9 @@ pub(crate) struct Binding {
     normal_args: Box<[u8]>,
     /// In the order of [`args::canonical`].
     pub(crate) args: Box<[u8]>,
+    /// In an `x-consistent-hash` exchange the hash of the destination's name, so that a queue keeps
+    /// its messages when it is declared again; otherwise 0.
+    pub(crate) seed: u64,
 }
 
 impl Binding {
@@ -35,7 +38,12 @@ impl Binding {
             key,
             normal_args: args::normal(Table::new(&args).unwrap_or_default()),
             args,
+            seed: 0,
         }
+    }
+
+    pub(crate) fn with_seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
     }
 
     /// The lower bound of all bindings to `target`.
@@ -47,6 +55,7 @@ impl Binding {
     pub(crate) fn first_equivalent(&self) -> Self {
         Self {
             args: [].into(),
+            seed: 0,
             ..self.clone()
         }
     }

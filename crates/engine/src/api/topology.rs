@@ -4,6 +4,7 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use super::args;
 use crate::VhostId;
 
 /// The class of a topology error; each protocol maps it to its own code.
@@ -150,9 +151,26 @@ pub enum ExchangeKind {
     Topic,
     /// Routes to bindings whose arguments match the message's headers.
     Headers,
+    /// Routes to one destination, chosen by a hash and the weights in the binding keys.
+    ConsistentHash,
+    /// Routes to one queue, chosen at random.
+    LocalRandom,
+    /// Routes as the type in its `x-delayed-type` argument. Every exchange honours `x-delay`.
+    Delayed,
 }
 
 impl ExchangeKind {
+    /// All types.
+    pub const ALL: [Self; 7] = [
+        Self::Direct,
+        Self::Fanout,
+        Self::Topic,
+        Self::Headers,
+        Self::ConsistentHash,
+        Self::LocalRandom,
+        Self::Delayed,
+    ];
+
     /// The type's protocol name.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -161,14 +179,33 @@ impl ExchangeKind {
             Self::Fanout => "fanout",
             Self::Topic => "topic",
             Self::Headers => "headers",
+            Self::ConsistentHash => "x-consistent-hash",
+            Self::LocalRandom => "x-local-random",
+            Self::Delayed => "x-delayed-message",
         }
     }
 
     /// Parses a protocol name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        let all = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
-        all.into_iter().find(|kind| kind.name() == name)
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// The type that an exchange with these arguments routes as, which is never `Delayed`.
+    pub(crate) fn routes_as(self, args: &[u8]) -> Result<Self, TopologyError> {
+        if self != Self::Delayed {
+            return Ok(self);
+        }
+        let value = args::table(args)?.find(b"x-delayed-type").ok().flatten();
+        let name = value.as_ref().map(args::display_value).unwrap_or_default();
+        let kind = Self::from_name(&name).filter(|it| *it != Self::Delayed);
+        kind.ok_or_else(|| {
+            let text = format!(
+                "an exchange of type 'x-delayed-message' needs the argument 'x-delayed-type' with \
+                 another exchange type, such as direct or topic, not '{name}'"
+            );
+            TopologyError::new(TopologyCode::PreconditionFailed, text)
+        })
     }
 }
 

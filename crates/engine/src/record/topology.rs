@@ -15,6 +15,9 @@ const CREATED: u8 = 1;
 const DELETED: u8 = 2;
 const COUNTERS: u8 = 3;
 
+/// Set in a binding's destination kind if a seed follows the destination.
+const HAS_SEED: u8 = 0x80;
+
 /// Exchange flags.
 mod flag {
     pub(crate) const AUTO_DELETE: u8 = 1;
@@ -164,6 +167,9 @@ fn put_declaration(out: &mut Vec<u8>, it: &Declaration) {
         ExchangeKind::Fanout => 2,
         ExchangeKind::Topic => 3,
         ExchangeKind::Headers => 4,
+        ExchangeKind::ConsistentHash => 5,
+        ExchangeKind::LocalRandom => 6,
+        ExchangeKind::Delayed => 7,
     });
     out.push(
         (u8::from(it.auto_delete) * flag::AUTO_DELETE) | (u8::from(it.internal) * flag::INTERNAL),
@@ -177,15 +183,23 @@ fn put_binding(out: &mut Vec<u8>, source: ExchangeId, binding: &Binding) {
         Target::Queue(id) => (1, u64::from(id.0)),
         Target::Exchange(id) => (2, id.0),
     };
-    out.push(kind);
+    out.push(kind | (u8::from(binding.seed != 0) * HAS_SEED));
     out.extend_from_slice(&id.to_be_bytes());
+    if binding.seed != 0 {
+        out.extend_from_slice(&binding.seed.to_be_bytes());
+    }
     put_short(out, binding.key.as_bytes());
     put_long(out, &binding.args);
 }
 
 fn read_binding(reader: &mut Reader<'_>) -> Result<Binding, ReplayError> {
     let (kind, id) = (reader.u8()?, reader.u64()?);
-    let target = match kind {
+    let seed = if kind & HAS_SEED == 0 {
+        0
+    } else {
+        reader.u64()?
+    };
+    let target = match kind & !HAS_SEED {
         1 => {
             let id = u32::try_from(id);
             let id = id.map_err(|_large| reader.problem("a queue's id is too large"))?;
@@ -196,7 +210,7 @@ fn read_binding(reader: &mut Reader<'_>) -> Result<Binding, ReplayError> {
     };
     let key = reader.short()?.into();
     let args = reader.long_bytes()?.into();
-    Ok(Binding::new(target, key, args))
+    Ok(Binding::new(target, key, args).with_seed(seed))
 }
 
 fn read_declaration(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError> {
@@ -211,12 +225,18 @@ fn read_declaration(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError>
         2 => ExchangeKind::Fanout,
         3 => ExchangeKind::Topic,
         4 => ExchangeKind::Headers,
+        5 => ExchangeKind::ConsistentHash,
+        6 => ExchangeKind::LocalRandom,
+        7 => ExchangeKind::Delayed,
         n => return Err(reader.problem(&format!("unknown exchange kind ({n})"))),
     };
     let flags = reader.u8()?;
     if flags & !flag::ALL != 0 {
         return Err(reader.problem(&format!("an exchange with unknown flags ({flags})")));
     }
+    let args = Bytes::copy_from_slice(reader.long_bytes()?);
+    kind.routes_as(&args)
+        .map_err(|error| reader.problem(&error.text))?;
     Ok(Declaration {
         id,
         vhost,
@@ -225,7 +245,7 @@ fn read_declaration(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError>
         durable: true,
         auto_delete: flags & flag::AUTO_DELETE != 0,
         internal: flags & flag::INTERNAL != 0,
-        args: Bytes::copy_from_slice(reader.long_bytes()?),
+        args,
     })
 }
 

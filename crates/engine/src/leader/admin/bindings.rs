@@ -10,11 +10,12 @@ use crate::leader::queue::Queue;
 use crate::record::topology::TopologyRecord;
 use crate::state::queues::Queues;
 use crate::state::topology::Topology;
+use crate::state::topology::consistent_hash::{stable_hash, weight_of};
 use crate::state::topology::exchange::NAME_BYTES_MAX;
 use crate::state::topology::headers::Rule;
 use crate::state::topology::topic::check_pattern;
 use crate::{
-    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, TopologyCode,
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
     TopologyError, VhostId,
 };
 
@@ -33,13 +34,13 @@ impl BindingAdmin<'_> {
         };
         let (id, kind, durable) = (
             source.declaration.id,
-            source.declaration.kind,
+            source.routes_as,
             source.declaration.durable,
         );
         let target = self.destination(spec);
         let target = target.ok_or_else(|| self.no_destination(spec))?;
         let table = args::table(&spec.args)?;
-        let binding = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
+        let mut binding = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
         let rule = (kind == ExchangeKind::Headers).then(|| Rule::new(&binding.args));
         let rule = rule.transpose()?;
         self.check_access(conn, target)?;
@@ -52,6 +53,12 @@ impl BindingAdmin<'_> {
             rule.check_size()?;
         } else if kind == ExchangeKind::Topic {
             check_pattern(&spec.key)?;
+        } else if kind == ExchangeKind::ConsistentHash {
+            weight_of(&spec.key)?;
+            let (Destination::Queue(name) | Destination::Exchange(name)) = &spec.destination;
+            binding = binding.with_seed(stable_hash(name.as_bytes()));
+        } else if kind == ExchangeKind::LocalRandom {
+            self.check_random_binding(spec, target)?;
         }
         let record = TopologyRecord::Bound {
             source: id,
@@ -59,6 +66,23 @@ impl BindingAdmin<'_> {
             durable,
         };
         Ok(Decision::new([record], ()))
+    }
+
+    /// RabbitMQ binds an `x-local-random` exchange only to classic queues, and without a key.
+    fn check_random_binding(&self, spec: &BindingSpec, to: Target) -> Result<(), TopologyError> {
+        let queue = match to {
+            Target::Queue(id) => self.queues.index_of(id).map(|it| self.queues.at(it)),
+            Target::Exchange(_) => None,
+        };
+        let kind = queue.map(|it| it.config().amqp.as_ref().map(|it| it.kind));
+        let problem = match kind {
+            _ if !spec.key.is_empty() => format!("an empty binding key, not '{}'", spec.key),
+            None => "a queue as destination, not an exchange".to_owned(),
+            Some(Some(QueueKind::Quorum)) => "a classic queue, not a quorum queue".to_owned(),
+            Some(_) => return Ok(()),
+        };
+        let text = format!("a binding of an x-local-random exchange needs {problem}");
+        Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
     }
 
     /// Checks the limits for a new binding.

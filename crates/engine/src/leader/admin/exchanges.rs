@@ -9,6 +9,7 @@ use crate::leader::Space;
 use crate::leader::watch::Watches;
 use crate::leader::watch::index::WatchIndex;
 use crate::record::topology::{Declaration, TopologyRecord};
+use crate::state::topology::consistent_hash::HashInput;
 use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
 use crate::state::topology::{ALTERNATE, Topology};
 use crate::{
@@ -17,11 +18,6 @@ use crate::{
 
 /// The reserved name prefix.
 const RESERVED: &str = "amq.";
-
-/// The exchange type of RabbitMQ's delayed message plugin, and the argument that says how such an
-/// exchange routes.
-const DELAYED: &str = "x-delayed-message";
-const DELAYED_TYPE: &str = "x-delayed-type";
 
 pub(super) struct ExchangeAdmin<'a> {
     pub(super) topology: &'a Topology,
@@ -44,7 +40,7 @@ impl ExchangeAdmin<'_> {
         let of = exchange_text(self.topology, spec.vhost, name);
         let args = args::table(&spec.args)?;
         if let Some(found) = self.topology.find(spec.vhost, name) {
-            return check_equivalent(&found.declaration, spec, kind, &of).map(Decision::unchanged);
+            return check_equivalent(found, spec, kind, &of).map(Decision::unchanged);
         }
         self.check_exchange(spec, &of)?;
         if let Ok(Some(alternate)) = args.find(ALTERNATE.as_bytes())
@@ -127,13 +123,9 @@ impl ExchangeAdmin<'_> {
         vhost: VhostId,
         name: &str,
     ) -> Result<Decision<ExchangeId>, TopologyError> {
-        match self
-            .topology
-            .find(vhost, name)
-            .map(|found| &found.declaration)
-        {
-            Some(found) if found.kind == ExchangeKind::Topic => {
-                return Ok(Decision::unchanged(found.id));
+        match self.topology.find(vhost, name) {
+            Some(found) if found.routes_as == ExchangeKind::Topic => {
+                return Ok(Decision::unchanged(found.id()));
             }
             None if !name.is_empty() => {}
             _ => return Err(not_topic(self.topology, vhost, name)),
@@ -152,33 +144,10 @@ impl ExchangeAdmin<'_> {
     pub(super) fn list(&self, vhost: VhostId) -> Result<Vec<ExchangeInfo>, TopologyError> {
         check_vhost(self.topology, vhost)?;
         let exchanges = self.topology.exchanges_in(vhost);
-        let mut all: Vec<_> = exchanges.map(|it| self.info(it)).collect();
-        all.push(ExchangeInfo {
-            name: String::new(),
-            kind: ExchangeKind::Direct,
-            durable: true,
-            auto_delete: false,
-            internal: false,
-            args: Bytes::new(),
-            bindings: 0,
-            watches: 0,
-        });
+        let mut all: Vec<_> = exchanges.map(|it| info(it, self.watches)).collect();
+        all.push(default_info());
         all.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
-    }
-
-    fn info(&self, exchange: &Exchange) -> ExchangeInfo {
-        let it = &exchange.declaration;
-        ExchangeInfo {
-            name: it.name.to_string(),
-            kind: it.kind,
-            durable: it.durable,
-            auto_delete: it.auto_delete,
-            internal: it.internal,
-            args: it.args.clone(),
-            bindings: exchange.len() as u64,
-            watches: self.watches.of(it.id).map_or(0, WatchIndex::len) as u64,
-        }
     }
 
     /// The patterns of an exchange's watches.
@@ -190,7 +159,7 @@ impl ExchangeAdmin<'_> {
     ) -> Result<Vec<String>, TopologyError> {
         let exchange = self.topology.find(vhost, name);
         let exchange = exchange.ok_or_else(|| no_exchange(self.topology, vhost, name))?;
-        if exchange.declaration.kind != ExchangeKind::Topic {
+        if exchange.routes_as != ExchangeKind::Topic {
             return Err(not_topic(self.topology, vhost, name));
         }
         let patterns = self.watches.of(exchange.declaration.id);
@@ -209,26 +178,43 @@ impl ExchangeAdmin<'_> {
     }
 }
 
-/// How the declared exchange routes. Every exchange honours `x-delay`, so a delayed exchange is an
-/// ordinary one of its `x-delayed-type`.
-fn kind_of(spec: &ExchangeSpec) -> Result<ExchangeKind, TopologyError> {
-    let refused = |text| TopologyError::new(TopologyCode::PreconditionFailed, text);
-    if spec.kind != DELAYED {
-        let kind = ExchangeKind::from_name(&spec.kind);
-        return kind.ok_or_else(|| refused(format!("unknown exchange type '{}'", spec.kind)));
+pub(crate) fn info(exchange: &Exchange, watches: &Watches) -> ExchangeInfo {
+    let it = &exchange.declaration;
+    ExchangeInfo {
+        name: it.name.to_string(),
+        kind: it.kind,
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        internal: it.internal,
+        args: it.args.clone(),
+        bindings: exchange.len() as u64,
+        watches: watches.of(it.id).map_or(0, WatchIndex::len) as u64,
     }
-    let value = args::table(&spec.args)?.find(DELAYED_TYPE.as_bytes());
-    let name = value
-        .ok()
-        .flatten()
-        .map(|value| args::display_value(&value));
-    let name = name.unwrap_or_default();
-    ExchangeKind::from_name(&name).ok_or_else(|| {
-        refused(format!(
-            "an exchange of type '{DELAYED}' needs the argument '{DELAYED_TYPE}' with direct, \
-             fanout, topic or headers, not '{name}'"
-        ))
-    })
+}
+
+pub(crate) fn default_info() -> ExchangeInfo {
+    ExchangeInfo {
+        name: String::new(),
+        kind: ExchangeKind::Direct,
+        durable: true,
+        auto_delete: false,
+        internal: false,
+        args: Bytes::new(),
+        bindings: 0,
+        watches: 0,
+    }
+}
+
+/// The declared type, if the arguments suit it.
+fn kind_of(spec: &ExchangeSpec) -> Result<ExchangeKind, TopologyError> {
+    let kind = ExchangeKind::from_name(&spec.kind).ok_or_else(|| {
+        let text = format!("unknown exchange type '{}'", spec.kind);
+        TopologyError::new(TopologyCode::PreconditionFailed, text)
+    })?;
+    if kind.routes_as(&spec.args)? == ExchangeKind::ConsistentHash {
+        HashInput::of(args::table(&spec.args)?)?;
+    }
+    Ok(kind)
 }
 
 /// Rejects any operation on the default exchange.
@@ -242,15 +228,20 @@ pub(super) fn refuse_default(name: &str) -> Result<(), TopologyError> {
 
 /// Checks that a redeclaration is equivalent to the existing exchange.
 fn check_equivalent(
-    it: &Declaration,
+    found: &Exchange,
     spec: &ExchangeSpec,
     kind: ExchangeKind,
     of: &str,
 ) -> Result<(), TopologyError> {
+    let it = &found.declaration;
+    let routes_as = kind.routes_as(&spec.args)?;
+    // Earlier versions stored a delayed exchange as the type that it wraps.
+    let kind = if routes_as == it.kind { it.kind } else { kind };
     let kinds = (it.kind.name(), kind.name());
     let text = |truth: bool| if truth { "true" } else { "false" };
     let fields = [
         ("type", kinds),
+        ("x-delayed-type", (found.routes_as.name(), routes_as.name())),
         ("durable", (text(it.durable), text(spec.durable))),
         (
             "auto_delete",
@@ -265,6 +256,11 @@ fn check_equivalent(
         }
     }
     let (current, received) = (args::table(&it.args)?, args::table(&spec.args)?);
+    if routes_as == ExchangeKind::ConsistentHash {
+        for key in HashInput::ARGUMENTS {
+            args::check_same(current, received, key, of)?;
+        }
+    }
     args::check_same(current, received, ALTERNATE, of)
 }
 

@@ -82,7 +82,7 @@ impl Engine {
     ) {
         let traffic = &mut self.routes.traffic;
         if copies > 0 {
-            return traffic.count_routed(exchange, copies);
+            return traffic.count_routed(exchange, copies, cx.now);
         }
         let (_, key) = Content::new(item.form, item.content.of(&batch.data)).address();
         traffic.count_unroutable(exchange, key, item.mandatory, cx.now);

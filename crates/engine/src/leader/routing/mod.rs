@@ -1,6 +1,8 @@
 //! Routes a message, visiting each exchange and selecting each queue at most once.
 
+pub(crate) mod listing;
 pub(crate) mod plan;
+mod trace;
 pub(crate) mod traffic;
 
 use std::collections::BTreeSet;
@@ -36,6 +38,8 @@ pub(crate) struct RouteScratch {
     pub(crate) traffic: Traffic,
     /// See [`Engine::routing_steps`].
     steps: u64,
+    /// Counts engine steps and dead letters, for [`Message::nonce`].
+    round: u64,
 }
 
 /// Caches the previous item's route, since most batches use one exchange and key.
@@ -142,8 +146,18 @@ impl<'a> Router<'a> {
             return Ok(());
         }
         let headers = &MessageHeaders::new(content);
-        self.walk(vhost, Message { keys, headers }, MESSAGE_STEPS_MAX)
-            .run(first, out)?;
+        self.scratch.round += 1;
+        let nonce = self.scratch.round << 32;
+        self.walk(
+            vhost,
+            Message {
+                keys,
+                headers,
+                nonce,
+            },
+            MESSAGE_STEPS_MAX,
+        )
+        .run(first, out)?;
         self.scratch
             .charge_copies(out.len() + self.scratch.watches.len());
         Ok(())
@@ -192,14 +206,24 @@ impl<'a> Router<'a> {
             all.as_slice()
         };
         let headers = &MessageHeaders::new(content);
-        let mut walk = self.walk(batch.vhost, Message { keys, headers }, steps_max);
+        // A step may route an item twice, to check and to store it, and must find the same queue.
+        let nonce = (self.scratch.round << 32) | u64::from(item.content.start);
+        let mut walk = self.walk(
+            batch.vhost,
+            Message {
+                keys,
+                headers,
+                nonce,
+            },
+            steps_max,
+        );
         last.error = walk.run(first, &mut last.queues).err();
         last.watches.extend_from_slice(&walk.scratch.watches);
         // A request can outlive its virtual host, whose counters must stay deleted.
         let is_live = last.copies() > 0 || walk.topology.vhost_name(batch.vhost).is_some();
         let id = first.map_or_else(|| ExchangeId::default_of(batch.vhost), Exchange::id);
         last.exchange = (is_live && last.error.is_none()).then_some(id);
-        if !headers.were_read() && extra.is_empty() {
+        if !headers.is_route_unique() && extra.is_empty() {
             // The range includes the length prefixes, so equal bytes mean an equal exchange and
             // key.
             let start = item.content.start as usize;
@@ -288,6 +312,7 @@ impl RouteScratch {
     #[inline]
     pub(crate) fn end_step(&mut self) {
         self.plan.clear();
+        self.round += 1;
     }
 
     /// Counts that a message is copied to this many queues and watches.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::binding::Target;
 use crate::api::ids::ExchangeId;
 use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
 use crate::state::topology::Topology;
 use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
-use crate::{Engine, Millis, QueueId, VhostId};
+use crate::{Engine, Meter, Millis, QueueId, Reading, VhostId};
 
 /// Distinct unroutable routing keys kept per exchange.
 const RECENT_KEYS_MAX: usize = 5;
@@ -17,29 +18,52 @@ const REPORTED_MAX: usize = 3;
 /// The counters of all exchanges that have received a message since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
-    counts: BTreeMap<ExchangeId, ExchangeCounts>,
+    counts: BTreeMap<ExchangeId, Meters>,
     /// Most recent first.
     recent_keys: BTreeMap<ExchangeId, Vec<RecentKey>>,
     /// Includes deleted exchanges, so that no total decreases.
-    totals: ExchangeCounts,
-    /// Consecutive messages to one exchange are summed here, which saves a lookup per message.
-    run: Option<(ExchangeId, ExchangeCounts)>,
+    totals: Meters,
+    run: Option<Run>,
+}
+
+type Meters = ExchangeCounts<Meter>;
+
+/// Sums consecutive messages to one exchange, which saves a lookup per message.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    exchange: ExchangeId,
+    at: Millis,
+    counts: ExchangeCounts,
+}
+
+impl Run {
+    fn add_to(&self, meters: &mut Meters) {
+        meters.publish_in.add(self.at, self.counts.publish_in);
+        meters.publish_out.add(self.at, self.counts.publish_out);
+        meters.dropped.add(self.at, self.counts.dropped);
+        meters.returned.add(self.at, self.counts.returned);
+    }
 }
 
 impl Engine {
     /// The sum of the counters of all exchanges since startup, deleted ones included.
     #[must_use]
     pub fn exchange_totals(&self) -> ExchangeCounts {
-        let traffic = &self.routes.traffic;
-        traffic.totals + traffic.run.map(|(_, run)| run).unwrap_or_default()
+        self.routes.traffic.meters(None).map(Meter::total)
+    }
+
+    /// [`Self::exchange_totals`] with their rates.
+    #[must_use]
+    pub fn exchange_rates(&self, now: Millis) -> ExchangeCounts<Reading> {
+        self.routes.traffic.meters(None).map(|it| it.read(now))
     }
 }
 
 impl Traffic {
     /// Counts a message that was routed to `copies` queues and watches.
     #[inline]
-    pub(crate) fn count_routed(&mut self, exchange: ExchangeId, copies: usize) {
-        let run = self.run_of(exchange);
+    pub(crate) fn count_routed(&mut self, exchange: ExchangeId, copies: usize, now: Millis) {
+        let run = self.run_of(exchange, now);
         run.publish_in += 1;
         run.publish_out += copies as u64;
     }
@@ -52,7 +76,7 @@ impl Traffic {
         is_returned: bool,
         now: Millis,
     ) {
-        let run = self.run_of(exchange);
+        let run = self.run_of(exchange, now);
         run.publish_in += 1;
         run.returned += u64::from(is_returned);
         run.dropped += u64::from(!is_returned);
@@ -78,26 +102,41 @@ impl Traffic {
     }
 
     #[inline]
-    fn run_of(&mut self, exchange: ExchangeId) -> &mut ExchangeCounts {
-        if self.run.is_some_and(|(of, _)| of != exchange) {
+    fn run_of(&mut self, exchange: ExchangeId, now: Millis) -> &mut ExchangeCounts {
+        if self
+            .run
+            .is_some_and(|it| (it.exchange, it.at) != (exchange, now))
+        {
             self.end_run();
         }
-        let new = || (exchange, ExchangeCounts::default());
-        &mut self.run.get_or_insert_with(new).1
+        let new = || Run {
+            exchange,
+            at: now,
+            counts: ExchangeCounts::default(),
+        };
+        &mut self.run.get_or_insert_with(new).counts
     }
 
     fn end_run(&mut self) {
-        if let Some((exchange, run)) = self.run.take() {
-            let counts = self.counts.entry(exchange).or_default();
-            *counts = *counts + run;
-            self.totals = self.totals + run;
+        if let Some(run) = self.run.take() {
+            run.add_to(self.counts.entry(run.exchange).or_default());
+            run.add_to(&mut self.totals);
         }
     }
 
-    pub(crate) fn counts(&self, exchange: ExchangeId) -> ExchangeCounts {
-        let run = self.run.filter(|(of, _)| *of == exchange);
-        let ended = self.counts.get(&exchange).copied().unwrap_or_default();
-        ended + run.map(|(_, run)| run).unwrap_or_default()
+    pub(crate) fn rates(&self, exchange: ExchangeId, now: Millis) -> ExchangeCounts<Reading> {
+        self.meters(Some(exchange)).map(|it| it.read(now))
+    }
+
+    /// The meters of one exchange or of all, including the current run.
+    fn meters(&self, exchange: Option<ExchangeId>) -> Meters {
+        let of = |id| self.counts.get(&id).copied().unwrap_or_default();
+        let mut meters = exchange.map_or(self.totals, of);
+        let is_included = |run: &Run| exchange.is_none_or(|it| it == run.exchange);
+        if let Some(run) = self.run.filter(is_included) {
+            run.add_to(&mut meters);
+        }
+        meters
     }
 
     pub(crate) fn recent_keys(&self, exchange: ExchangeId) -> &[RecentKey] {
@@ -115,7 +154,8 @@ impl Traffic {
         queue_name: &str,
     ) -> Vec<UnroutableAt> {
         let default = ExchangeId::default_of(vhost);
-        let sources = topology.sources_of_queue(queue).take(SOURCES_MAX);
+        let sources = topology.sources_from(Target::Queue(queue), ExchangeId(0));
+        let sources = sources.take(SOURCES_MAX).map(Exchange::id);
         let is_relevant = |id, it: &RecentKey| id != default || resembles(&it.key, queue_name);
         let relevant_keys = |id| {
             let keys = self.recent_keys(id).iter();
@@ -130,7 +170,7 @@ impl Traffic {
             let name = topology.at(id).map(|it| it.declaration.name.to_string());
             UnroutableAt {
                 exchange: name.unwrap_or_default(),
-                counts: self.counts(id),
+                counts: self.meters(Some(id)).map(Meter::total),
                 recent_keys: relevant_keys(id).cloned().collect(),
             }
         });
@@ -155,14 +195,14 @@ impl Traffic {
     /// An upper estimate.
     pub(crate) fn memory_bytes(&self) -> usize {
         let keys = RECENT_KEYS_MAX * (size_of::<RecentKey>() + NAME_BYTES_MAX);
-        self.counts.len() * 2 * size_of::<ExchangeCounts>() + self.recent_keys.len() * keys
+        self.counts.len() * 2 * size_of::<Meters>() + self.recent_keys.len() * keys
     }
 
     /// Panics if a deleted exchange has counters.
     pub(crate) fn assert_invariants(&self, topology: &Topology) {
         let vhosts = topology.vhosts().keys();
         let defaults: Vec<_> = vhosts.map(|it| ExchangeId::default_of(*it)).collect();
-        let run = self.run.iter().map(|(id, _)| id);
+        let run = self.run.iter().map(|it| &it.exchange);
         for id in self.counts.keys().chain(self.recent_keys.keys()).chain(run) {
             let exists = topology.at(*id).is_some() || defaults.contains(id);
             assert!(exists, "counters of the deleted {id:?}");

@@ -1,5 +1,6 @@
 //! An exchange, its bindings and its routing index.
 
+use core::ops::Bound::{Excluded, Included, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use hashbrown::HashMap;
 use tanda_wire::amqp::Table;
 
 use super::budget::{Budget, Exhausted};
+use super::consistent_hash::{HashIndex, mix};
 use super::header_index::{HeaderIndex, HeaderScratch};
 use super::headers::{MessageHeaders, Rule};
 use super::topic::{TopicScratch, TopicTree};
@@ -27,19 +29,23 @@ pub(crate) struct Exchange {
     pub(crate) alternate: Option<Arc<str>>,
     /// Not replicated: the leader derives it from the policies, with the alternate that they set.
     pub(crate) policy: Option<Box<crate::AppliedPolicy>>,
+    /// The declared type, or for a delayed exchange the type that it wraps.
+    pub(crate) routes_as: ExchangeKind,
     /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
     routing_index: RoutingIndex,
 }
 
-/// The routing index. Except in a headers exchange, bindings that differ only in their arguments
+/// The routing index. Except in `Headers` and `Hash`, bindings that differ only in their arguments
 /// share one entry.
 #[derive(Debug)]
 enum RoutingIndex {
     Key(HashMap<Box<str>, Vec<Target>, RandomState>),
+    /// For fanout and `x-local-random` exchanges.
     Everything(Vec<Target>),
     Pattern(Box<TopicTree<Target>>),
     Headers(Box<HeaderIndex>),
+    Hash(Box<HashIndex>),
 }
 
 /// Buffers that searches of the indexes reuse.
@@ -53,17 +59,28 @@ pub(crate) struct IndexScratch {
 pub(crate) struct Message<'a> {
     pub(crate) keys: &'a [&'a str],
     pub(crate) headers: &'a MessageHeaders<'a>,
+    /// Differs between messages, and decides their route in an `x-local-random` exchange.
+    pub(crate) nonce: u64,
 }
 
 impl Exchange {
     pub(super) fn new(declaration: Declaration, hasher: &RandomState) -> Self {
-        let routing_index = match declaration.kind {
-            ExchangeKind::Direct => RoutingIndex::Key(HashMap::with_hasher(hasher.clone())),
-            ExchangeKind::Fanout => RoutingIndex::Everything(Vec::new()),
+        let args = Table::new(&declaration.args).unwrap_or_default();
+        let routes_as = declaration
+            .kind
+            .routes_as(&declaration.args)
+            .unwrap_or_default();
+        let routing_index = match routes_as {
+            ExchangeKind::Direct | ExchangeKind::Delayed => {
+                RoutingIndex::Key(HashMap::with_hasher(hasher.clone()))
+            }
+            ExchangeKind::Fanout | ExchangeKind::LocalRandom => {
+                RoutingIndex::Everything(Vec::new())
+            }
             ExchangeKind::Topic => RoutingIndex::Pattern(Box::new(TopicTree::new(hasher))),
             ExchangeKind::Headers => RoutingIndex::Headers(Box::new(HeaderIndex::new(hasher))),
+            ExchangeKind::ConsistentHash => RoutingIndex::Hash(Box::new(HashIndex::new(args))),
         };
-        let args = Table::new(&declaration.args).unwrap_or_default();
         let alternate = args.find(super::ALTERNATE.as_bytes()).ok().flatten();
         let alternate = alternate.as_ref().and_then(|name| name.as_long_string());
         let alternate = alternate.and_then(|name| core::str::from_utf8(name).ok());
@@ -71,6 +88,7 @@ impl Exchange {
             alternate: alternate.map(Into::into),
             policy: None,
             declaration,
+            routes_as,
             bindings: BTreeMap::new(),
             routing_index,
         }
@@ -95,10 +113,22 @@ impl Exchange {
         &self,
         after: Option<&Binding>,
     ) -> impl Iterator<Item = (&Binding, bool)> {
-        use core::ops::Bound::{Excluded, Unbounded};
         let from = after.map_or(Unbounded, Excluded);
         let bindings = self.bindings.range::<Binding, _>((from, Unbounded));
         bindings.map(|(binding, durable)| (binding, *durable))
+    }
+
+    /// The bindings to `target`, or to any destination, that follow `after`.
+    pub(crate) fn bindings_to_after(
+        &self,
+        target: Option<Target>,
+        after: Option<&Binding>,
+    ) -> impl Iterator<Item = &Binding> + use<'_> {
+        let first = target.map(Binding::first_to);
+        let from = after.map_or_else(|| first.as_ref().map_or(Unbounded, Included), Excluded);
+        let bindings = self.bindings.range::<Binding, _>((from, Unbounded));
+        let bindings = bindings.map(|(binding, _)| binding);
+        bindings.take_while(move |it| target.is_none_or(|target| target == it.target))
     }
 
     /// The bindings equivalent to `to`, each with whether it is durable.
@@ -113,9 +143,9 @@ impl Exchange {
     }
 
     pub(super) fn bindings_to(&self, target: Target) -> Vec<Binding> {
-        let from = self.bindings.range(Binding::first_to(target)..);
-        let to = from.take_while(|(binding, _)| binding.target == target);
-        to.map(|(binding, _)| binding.clone()).collect()
+        self.bindings_to_after(Some(target), None)
+            .cloned()
+            .collect()
     }
 
     /// Returns true if the binding is new.
@@ -135,6 +165,7 @@ impl Exchange {
             RoutingIndex::Everything(targets) if is_first => targets.push(target),
             RoutingIndex::Pattern(tree) if is_first => tree.insert(binding.key.as_bytes(), target),
             RoutingIndex::Headers(index) => index.insert(&Rule::new(&binding.args)?, target),
+            RoutingIndex::Hash(index) => index.insert(&binding)?,
             RoutingIndex::Key(_) | RoutingIndex::Everything(_) | RoutingIndex::Pattern(_) => {}
         }
         self.bindings.insert(binding, durable);
@@ -164,6 +195,7 @@ impl Exchange {
                     index.remove(&rule, target);
                 }
             }
+            RoutingIndex::Hash(index) => index.remove(binding),
             RoutingIndex::Key(_) | RoutingIndex::Everything(_) | RoutingIndex::Pattern(_) => {}
         }
         true
@@ -200,6 +232,12 @@ impl Exchange {
                     }
                 }
             }
+            RoutingIndex::Everything(targets) if self.routes_as == ExchangeKind::LocalRandom => {
+                message.headers.mark_route_unique();
+                let draw = mix(mix(message.nonce) ^ self.id().0).checked_rem(targets.len() as u64);
+                out.extend(draw.and_then(|at| targets.get(usize::try_from(at).ok()?)));
+            }
+            RoutingIndex::Hash(index) => out.extend(index.select(message, budget)?),
             RoutingIndex::Everything(targets) => {
                 budget.spend(targets.len())?;
                 out.extend_from_slice(targets);
@@ -248,6 +286,7 @@ impl Exchange {
                 );
             }
             RoutingIndex::Headers(index) => index.assert_invariants(self.bindings.len()),
+            RoutingIndex::Hash(index) => assert_eq!(index.len(), self.len(), "weights of {name}"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Headers exchange matching rules, and message headers.
 
-use core::cell::OnceCell;
+use core::cell::{Cell, OnceCell};
 use std::borrow::Cow;
 
 use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
@@ -96,6 +96,16 @@ fn mode_of(args: Table<'_>) -> Result<(Mode, bool), TopologyError> {
 pub(crate) struct MessageHeaders<'a> {
     content: Content<'a>,
     table: OnceCell<Cow<'a, [u8]>>,
+    /// The route depends on more than the exchange and the routing key.
+    is_route_unique: Cell<bool>,
+}
+
+/// A property that an `x-consistent-hash` exchange can hash.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum HashedProperty {
+    CorrelationId,
+    MessageId,
+    Timestamp,
 }
 
 impl<'a> MessageHeaders<'a> {
@@ -103,12 +113,14 @@ impl<'a> MessageHeaders<'a> {
         Self {
             content,
             table: OnceCell::new(),
+            is_route_unique: Cell::new(false),
         }
     }
 
     /// The headers as an AMQP table. The first call is charged for decoding.
     pub(crate) fn table(&self, budget: &mut Budget) -> Result<Table<'_>, Exhausted> {
-        if !self.were_read() {
+        self.mark_route_unique();
+        if self.table.get().is_none() {
             let properties = self.content.properties();
             match self.content.form() {
                 Form::Amqp | Form::Fila => budget.spend_on(properties)?,
@@ -120,8 +132,45 @@ impl<'a> MessageHeaders<'a> {
         Ok(Table::new(table).unwrap_or_default())
     }
 
-    pub(crate) fn were_read(&self) -> bool {
-        self.table.get().is_some()
+    /// A property as text; empty if it is missing.
+    pub(crate) fn property(
+        &self,
+        property: HashedProperty,
+        budget: &mut Budget,
+    ) -> Result<Cow<'a, [u8]>, Exhausted> {
+        self.mark_route_unique();
+        budget.spend_on(self.content.properties())?;
+        let (correlation_id, message_id, timestamp) = if self.content.form() == Form::Fire {
+            let it = self.content.fire_message().props.fields();
+            (
+                it.correlation_id.as_bytes(),
+                it.message_id.as_bytes(),
+                it.timestamp_s,
+            )
+        } else {
+            let decoded = Properties::decode(self.content.properties());
+            let it = decoded.map(|it| it.values()).unwrap_or_default();
+            let bytes = |text: Option<ShortStr<'a>>| text.map_or(&[][..], |it| it.as_bytes());
+            (
+                bytes(it.correlation_id),
+                bytes(it.message_id),
+                it.timestamp.unwrap_or(0),
+            )
+        };
+        Ok(match property {
+            HashedProperty::CorrelationId => correlation_id.into(),
+            HashedProperty::MessageId => message_id.into(),
+            HashedProperty::Timestamp => timestamp.to_string().into_bytes().into(),
+        })
+    }
+
+    /// Keeps the next message with the same exchange and routing key from reusing this route.
+    pub(crate) fn mark_route_unique(&self) {
+        self.is_route_unique.set(true);
+    }
+
+    pub(crate) const fn is_route_unique(&self) -> bool {
+        self.is_route_unique.get()
     }
 }
 

@@ -4,6 +4,7 @@
 //! 7](../../../../docs/adr/0007-routing-in-the-engine.md)).
 
 pub(crate) mod budget;
+pub(crate) mod consistent_hash;
 pub(crate) mod exchange;
 pub(crate) mod header_index;
 pub(crate) mod headers;
@@ -134,8 +135,13 @@ impl Topology {
 
     /// The exchanges of a virtual host, by id, without the default exchange.
     pub(crate) fn exchanges_in(&self, vhost: VhostId) -> impl Iterator<Item = &Exchange> {
-        let all = self.ids.iter().filter_map(|id| self.at(*id));
+        let all = self.exchanges_from(ExchangeId(0));
         all.filter(move |exchange| exchange.declaration.vhost == vhost)
+    }
+
+    /// The exchanges of all virtual hosts, from the id `from` on.
+    pub(crate) fn exchanges_from(&self, from: ExchangeId) -> impl Iterator<Item = &Exchange> {
+        self.ids.range(from..).filter_map(|id| self.at(*id))
     }
 
     pub(crate) fn vhost_name(&self, vhost: VhostId) -> Option<&Arc<str>> {
@@ -397,10 +403,17 @@ impl Topology {
         }
     }
 
-    /// The exchanges that have a binding to a queue.
-    pub(crate) fn sources_of_queue(&self, queue: QueueId) -> impl Iterator<Item = ExchangeId> {
-        let sources = self.sources.get(&Target::Queue(queue));
-        sources.into_iter().flat_map(BTreeMap::keys).copied()
+    /// The exchanges that have a binding to `target`, from the id `from` on.
+    pub(crate) fn sources_from(
+        &self,
+        target: Target,
+        from: ExchangeId,
+    ) -> impl Iterator<Item = &Exchange> {
+        let sources = self.sources.get(&target).map(|it| it.range(from..));
+        sources
+            .into_iter()
+            .flatten()
+            .filter_map(|(id, _)| self.at(*id))
     }
 
     /// The auto-delete exchanges that deleting a queue removes.

@@ -1,0 +1,35 @@
+//! Reports where a message would go, without storing or counting it.
+
+use std::sync::Arc;
+
+use super::{LastRoute, Router};
+use crate::api::ids::ExchangeId;
+use crate::manage::routing::RouteTrace;
+use crate::state::topology::budget::MESSAGE_STEPS_MAX;
+use crate::{PublishBatch, PublishError};
+
+impl Router<'_> {
+    /// Routes the first message of `batch`.
+    pub(crate) fn trace(&mut self, batch: &PublishBatch) -> Result<RouteTrace, PublishError> {
+        let mut route = LastRoute::default();
+        if let Some(item) = batch.items.first() {
+            self.search_route(batch, item, MESSAGE_STEPS_MAX, &mut route);
+        }
+        let queues = route.queues()?.iter().map(|it| self.queues.at(*it));
+        if queues.clone().any(|it| it.is_dead_letter()) {
+            return Err(PublishError::ReservedQueueName);
+        }
+        // The default exchange leaves the previous message's exchanges in `visited`.
+        let default = ExchangeId::default_of(batch.vhost);
+        let is_named = route.exchange.is_some_and(|it| it != default);
+        let visited = self.scratch.visited.order.iter().filter(|_| is_named);
+        let exchanges = visited.filter_map(|id| self.topology.at(*id));
+        Ok(RouteTrace {
+            queues: queues.map(|it| Arc::clone(&it.identity().name)).collect(),
+            exchanges: exchanges
+                .map(|it| Arc::clone(&it.declaration.name))
+                .collect(),
+            watches: route.watches.len(),
+        })
+    }
+}
