@@ -1,8 +1,10 @@
-//! Virtual hosts, exchanges and bindings, as in RabbitMQ's management API.
+//! Lists, exchanges and bindings, as in RabbitMQ's management API.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::rates::MessageStats;
 
 /// A complete list, or one page of it when the query has `page`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -32,12 +34,6 @@ pub struct Page<T> {
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-pub struct Vhost {
-    pub name: String,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
 pub struct Exchange {
     pub name: String,
     /// Absent in the definitions of one virtual host.
@@ -52,6 +48,12 @@ pub struct Exchange {
     /// Open watches; absent in definitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watches: Option<u64>,
+    /// Messages published to this exchange by name; absent in definitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_stats: Option<MessageStats>,
+    /// Absent in definitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unroutable: Option<Unroutable>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -66,6 +68,28 @@ pub struct Binding {
     pub destination_type: DestinationType,
     pub routing_key: String,
     pub arguments: Value,
+    /// Identifies the binding in paths; absent in definitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub properties_key: Option<String>,
+}
+
+/// Messages since startup that reached no queue.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Unroutable {
+    /// Dropped and returned messages.
+    pub count: u64,
+    /// Most recent first; empty without the read permission on the exchange.
+    pub recent_keys: Vec<RecentKey>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct RecentKey {
+    pub key: String,
+    /// Messages since the key entered the list.
+    pub count: u64,
+    pub last_at_ms: u64,
 }
 
 string_enum! { DestinationType { Queue, Exchange } }

@@ -56,7 +56,7 @@ pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange 
         auto_delete: it.auto_delete,
         internal: it.internal,
         arguments: arguments_json(&it.args),
-        watches: None,
+        ..Exchange::default()
     }
 }
 
@@ -73,6 +73,7 @@ pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
         destination_type: kind,
         routing_key: it.key.clone(),
         arguments: arguments_json(&it.args),
+        properties_key: None,
     }
 }
 

@@ -89,6 +89,10 @@ admin_calls! {
         => ExchangeDeclared: Result<(), TopologyError>;
     Bind { spec: BindingSpec } = AdminRequest::Bind(Box::new(spec))
         => Bound: Result<(), TopologyError>;
+    Unbind { spec: BindingSpec } = AdminRequest::Unbind(Box::new(spec))
+        => Unbound: Result<(), TopologyError>;
+    DeleteExchange { vhost: VhostId, name: String, if_unused: bool }
+        => ExchangeDeleted: Result<(), TopologyError>;
     DeclareQueue { spec: crate::DeclareQueue } = AdminRequest::DeclareQueue(Box::new(spec))
         => QueueDeclared: Result<DeclaredQueue, TopologyError>;
     RemoveQueue { vhost: VhostId, name: String, if_unused: bool, if_empty: bool }

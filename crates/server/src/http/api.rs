@@ -28,7 +28,7 @@ use super::{
     problem::{Problem, format_error},
     queues,
     routes::Routes,
-    store, throttles, topology, ui, users, vhosts,
+    routing, store, throttles, ui, users, vhosts,
 };
 
 type Answer<T> = Result<Json<T>, Problem>;
@@ -54,8 +54,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     queues::routes,
     store::routes,
     throttles::routes,
-    super::routing::routes,
-    topology::routes,
+    routing::routes,
     users::routes,
     vhosts::routes,
 ];

@@ -46,7 +46,6 @@ mod serve;
 mod sessions;
 mod store;
 mod throttles;
-mod topology;
 mod ui;
 mod users;
 mod vhosts;

@@ -19,7 +19,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use super::{
     fields::map,
     message::Message,
-    scope::{Scope, exchange_name},
+    scope::{Scope, exchange_name, no_exchange},
 };
 use crate::{
     http::{
@@ -118,7 +118,7 @@ pub(super) fn publish_problem(error: PublishError, exchange: &str) -> Problem {
         PublishError::Storage => return Problem::storage_full(),
         PublishError::Overloaded => return Problem::busy(),
         PublishError::ExchangeNotFound | PublishError::QueueNotFound => {
-            return Problem::not_found(format!("there is no exchange named {exchange:?}"));
+            return no_exchange(exchange);
         }
         PublishError::ExchangeInternal => {
             "the exchange is internal: publish to an exchange that is bound to it"

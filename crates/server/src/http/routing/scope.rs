@@ -82,7 +82,7 @@ impl Scope {
     }
 }
 
-pub(super) async fn open_vhost(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
+async fn open_vhost(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
     let request = admin_call::OpenVhost {
         name: name.to_owned(),
     };
@@ -90,7 +90,7 @@ pub(super) async fn open_vhost(state: &ApiState, name: &str) -> Result<VhostId, 
     found.ok().ok_or_else(|| no_vhost(name))
 }
 
-pub(super) fn topology_problem(error: TopologyError) -> Problem {
+fn topology_problem(error: TopologyError) -> Problem {
     let text = error.text.clone();
     refused(error, || Problem::not_found(text))
 }
@@ -102,6 +102,19 @@ pub(super) fn exchange_name(in_path: &str) -> &str {
     } else {
         in_path
     }
+}
+
+/// An exchange's name in permissions.
+pub(super) const fn permission_name(name: &str) -> &str {
+    if name.is_empty() {
+        DEFAULT_EXCHANGE
+    } else {
+        name
+    }
+}
+
+pub(super) fn no_exchange(name: &str) -> Problem {
+    Problem::not_found(format!("there is no exchange named {name:?}"))
 }
 
 /// The status of a successful declaration.
