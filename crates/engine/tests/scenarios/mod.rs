@@ -26,6 +26,7 @@ mod oldest;
 mod ordering;
 mod oversized;
 mod paging;
+mod policies;
 mod pops;
 mod protocol_features;
 mod requeue_overflow;
