@@ -209,12 +209,13 @@ impl Engine {
         }
         let (vhost, new) = (queue.identity().vhost, queue.policy.matched().cloned());
         let specs = throttles_of(new.as_ref());
+        let limits_max = 4 * self.config.limits.throttle_limits_max;
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
-        if self.throttles.check(specs, usize::MAX).is_err() {
+        if self.throttles.check(specs, limits_max).is_err() {
             self.withdraw_policy_throttles(now, index);
         }
-        if self.throttles.check(specs, usize::MAX).is_err() {
+        if self.throttles.check(specs, limits_max).is_err() {
             self.policies.conflicts.insert(vhost);
             return;
         }
