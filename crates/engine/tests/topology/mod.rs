@@ -13,6 +13,7 @@ mod declarations;
 mod declared_queues;
 mod limits;
 mod model;
+mod policies;
 mod queues_of_vhosts;
 mod random;
 mod restarts;
