@@ -240,14 +240,14 @@ fn fire_properties() -> Vec<u8> {
     bytes
 }
 
-enum Argument {
+pub(crate) enum Argument {
     Text(&'static str),
     Number(i32),
     Flag(bool),
 }
 
 /// An AMQP field table without its length.
-fn table(fields: &[(&str, Argument)]) -> Bytes {
+pub(crate) fn table(fields: &[(&str, Argument)]) -> Bytes {
     let mut bytes = Vec::new();
     for (name, value) in fields {
         bytes.push(u8::try_from(name.len()).unwrap());

@@ -2,7 +2,7 @@
 
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::old_data::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, scenes};
+use crate::old_data::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, policies, scenes};
 use crate::support::World;
 
 /// The scenarios of one format version.
@@ -22,6 +22,12 @@ fn generate_1() {
 #[ignore = "writes the fixtures; run it at the commit that the module head names"]
 fn generate_2() {
     generate(&[("v2/declared", declared::scene)]);
+}
+
+#[test]
+#[ignore = "writes the fixtures; run it at the commit that the module head names"]
+fn generate_3() {
+    generate(&[("v3/policies", policies::scene)]);
 }
 
 fn generate(scenes: &Scenes) {
