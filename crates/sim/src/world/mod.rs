@@ -11,6 +11,7 @@ mod keys;
 mod lives;
 mod network;
 mod participants;
+mod policies;
 mod purge;
 mod restored;
 mod scripts;
@@ -111,6 +112,7 @@ struct World {
     amqp_rest: Random,
     /// Whether this run purges queues.
     purges: bool,
+    policies: policies::PolicyOperator,
     /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
@@ -161,6 +163,7 @@ impl World {
             weights,
             purges: schedule.one_in(4),
             backups: schedule.one_in(3) && !has_keys,
+            policies: policies::PolicyOperator::new(seed),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),

@@ -1,5 +1,7 @@
 //! An operator that purges queues through the HTTP API.
 
+use tanda_engine::manage::Reply;
+use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicy};
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use crate::failure::{Check, Violation};
@@ -23,6 +25,10 @@ impl World {
             let deleted = deleted(&answer)?;
             self.trace
                 .event(self.now, "purged", deleted.unwrap_or(u64::MAX), &[]);
+            return Ok(1);
+        }
+        if (self.policies.next_request()).is_some_and(|it| self.host.send_http(it)) {
+            self.trace.event(self.now, "policy", 0, &[]);
             return Ok(1);
         }
         if !self.purges || !self.process.one_in(PURGE_OF) {
@@ -83,7 +89,8 @@ impl World {
     }
 }
 
-/// The number of purged messages; `None` if it is unknown or the queue does not exist.
+/// The number of purged messages; `None` if it is unknown, the queue does not exist, or the request
+/// changed a policy.
 fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     let Answer::Said(reply) = answer else {
         return Ok(None);
@@ -91,8 +98,13 @@ fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     if let AdminReply::Purged(purged) = reply.as_ref() {
         return Ok(purged.ok());
     }
+    if let AdminReply::Manage(reply) = reply.as_ref()
+        && let Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(_)) = **reply
+    {
+        return Ok(None);
+    }
     Err(Violation {
         invariant: protocol::NAME,
-        detail: format!("a purge was answered with {reply:?}"),
+        detail: format!("an HTTP request was answered with {reply:?}"),
     })
 }

@@ -1,0 +1,65 @@
+//! An operator that changes policies through the HTTP API.
+//!
+//! The limits are too high to be reached, so every other invariant must hold unchanged while the
+//! queues rebuild their expiry indexes, measure their backlogs and start or stop paging.
+
+use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_engine::{AdminCall, AdminRequest, ApplyTo, Policy, PolicyKind, VhostId};
+use tanda_wire::amqp::{ShortStr, TableWriter, Value};
+
+use crate::random::Random;
+
+/// One HTTP step in this many changes a policy.
+const CHANGE_OF: u64 = 8;
+
+const LIMITS: [&str; 3] = ["message-ttl", "max-length", "max-length-bytes"];
+const PATTERNS: [&str; 4] = ["", "^amqp-", "^(?!amqp-0)", "[02]$"];
+const UNREACHABLE: u64 = 1 << 40;
+
+pub(super) struct PolicyOperator {
+    random: Random,
+    is_active: bool,
+}
+
+impl PolicyOperator {
+    pub(super) fn new(seed: u64) -> Self {
+        let mut random = Random::stream(seed, "policies");
+        let is_active = random.one_in(3);
+        Self { random, is_active }
+    }
+
+    pub(super) fn next_request(&mut self) -> Option<AdminRequest> {
+        let random = &mut self.random;
+        if !self.is_active || !random.one_in(CHANGE_OF) {
+            return None;
+        }
+        let kind = *random.pick(&[PolicyKind::Regular, PolicyKind::Operator])?;
+        let (vhost, name) = (VhostId::DEFAULT, format!("p{}", random.below(2)));
+        let mut definition = Vec::new();
+        for key in LIMITS {
+            if random.one_in(2) {
+                let limit = Value::I64((UNREACHABLE + random.below(3)).cast_signed());
+                let key = ShortStr::new(key.as_bytes()).ok()?;
+                TableWriter::new(&mut definition).value(key, &limit);
+            }
+        }
+        if definition.is_empty() || random.one_in(3) {
+            return Some(ClearPolicy { vhost, kind, name }.into_request());
+        }
+        let policy = Policy {
+            name,
+            pattern: (*random.pick(&PATTERNS)?).to_owned(),
+            apply_to: ApplyTo::Queues,
+            priority: random.below(2).cast_signed(),
+            definition: definition.into(),
+        };
+        Some(
+            SetPolicy {
+                vhost,
+                kind,
+                policy,
+            }
+            .into_request(),
+        )
+    }
+}
