@@ -122,6 +122,7 @@ impl Engine {
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
             self.drop_overflow(cx, index);
+            self.touch(index);
         }
     }
 }
