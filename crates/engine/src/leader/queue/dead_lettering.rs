@@ -50,7 +50,9 @@ impl Queue {
     /// After a restart: restores a logged dead letter to the retry list. Returns false for
     /// any other message.
     pub(crate) fn resume_waiting(&mut self, slot: Slot, due: Millis, now: Millis) -> bool {
-        let Some(reason) = Reason::of_marker(due).filter(|_| self.keeps_dead_letters()) else {
+        // Also if the policy that made it wait is gone: it must not be delivered again.
+        let is_declared = self.config().amqp.is_some();
+        let Some(reason) = Reason::of_marker(due).filter(|_| is_declared) else {
             return false;
         };
         self.set_dead_lettering(slot);

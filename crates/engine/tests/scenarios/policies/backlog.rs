@@ -128,6 +128,7 @@ fn waiting_dead_letters_do_not_return_when_their_exchange_is_removed() {
     b.restart(1);
     assert_eq!(b.counts("jobs").dead_letters_waiting, 1);
     b.clear_policy("p");
+    b.restart(1);
     b.advance(2_000);
     let counts = b.counts("jobs");
     assert_eq!(
