@@ -11,6 +11,7 @@ mod amqp_queues;
 mod broker;
 mod consumer_lists;
 mod consumers;
+mod dead_letter_causes;
 mod dead_letters;
 mod declared;
 mod deduplication;

@@ -2,7 +2,7 @@
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_engine::{DeadLetterProblem, DeadLetterReason};
-use tanda_text::counted;
+use tanda_text::{counted, grouped};
 
 use super::{Draft, Facts, text::quoted};
 
@@ -24,6 +24,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         None => findings.extend(own(facts)),
     }
     findings.extend(sent(facts));
+    findings.extend(redrive(facts));
     findings
 }
 
@@ -58,7 +59,7 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
         });
     }
     let peek = facts.commands().queue("queue peek", &[queue], "");
-    let redrive = facts.commands().queue("redrive", &[queue], " --dry-run");
+    let redrive = redrive_command(facts, queue, "--dry-run");
     Draft::new("dead_letters", severity, cause)
         .object(ObjectKind::Queue, queue)
         .advice(format!(
@@ -66,6 +67,43 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
              what a redrive would move back."
         ))
         .ends("Dead letters stay until they are redriven or consumed.")
+}
+
+/// The redrive that takes messages from the queue or from its dead-letter queue.
+fn redrive(facts: &Facts<'_>) -> Option<Finding> {
+    let dead_letters = facts.details().dead_letter_queue.as_ref();
+    let names = [Some(&facts.queue.name), dead_letters.map(|(name, _)| name)];
+    let job = facts
+        .redrives
+        .iter()
+        .find(|it| names.contains(&Some(&it.queue)))?;
+    let cause = format!(
+        "A redrive of {} is running: it has examined {} of {}, and moved {}.",
+        quoted(&job.queue),
+        grouped(job.examined),
+        counted(job.total, "message"),
+        grouped(job.moved),
+    );
+    let cancel = redrive_command(facts, &job.queue, "--cancel");
+    let finding = Draft::new("redrive", Severity::Info, cause)
+        .object(ObjectKind::Redrive, &job.id)
+        .advice(format!(
+            "{cancel} stops it, and leaves the remaining messages in their queue."
+        ))
+        .ends("It ends when it has examined those messages or reached its count.");
+    Some(finding)
+}
+
+/// Without `--exact`, the command would prefer a queue called `NAME.dlq`.
+fn redrive_command(facts: &Facts<'_>, queue: &str, flag: &str) -> String {
+    let exact = if queue.ends_with(".dlq") {
+        ""
+    } else {
+        " --exact"
+    };
+    facts
+        .commands()
+        .queue("redrive", &[queue], &format!("{exact} {flag}"))
 }
 
 /// `held` names messages that wait for the dead-letter exchange.

@@ -12,6 +12,7 @@ mod text;
 mod waiting;
 
 use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
+use tanda_api::redrive::Job;
 use tanda_engine::{ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation};
 use tanda_text::{ahead, counted, grouped};
 
@@ -34,6 +35,8 @@ pub(crate) struct Facts<'a> {
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,
     pub(crate) alarms: Alarms,
+    /// The running redrives of the virtual host.
+    pub(crate) redrives: &'a [Job],
     pub(crate) now: Millis,
     pub(crate) visibility: &'a dyn Visibility,
 }

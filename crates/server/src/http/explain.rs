@@ -1,7 +1,7 @@
 //! Adds to the engine's explanation of a queue the findings that the caller may see.
 
 use tanda_api::explain::Explanation;
-use tanda_engine::{ConnId, MessageId, Permission, QueueExplanation};
+use tanda_engine::{ConnId, MessageId, Permission, QueueExplanation, VhostId};
 
 use super::{ApiState, json, principal::Principal};
 use crate::explain::{self, Facts, Visibility};
@@ -11,6 +11,7 @@ pub(super) struct Viewer<'a> {
     pub(super) state: &'a ApiState,
     pub(super) principal: &'a Principal,
     pub(super) vhost: &'a str,
+    pub(super) vhost_id: VhostId,
 }
 
 impl Viewer<'_> {
@@ -19,12 +20,14 @@ impl Viewer<'_> {
         queue: &QueueExplanation,
         message: Option<MessageId>,
     ) -> Explanation {
+        let now = self.state.clock.now();
         let facts = Facts {
             queue,
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: *self.state.shard.alarms().borrow(),
-            now: self.state.clock.now(),
+            redrives: &self.state.browsing.running_redrives(self.vhost_id, now),
+            now,
             visibility: self,
         };
         Explanation {

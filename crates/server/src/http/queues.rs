@@ -264,6 +264,7 @@ async fn explain(
         state: &state,
         principal: &auth.principal,
         vhost: &vhost,
+        vhost_id: queue.vhost,
     };
     Ok(Json(viewer.explanation(&explanation, message)))
 }

@@ -5,7 +5,7 @@ use tanda_wire::amqp::{Value as Field, basic};
 use super::{Broker, consume, declare, file, finding, follow_advice, peer};
 
 #[test]
-fn the_reason_and_last_error_survive_a_crash_and_a_snapshot() {
+fn the_reason_and_last_error_survive_a_crash_and_a_restart() {
     let mut broker = Broker::start();
     broker.ok("queue create q --max-attempts 1");
     let id = broker.ok("send q payload");
@@ -136,4 +136,19 @@ fn dead_letters_without_a_route_are_reported() {
         let found = finding(&broker, name, code, &["1 dead letter", "does not exist"]);
         assert_eq!(found["object"]["name"], "missing");
     }
+}
+
+#[test]
+fn a_running_redrive_is_reported_with_the_command_that_cancels_it() {
+    let broker = Broker::start();
+    let mut peer = peer(&broker);
+    declare(&mut peer, "from", &[]);
+    declare(&mut peer, "to", &[]);
+    broker.ok(&format!("send from{}", " x".repeat(500)));
+    let mut redrive = broker.command("redrive from --exact --to to --rate 1");
+    let mut redrive = redrive.stderr(std::process::Stdio::null()).spawn().unwrap();
+    let found = finding(&broker, "from", "redrive", &["of 500 messages"]);
+    follow_advice(&broker, &found);
+    redrive.wait().unwrap();
+    assert!(!broker.ok("queue explain from").contains("[redrive]"));
 }

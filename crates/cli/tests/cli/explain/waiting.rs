@@ -130,3 +130,15 @@ fn a_scripts_error_reaches_the_sender_and_the_operator() {
     broker.ok("send p x");
     finding(&broker, "p", "parked", &["parked 1 message", "no tenant"]);
 }
+
+#[test]
+fn a_policy_key_is_pending_until_the_queue_is_empty() {
+    let broker = Broker::start();
+    declare(&mut peer(&broker), "q", &[]);
+    broker.ok("send q x");
+    broker.ok("policy set ordered ^q$ --ordering-key account");
+    let found = finding(&broker, "q", "policy_pending", &["ordering-key", "emptied"]);
+    assert_eq!(found["object"]["name"], "ordered");
+    broker.ok("consume q --ack --count 1");
+    assert!(!broker.ok("queue explain q").contains("policy_pending"));
+}

@@ -214,9 +214,8 @@ impl Engine {
         }
         self.dead_lettering.is_costly = work > 2 * PASS_WORK;
         // Let another queue go first in the next pass.
-        self.dead_lettering
-            .queues
-            .rotate_left(self.dead_lettering.queues.len().min(1));
+        let queues = &mut self.dead_lettering.queues;
+        queues.rotate_left(queues.len().min(1));
     }
 
     /// Sends a transaction's dead letters as part of it. Those that exceed the record's budget are

@@ -14,11 +14,14 @@ use axum::{
     http::StatusCode,
 };
 use serde::Deserialize;
+use tanda_api::redrive::Job;
 use tanda_api::{
     message::{Get, Got},
     redrive::Start,
 };
-use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError};
+use tanda_engine::{
+    Millis, Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError,
+};
 use tokio::sync::Semaphore;
 
 use super::{ApiState, auth::AuthContext, problem::Problem, routes::Routes, users::no_vhost};
@@ -58,6 +61,12 @@ const PEEKS_MAX: usize = 8;
 pub(crate) struct Browsing {
     peeks: Arc<Semaphore>,
     redrives: redrive::Jobs,
+}
+
+impl Browsing {
+    pub(super) fn running_redrives(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
+        self.redrives.moving(vhost, now)
+    }
 }
 
 impl Default for Browsing {

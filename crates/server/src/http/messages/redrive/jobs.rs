@@ -56,6 +56,19 @@ impl Jobs {
         table.entries.iter().filter(is_of_queue).cloned().collect()
     }
 
+    /// The jobs that are moving messages in a virtual host.
+    pub(in crate::http::messages) fn moving(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
+        let table = self.table(now);
+        let running = table
+            .entries
+            .iter()
+            .filter(|it| it.vhost == vhost && it.is_running());
+        running
+            .map(|it| it.job())
+            .filter(|it| !it.dry_run)
+            .collect()
+    }
+
     /// The table, without the jobs that are no longer kept.
     fn table(&self, now: Millis) -> MutexGuard<'_, Table> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
