@@ -23,6 +23,7 @@ mod keys;
 mod late_settlements;
 mod leases;
 mod log_release;
+mod monitor;
 mod oldest;
 mod ordering;
 mod oversized;

@@ -5,9 +5,7 @@ use bytes::Bytes;
 use super::Inspector;
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
-use crate::{
-    AdminReply, QueueConfig, QueueCounts, QueueDetails, QueueInfo, QueueKind, QueueOrigin, VhostId,
-};
+use crate::{AdminReply, QueueInfo, QueueKind, QueueOrigin, VhostId};
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;
@@ -54,25 +52,7 @@ impl Inspector<'_> {
 fn info(queue: &Queue) -> QueueInfo {
     let name = queue.identity().name.to_string();
     let counts = queue.counts();
-    info_of(name, queue.is_dead_letter(), queue.config(), counts)
-}
-
-impl QueueDetails {
-    /// Converts to a listing entry.
-    #[must_use]
-    pub fn info(self) -> QueueInfo {
-        let is_dead_letter = self.parent.is_some();
-        info_of(self.name, is_dead_letter, &self.config, self.counts)
-    }
-}
-
-fn info_of(
-    name: String,
-    is_dead_letter: bool,
-    config: &QueueConfig,
-    counts: QueueCounts,
-) -> QueueInfo {
-    if let Some(policy) = &config.amqp {
+    if let Some(policy) = &queue.config().amqp {
         return QueueInfo {
             name,
             origin: QueueOrigin::Declared,
@@ -84,7 +64,7 @@ fn info_of(
             counts,
         };
     }
-    let origin = if is_dead_letter {
+    let origin = if queue.is_dead_letter() {
         QueueOrigin::DeadLetters
     } else {
         QueueOrigin::Created

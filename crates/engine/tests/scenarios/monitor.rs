@@ -1,0 +1,99 @@
+//! Counters, rates and samples of queues.
+
+use tanda_engine::manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueue};
+use tanda_engine::{AdminCall, DeadLetterReason, EngineConfig, Settlement, VhostId};
+
+use crate::harness::{CONN, Harness, Msg, delivered_ids};
+
+fn ask<C: AdminCall>(h: &mut Harness, call: C) -> C::Reply {
+    C::from_reply(h.admin(call.into_request())).unwrap()
+}
+
+fn sample(h: &mut Harness, name: &str) -> QueueSample {
+    let (vhost, name) = (VhostId::DEFAULT, name.to_owned());
+    *ask(h, SampleQueue { vhost, name }).unwrap()
+}
+
+#[test]
+fn rates_are_right_on_the_first_request_and_fall_to_zero() {
+    let mut h = Harness::new();
+    h.create_plain("q");
+    for _ in 0..150 {
+        h.publish(&[Msg::to("q"), Msg::to("q")]);
+        h.advance(100);
+    }
+    let busy = sample(&mut h, "q");
+    let broker = ask(&mut h, ReadBroker {}).publish.rate();
+    let [all, ready, _] = busy.depths.rates;
+    for rate in [busy.readings()[Counter::Enqueue].rate(), broker, all, ready] {
+        assert!((rate - 20.0).abs() < 0.5, "{rate}");
+    }
+    h.advance(10_000);
+    let idle = sample(&mut h, "q");
+    assert_eq!(
+        <(u64, f64)>::from(idle.readings()[Counter::Enqueue]),
+        (300, 0.0)
+    );
+    assert_eq!(idle.depths.rates, [0.0; 3]);
+    assert_eq!(idle.active_at.until(idle.at), 10_100);
+}
+
+#[test]
+fn utilisation_is_zero_while_messages_wait_for_a_consumer_without_credit() {
+    for (credit, utilisation) in [(1, 0.0), (3, 1.0)] {
+        let mut h = Harness::new();
+        h.create_plain("q");
+        h.subscribe(CONN, "q", Some(credit));
+        h.publish(&[Msg::to("q"), Msg::to("q")]);
+        h.run();
+        h.advance(10_000);
+        assert_eq!(sample(&mut h, "q").utilisation, utilisation);
+    }
+}
+
+#[test]
+fn the_oldest_message_is_found_in_memory_and_in_pages() {
+    let mut h = Harness::with_config(EngineConfig {
+        page_messages: 3,
+        lane_hot: 2,
+        ..EngineConfig::default()
+    });
+    h.create_plain("q");
+    let mut ids = Vec::new();
+    for key in ["a", "b"].into_iter().cycle().take(40) {
+        ids.extend(h.publish_ids(&[Msg::to("q").key(key)]));
+        h.advance(10);
+    }
+    while let Some(oldest) = ids.first() {
+        assert_eq!(sample(&mut h, "q").oldest_at, Some(oldest.enqueued_at()));
+        h.subscribe(CONN, "q", Some(1));
+        let delivered = delivered_ids(&h.run());
+        assert_eq!(delivered.len(), 1);
+        ids.retain(|id| !delivered.contains(id));
+    }
+    assert_eq!(sample(&mut h, "q").oldest_at, None);
+}
+
+#[test]
+fn expired_and_rejected_messages_are_counted() {
+    let mut h = Harness::new();
+    h.create_plain("q");
+    let ids = h.publish_ids(&[Msg::to("q"), Msg::to("q").ttl(5)]);
+    h.advance(10);
+    h.subscribe(CONN, "q", None);
+    h.run();
+    h.settle("q", &[(ids[0], Settlement::Reject)]);
+    let broker = ask(&mut h, ReadBroker {});
+    for readings in [sample(&mut h, "q").readings(), &broker.queues] {
+        let reasons: Vec<_> = readings.dead_letters().filter(|it| it.1 > 0).collect();
+        assert_eq!(reasons, [(DeadLetterReason::Rejected, 1)]);
+        assert_eq!(
+            [Counter::Expire, Counter::Ack].map(|it| readings[it].total),
+            [1, 0]
+        );
+    }
+    assert_eq!(
+        sample(&mut h, "q.dlq").readings()[Counter::Enqueue].total,
+        1
+    );
+}
