@@ -30,7 +30,7 @@ fn promtool(arguments: &[&str], input: &str) {
 }
 
 fn http(broker: &Broker, request: &str, body: &Value) -> String {
-    let mut stream = TcpStream::connect(&broker.http).unwrap();
+    let mut stream = TcpStream::connect(broker.http.trim_start_matches("http://")).unwrap();
     let body = body.to_string();
     let head = format!(
         "Host: localhost\r\nConnection: close\r\nContent-Length: {}",

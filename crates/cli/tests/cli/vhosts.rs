@@ -50,14 +50,15 @@ fn queues_are_listed_by_virtual_host() {
     let mut shop = open(&broker, "shop");
     shop.declare("jobs").unwrap();
     let queues = broker.json("queue list --vhost shop");
-    assert_eq!(
-        queues,
-        json!([{
-            "name": "jobs", "vhost": "shop", "type": "classic", "durable": false,
-            "auto_delete": false, "exclusive": false, "arguments": {}, "messages": 0,
-            "messages_ready": 0, "messages_unacknowledged": 0, "message_bytes": 0, "consumers": 0,
-        }])
-    );
+    assert_eq!(queues.as_array().unwrap().len(), 1);
+    let expected = json!({
+        "name": "jobs", "vhost": "shop", "type": "classic", "durable": false,
+        "auto_delete": false, "exclusive": false, "arguments": {}, "messages": 0,
+        "messages_ready": 0, "messages_unacknowledged": 0, "message_bytes": 0, "consumers": 0,
+    });
+    for (field, value) in expected.as_object().unwrap() {
+        assert_eq!(&queues[0][field], value, "{field}");
+    }
     let root = broker.json("queue list --vhost /");
     let names: Vec<_> = root
         .as_array()

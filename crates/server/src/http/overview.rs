@@ -8,7 +8,7 @@ use tanda_api::{
     rates::{ChurnRates, MessageStats, Rate},
 };
 use tanda_engine::{
-    VhostInfo,
+    ExchangeKind, VhostInfo,
     manage::monitor::{BrokerReadings, Depths, ReadBroker, Readings},
 };
 
@@ -20,16 +20,6 @@ use crate::{definitions::RABBITMQ_VERSION, listing, registry::Totals};
 
 /// The name of the only node.
 pub(super) const NODE: &str = "tanda";
-
-const EXCHANGE_TYPES: [&str; 7] = [
-    "direct",
-    "fanout",
-    "headers",
-    "topic",
-    "x-consistent-hash",
-    "x-delayed-message",
-    "x-local-random",
-];
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -64,7 +54,7 @@ async fn show(
         node: NODE.to_owned(),
         rates_mode: "basic".to_owned(),
         statistics_db_event_queue: 0,
-        exchange_types: EXCHANGE_TYPES.into_iter().map(exchange_type).collect(),
+        exchange_types: ExchangeKind::ALL.into_iter().map(exchange_type).collect(),
         object_totals: ObjectTotals {
             exchanges,
             queues: depths.queues,
@@ -150,7 +140,8 @@ fn churn(state: &ApiState, totals: &Totals, broker: &BrokerReadings) -> ChurnRat
         .queue_deleted(broker.queues_deleted)
 }
 
-fn exchange_type(name: &str) -> ExchangeType {
+fn exchange_type(kind: ExchangeKind) -> ExchangeType {
+    let name = kind.name();
     ExchangeType {
         name: name.to_owned(),
         description: format!("{name} exchange"),
