@@ -40,3 +40,26 @@ pub struct GlobalParameter {
     pub name: String,
     pub value: Value,
 }
+
+/// `GET /api/tanda/vhosts/{vhost}/policies/{name}`, and the same for `operator-policies`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PolicyStatus {
+    pub policy: Policy,
+    /// Keys that Tanda accepts for compatibility and does not use.
+    pub without_effect: Vec<String>,
+    /// The queues that the policy applies to, of those that the client may see.
+    pub queues: Vec<Target>,
+    pub exchanges: Vec<Target>,
+}
+
+/// A queue or exchange that a policy applies to.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Target {
+    pub name: String,
+    /// Keys that cannot take effect yet.
+    pub pending: Vec<String>,
+    /// Keys that do not apply to this object, or that one of its arguments overrides.
+    pub without_effect: Vec<String>,
+}

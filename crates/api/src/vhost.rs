@@ -16,6 +16,10 @@ pub struct Vhost {
     pub metadata: Metadata,
     /// Always false.
     pub tracing: bool,
+    /// The messages in the queues that the client may see.
+    pub messages: u64,
+    pub messages_ready: u64,
+    pub messages_unacknowledged: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -30,6 +30,7 @@ mod note;
 mod output;
 mod password;
 mod permission;
+mod policy;
 mod progress;
 mod queue;
 mod redrive;
@@ -133,10 +134,13 @@ enum Command {
     /// Manage the routing keys that users may use.
     #[command(subcommand)]
     TopicPermission(permission::TopicPermissionCommand),
-    /// Create, list and delete virtual hosts.
+    /// Set limits, fairness and throttles on all queues whose names match a pattern.
+    #[command(subcommand)]
+    Policy(policy::PolicyCommand),
+    /// Create, update, list and delete virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
-    /// Import and export virtual hosts, users, permissions, exchanges, queues and bindings.
+    /// Import and export virtual hosts, users, policies, exchanges, queues and bindings.
     #[command(subcommand)]
     Definitions(definitions::DefinitionsCommand),
     /// Watch queues live: backlog, why messages wait, and the trend.
@@ -189,6 +193,7 @@ fn main() -> ExitCode {
         Command::User(command) => block_on(user::run(command, cli.target)),
         Command::Permission(command) => block_on(permission::run(command, cli.target)),
         Command::TopicPermission(command) => block_on(permission::run_topic(command, cli.target)),
+        Command::Policy(command) => block_on(policy::run(command, cli.target)),
         Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
         Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
         Command::Top(args) => block_on(top::run(args, cli.target)),

@@ -92,6 +92,24 @@ impl Throttle {
         &self.name
     }
 
+    /// The limits, all of which apply.
+    #[must_use]
+    pub fn limits(&self) -> &[ThrottleLimit] {
+        &self.limits
+    }
+
+    /// The key that selects a bucket.
+    #[must_use]
+    pub const fn key(&self) -> &PropertyKey {
+        &self.key
+    }
+
+    /// What happens to a message that lacks a part of the key.
+    #[must_use]
+    pub const fn when_key_missing(&self) -> WhenThrottleKeyMissing {
+        self.when_missing
+    }
+
     /// Validates the throttle locally. Opening a subscription also does this.
     ///
     /// # Errors

@@ -7,6 +7,8 @@ mod peek;
 mod print;
 mod throttle;
 
+pub(crate) use throttle::parse as parse_throttle;
+
 use std::time::Duration;
 
 use clap::Args;

@@ -14,7 +14,7 @@ const FORM: &str = "expected a value like api=100/1s, or with all parts \
 ///
 /// # Errors
 /// If the syntax is invalid or the broker would reject the throttle.
-pub(super) fn parse(text: &str) -> Result<Throttle, String> {
+pub(crate) fn parse(text: &str) -> Result<Throttle, String> {
     let mut parts = text.split(';');
     let first = parts.next().unwrap_or_default();
     let (name, limits) = first

@@ -8,6 +8,7 @@ use tanda_api::queue::{
 };
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
+use super::declaration::Declaration;
 use crate::{
     durations,
     failure::Failure,
@@ -43,6 +44,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let api = target.http()?;
     let mut response = api.read(&path).await?;
     let details: Details = decode(&response)?;
+    let declaration = Declaration::read(&api, &details.vhost, &name).await?;
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() {
         fila_stats(&target, &name).await?
     } else {
@@ -55,6 +57,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let mut out = Output::new();
     if target.json {
         if let Some(fields) = response.as_object_mut() {
+            fields.extend(declaration.0);
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
             let throttles = throttles.iter().map(summary_json).collect();
@@ -63,7 +66,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
         out.document(&response)?;
         return out.flush();
     }
-    for (label, value) in facts(&details) {
+    for (label, value) in facts(&details).into_iter().chain(declaration.rows()) {
         out.line(format_args!("{label:<22}{value}"))?;
     }
     if !throttles.is_empty() {

@@ -1,6 +1,8 @@
 //! `tanda queue`.
 
 mod create;
+mod declaration;
+mod declare;
 mod delete;
 mod explain;
 mod inspect;
@@ -19,11 +21,13 @@ use crate::{failure::Failure, target::TargetArgs};
 pub(crate) enum QueueCommand {
     /// Create a queue and its dead-letter queue.
     Create(Box<create::CreateArgs>),
-    /// Change a queue's policies; options that are not given keep their value.
+    /// Declare a queue as an AMQP client does, with a type and arguments.
+    Declare(declare::DeclareArgs),
+    /// Change a queue's settings; options that are not given keep their value.
     Update(Box<update::UpdateArgs>),
     /// List the queues with their counts.
     List(list::ListArgs),
-    /// Show a queue's policies, counts and fairness keys.
+    /// Show a queue's settings, arguments, policy, counts and fairness keys.
     Inspect(inspect::InspectArgs),
     /// Show messages without consuming or changing them.
     Peek(peek::PeekArgs),
@@ -38,6 +42,7 @@ pub(crate) enum QueueCommand {
 pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
         QueueCommand::Create(args) => create::run(*args, before).await,
+        QueueCommand::Declare(args) => declare::run(args, before).await,
         QueueCommand::Update(args) => update::run(*args, before).await,
         QueueCommand::List(args) => list::run(args, before).await,
         QueueCommand::Inspect(args) => inspect::run(args, before).await,

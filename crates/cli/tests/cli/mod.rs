@@ -20,6 +20,7 @@ mod format_1;
 mod keys;
 mod logins;
 mod pages;
+mod policies;
 mod prometheus;
 mod queues;
 mod redrive;

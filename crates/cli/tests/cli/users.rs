@@ -1,6 +1,11 @@
 //! Users and permissions: set through the CLI and enforced on AMQP connections.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    io::{self, Write},
+    net::TcpStream,
+    path::Path,
+};
 
 use serde_json::json;
 
@@ -88,10 +93,9 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
         "user": "anna", "vhost": "/", "exchange": "amq.topic", "write": "^{username}", "read": ".*"
     });
     assert_eq!(topics, json!([topic]));
-    assert_eq!(
-        broker.json("vhost list"),
-        json!([{"name": "/"}, {"name": "shop"}])
-    );
+    let vhosts = broker.json("vhost list");
+    let names = vhosts.as_array().unwrap().iter().map(|it| &it["name"]);
+    assert_eq!(names.collect::<Vec<_>>(), ["/", "shop"]);
     broker.ok("vhost delete shop --yes");
     broker.ok("topic-permission clear anna");
     assert_eq!(broker.json("topic-permission list"), json!([]));
@@ -267,7 +271,7 @@ const EXPORTED: &str = r#"{
   ],
   "parameters": [],
   "global_parameters": [{"name": "internal_cluster_id", "value": "x"}],
-  "policies": [{"vhost": "/", "name": "ha", "pattern": ".*", "definition": {"max-length": 9}}],
+  "policies": [{"vhost": "/", "name": "ha", "pattern": ".*", "definition": {"ha-mode": "all"}}],
   "queues": [
     {"name": "jobs", "vhost": "/", "durable": true, "auto_delete": false,
      "arguments": {"x-queue-type": "classic", "x-message-ttl": 60000}}
@@ -291,7 +295,7 @@ fn rabbitmq_definitions_can_be_imported_repeatedly() {
     let once = broker.run(&import);
     assert_eq!(once.code, 0, "{once:?}");
     assert!(
-        once.err.contains("policies \"ha\" is not supported"),
+        once.err.contains("\"ha-mode\" is stored but has no effect"),
         "{once:?}"
     );
     let exported = broker.json("definitions export");
@@ -327,10 +331,8 @@ fn rabbitmq_definitions_can_be_imported_repeatedly() {
     let path = other.display().to_string();
     let second = Broker::start_with(new_dir(), &["--load-definitions", &path]);
     open(&second, "anna", "test12").unwrap();
-    assert_eq!(
-        second.json("vhost list"),
-        json!([{"name": "/"}, {"name": "shop"}])
-    );
+    assert_eq!(second.json("vhost list"), broker.json("vhost list"));
+    assert_eq!(second.json("policy list")[0]["name"], "ha");
 
     fs::write(&file, EXPORTED.replace("60000", "5")).unwrap();
     let other_ttl = broker.run(&import);
@@ -372,7 +374,7 @@ fn check_config_imports_the_definitions_file_in_memory() {
     let (data_dir, file) = (new_dir(), new_dir().with_extension("json"));
     let unbound = r#"{"bindings": [{"source": "amq.topic", "destination": "q"}]}"#;
     for (document, code, says) in [
-        (EXPORTED, 0, r#"on the queues "jobs""#),
+        (EXPORTED, 0, "has no effect"),
         (
             r#"{"queues": [{"name": "s", "type": "stream"}]}"#,
             1,
@@ -390,6 +392,24 @@ fn check_config_imports_the_definitions_file_in_memory() {
     }
     assert!(!data_dir.exists());
     fs::remove_file(file).unwrap();
+}
+
+#[test]
+fn amqp_logins_are_counted() {
+    let broker = Broker::start();
+    open(&broker, "guest", "guest").unwrap();
+    refusal(&broker, "guest", "wrong");
+    let mut socket = TcpStream::connect(broker.address("http")).unwrap();
+    let request = "GET /api/auth/attempts/tanda HTTP/1.1\r\nHost: localhost\r\nConnection: close";
+    write!(socket, "{request}\r\n\r\n").unwrap();
+    let response = io::read_to_string(socket).unwrap();
+    let counts = json!([{
+        "protocol": "amqp091",
+        "auth_attempts": 2,
+        "auth_attempts_failed": 1,
+        "auth_attempts_succeeded": 1,
+    }]);
+    assert!(response.ends_with(&counts.to_string()), "{response}");
 }
 
 #[test]

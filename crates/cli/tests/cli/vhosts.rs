@@ -139,7 +139,10 @@ fn exchanges_and_bindings_are_listed_by_virtual_host() {
 
 /// Durable objects in two virtual hosts, with arguments of several types.
 const TWO_VHOSTS: &str = r#"{
-  "vhosts": [{"name": "/"}, {"name": "a/b"}],
+  "vhosts": [
+    {"name": "/", "metadata": {"description": "", "tags": []}},
+    {"name": "a/b", "metadata": {"description": "Shop", "tags": ["eu"]}}
+  ],
   "exchanges": [
     {"name": "in", "vhost": "/", "type": "headers", "durable": true, "auto_delete": false,
      "internal": false, "arguments": {"alternate-exchange": "rest"}},
@@ -180,10 +183,7 @@ fn definitions_of_all_virtual_hosts_round_trip() {
         assert_eq!(exported[list], expected[list], "{list}");
     }
 
-    // The export omits what an import cannot create: Fila queues, transient queues, and their
-    // bindings.
-    broker.ok("queue create fila");
-    broker.ok("exchange bind amq.fanout fila");
+    // The export omits transient objects and their bindings.
     open(&broker, "/").declare("transient").unwrap();
     broker.ok("exchange bind amq.fanout transient");
     broker.ok("exchange declare passing --transient");

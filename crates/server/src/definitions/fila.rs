@@ -8,6 +8,7 @@ use tanda_engine::{
     Overflow, QueueConfig, QueueSpec, ScriptFailure,
 };
 
+use super::arguments::whole_floats_to_integers;
 use crate::http::queue_config;
 
 /// A Fila queue of a document.
@@ -19,10 +20,11 @@ pub(super) struct FilaQueue {
 }
 
 impl FilaQueue {
-    pub(super) fn read(name: String, given: Value) -> Result<Self, String> {
+    pub(super) fn read(name: String, mut given: Value) -> Result<Self, String> {
         if !given.is_object() {
             return Err("\"fila\" must be an object".to_owned());
         }
+        whole_floats_to_integers(&mut given);
         let settings = FilaSettings::deserialize(&given).map_err(|it| format!("fila: {it}"))?;
         // Most settings cannot be changed later, so a misspelled one must not create the queue.
         if let Some(path) = difference("fila", &given, &json!(settings)) {

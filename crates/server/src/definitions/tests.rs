@@ -277,6 +277,7 @@ fn other_spellings_of_types_and_numbers_are_applied() {
     let document = json!({
         "queues": [
             {"name": "q", "type": "rabbit_quorum_queue", "arguments": {"x-message-ttl": 6e4}},
+            {"name": "f", "fila": {"retry": {"initial_ms": 1e3}}},
             {"name": "s", "type": "stream"},
             {"name": "t", "arguments": {"x-message-ttl": 0.5}},
         ],

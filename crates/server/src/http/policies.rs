@@ -8,9 +8,9 @@ use axum::{
     http::StatusCode,
 };
 use serde_json::{Map, Value};
-use tanda_api::policy::Policy;
+use tanda_api::policy::{Policy, PolicyStatus, Target};
 use tanda_engine::{
-    PolicyKind,
+    AppliedPolicy, PolicyKind,
     manage::policy::{ClearPolicy, ListPolicies, SetPolicy},
 };
 
@@ -18,12 +18,13 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
+    census,
     problem::Problem,
     routes::Routes,
     users::{no_vhost, put_status},
     vhosts,
 };
-use crate::definitions::policy;
+use crate::{definitions::policy, listing};
 
 type Shared = State<Arc<ApiState>>;
 type VhostAndName = Path<(String, String)>;
@@ -58,6 +59,14 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get(&path, "Show a policy", show);
         routes.put(&path, "Set a policy", set).body::<Policy>();
         routes.delete(&path, "Delete a policy", clear);
+        let status = move |State(state): Shared, auth, Path((vhost, name)): VhostAndName| async move {
+            Policies { state, auth, kind }
+                .status(&vhost, &name)
+                .await
+                .map(Json)
+        };
+        let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
+        routes.get(&path, "Show where a policy applies", status);
     }
 }
 
@@ -74,7 +83,7 @@ impl Policies {
         let (state, kind) = (&self.state, self.kind);
         let vhosts = vhosts::visible(state, &self.auth, vhost, "ListPolicies").await?;
         let mut all = Vec::new();
-        for it in vhosts {
+        for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
             let vhost = Some(it.id);
             let found = state.admin.ask(ListPolicies { vhost, kind }).await?;
             all.extend(
@@ -90,6 +99,54 @@ impl Policies {
         let mut all = self.list(Some(Path(vhost))).await?.into_iter();
         all.find(|it| it.name == name)
             .ok_or_else(|| not_found(name))
+    }
+
+    async fn status(&self, vhost: &str, name: &str) -> Result<PolicyStatus, Problem> {
+        let (state, principal, kind) = (&self.state, &self.auth.principal, self.kind);
+        self.auth.check(self.can_read(vhost), "GetPolicy", name)?;
+        let info = vhosts::find(state, vhost).await?;
+        let request = ListPolicies {
+            vhost: Some(info.id),
+            kind,
+        };
+        let mut all = state.admin.ask(request).await?.into_iter();
+        let (_, policy) = all
+            .find(|(_, it)| it.name == name)
+            .ok_or_else(|| not_found(name))?;
+        let unused = policy.keys_without_effect();
+        let policy = policy::to_json(Some(vhost), &policy);
+        let keys = policy
+            .definition
+            .keys()
+            .filter(|key| !unused.contains(&key.as_str()));
+        let targets = Targets {
+            kind,
+            name: name.to_owned(),
+            keys: keys.cloned().collect(),
+        };
+        let exchanges = listing::exchanges(&state.admin, info.id).await?;
+        let exchanges = exchanges
+            .iter()
+            .filter(|it| principal.has_any_permission(vhost, &it.name));
+        let exchanges = targets.among(exchanges.map(|it| (&*it.name, &it.policy)));
+        let queues = census::with_queues(state, principal, vec![info], move |rows| {
+            targets.among(rows.iter().map(|it| (&*it.sample.name, &it.sample.policy)))
+        });
+        Ok(PolicyStatus {
+            policy,
+            without_effect: unused.into_iter().map(str::to_owned).collect(),
+            queues: queues.await?,
+            exchanges,
+        })
+    }
+
+    /// An API key that may monitor knows all virtual hosts, but has access only to its own.
+    fn can_read(&self, vhost: &str) -> bool {
+        let principal = &self.auth.principal;
+        if principal.key().is_some() && principal.can_monitor() {
+            return principal.can_set_policies(Some(vhost));
+        }
+        principal.can_see_vhost(vhost)
     }
 
     pub(super) async fn set(
@@ -134,6 +191,38 @@ impl Policies {
         let (action, object) = (format!("{verb}{noun}"), format!("{name} in {vhost}"));
         self.auth.check(may, &action, &object)?;
         Ok((action, object))
+    }
+}
+
+/// Selects the objects that one policy applies to.
+struct Targets {
+    kind: PolicyKind,
+    name: String,
+    /// The policy's keys. An object also reports those of its policy of the other kind.
+    keys: Vec<String>,
+}
+
+impl Targets {
+    fn among<'a>(&self, all: impl Iterator<Item = (&'a str, &'a AppliedPolicy)>) -> Vec<Target> {
+        let own = |keys: &[&str]| {
+            let own = self.keys.iter().filter(|key| keys.contains(&key.as_str()));
+            own.cloned().collect()
+        };
+        let selected = all.filter(|(_, it)| {
+            let name = match self.kind {
+                PolicyKind::Regular => &it.policy,
+                PolicyKind::Operator => &it.operator_policy,
+            };
+            name.as_deref() == Some(&self.name)
+        });
+        let targets = selected.map(|(name, it)| Target {
+            name: name.to_owned(),
+            pending: own(&it.pending),
+            without_effect: own(&it.without_effect),
+        });
+        let mut targets: Vec<_> = targets.collect();
+        targets.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        targets
     }
 }
 

@@ -1,6 +1,6 @@
 //! Virtual host endpoints, at the paths of RabbitMQ's management API.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     body::Bytes,
@@ -14,6 +14,7 @@ use tanda_api::{
 };
 use tanda_engine::{
     QueueKind, VhostId, VhostInfo, VhostMetadata, admin_call,
+    manage::monitor::Depths,
     manage::policy::{ListVhostMetadata, SetVhostMetadata},
 };
 
@@ -21,6 +22,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
+    census,
     pagination::{LIST_OPTIONS, Pages},
     permissions,
     problem::Problem,
@@ -81,10 +83,8 @@ async fn list(
 ) -> Result<Json<Listing<Vhost>>, Problem> {
     auth.check(auth.principal.can_manage(), "ListVhosts", "")?;
     let pages = Pages::read(query.0.as_deref())?;
-    let all = state.admin.ask(ListVhostMetadata {}).await?.into_iter();
-    let visible = all.filter(|(it, _)| auth.principal.can_see_vhost(&it.name));
-    let visible = visible.map(|(it, metadata)| vhost_json(it.name, &metadata));
-    Ok(Json(pages.of(visible.collect(), |it: &Vhost| &it.name)?))
+    let all = describe(&state, &auth, None).await?;
+    Ok(Json(pages.of(all, |it| &it.name)?))
 }
 
 async fn one(
@@ -93,13 +93,37 @@ async fn one(
     Path(name): Path<String>,
 ) -> Result<Json<Vhost>, Problem> {
     auth.check(auth.principal.can_see_vhost(&name), "GetVhost", &name)?;
-    let metadata = metadata_of(&state, &name)
-        .await?
-        .ok_or_else(|| no_vhost(&name))?;
-    Ok(Json(vhost_json(name, &metadata)))
+    let found = describe(&state, &auth, Some(&name)).await?.pop();
+    found.map(Json).ok_or_else(|| no_vhost(&name))
 }
 
-fn vhost_json(name: String, metadata: &VhostMetadata) -> Vhost {
+/// The virtual hosts that the client may see, or only the one that is named.
+async fn describe(
+    state: &ApiState,
+    auth: &AuthContext,
+    name: Option<&str>,
+) -> Result<Vec<Vhost>, Problem> {
+    let mut all = state.admin.ask(ListVhostMetadata {}).await?;
+    all.retain(|(it, _)| {
+        name.is_none_or(|name| name == it.name) && auth.principal.can_see_vhost(&it.name)
+    });
+    let vhosts = all.iter().map(|(it, _)| it.clone()).collect();
+    census::with_queues(state, &auth.principal, vhosts, move |rows| {
+        let mut sums = BTreeMap::<VhostId, Depths>::new();
+        for row in rows {
+            let sum = sums.entry(row.sample.vhost).or_default();
+            *sum = *sum + row.sample.depths;
+        }
+        let all = all.into_iter();
+        all.map(|(it, metadata)| {
+            vhost_json(it.name, &metadata, &sums.remove(&it.id).unwrap_or_default())
+        })
+        .collect()
+    })
+    .await
+}
+
+fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths) -> Vhost {
     let kind = metadata.default_queue_type.unwrap_or(QueueKind::Classic);
     Vhost {
         name,
@@ -108,6 +132,9 @@ fn vhost_json(name: String, metadata: &VhostMetadata) -> Vhost {
         default_queue_type: metadata::kind_name(kind).to_owned(),
         metadata: metadata::to_json(metadata),
         tracing: false,
+        messages: depths.messages,
+        messages_ready: depths.ready,
+        messages_unacknowledged: depths.unacked,
     }
 }
 

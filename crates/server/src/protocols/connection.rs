@@ -248,6 +248,7 @@ impl<P: Protocol> Connection<P> {
     }
 
     fn on_login(&mut self, now: Millis, answer: login::Answer) {
+        self.service.authenticator.attempts.count(P::NAME, &answer);
         let identity = answer.map(|admitted| {
             let identity = Arc::clone(&admitted.identity);
             self.presence.is_user = admitted.user().is_some();

@@ -15,7 +15,8 @@ impl Attempts {
     pub(crate) fn count<T, E>(&self, protocol: &'static str, outcome: &Result<T, E>) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let counts = all.entry(protocol).or_insert_with(|| AuthAttempts {
-            protocol: protocol.to_owned(),
+            // RabbitMQ writes `amqp091`.
+            protocol: protocol.to_ascii_lowercase().replace([' ', '-'], ""),
             ..AuthAttempts::default()
         });
         counts.auth_attempts += 1;

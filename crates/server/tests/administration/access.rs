@@ -54,6 +54,8 @@ fn each_route_admits_exactly_its_tags() {
         ("GET policies/own/own", anyone),
         ("GET policies/other/other", monitors),
         ("GET operator-policies/other", monitors),
+        ("GET tanda/vhosts/own/policies/own", anyone),
+        ("GET tanda/vhosts/other/operator-policies/other", monitors),
         ("PUT policies/own/p", policymakers),
         ("DELETE policies/own/p", policymakers),
         ("PUT policies/other/p", administrator),
@@ -87,5 +89,34 @@ fn each_route_admits_exactly_its_tags() {
     for list in ["vhosts", "policies", "operator-policies", "parameters"] {
         let (_, found) = api.call_as("management:pw", &format!("GET {list}"), &Value::Null);
         assert_eq!(names(&found), ["own"], "{list}");
+    }
+}
+
+#[test]
+fn an_api_key_manages_policies_only_in_the_virtual_host_of_its_grants() {
+    let api = with_users();
+    let login = |kind| {
+        let key = json!({"name": kind, "grants": [{"kind": kind, "pattern": "*"}]});
+        let (_, created) = api.call("POST tanda/keys", &key);
+        format!(":{}", created["key"].as_str().unwrap())
+    };
+    let (admin, consumer) = (login("admin"), login("consume"));
+    let put = |login, path| {
+        api.call_as(
+            login,
+            &format!("PUT {path}"),
+            &policy("", &json!({"expires": 1})),
+        )
+        .0
+    };
+    assert_eq!(put(&admin, "policies/%2F/p"), 201);
+    assert_eq!(put(&admin, "policies/own/p"), 403);
+    assert_eq!(put(&admin, "operator-policies/%2F/p"), 403);
+    assert_eq!(put(&consumer, "policies/%2F/p"), 403);
+    for login in [&admin, &consumer] {
+        assert_eq!(
+            names(&api.call_as(login, "GET policies", &Value::Null).1),
+            ["p"]
+        );
     }
 }
