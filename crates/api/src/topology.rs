@@ -45,6 +45,9 @@ pub struct Exchange {
     pub auto_delete: bool,
     pub internal: bool,
     pub arguments: Value,
+    /// Absent if no policy applies, and in definitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
     /// Open watches; absent in definitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watches: Option<u64>,

@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{failure::Failure, http_client::segment, output::done, target::TargetArgs};
 
+const TYPES: [&str; 2] = ["classic", "quorum"];
 /// Arguments in milliseconds, which may be given with a unit.
 const DURATIONS: [&str; 4] = [
     "x-message-ttl",
@@ -25,7 +26,7 @@ pub(crate) struct DeclareArgs {
     /// Queue name
     name: String,
     /// Queue type [default: the virtual host's]
-    #[arg(long = "type", value_name = "TYPE", value_parser = ["classic", "quorum"], ignore_case = true)]
+    #[arg(long = "type", value_name = "TYPE", value_parser = TYPES, ignore_case = true)]
     kind: Option<String>,
     /// Do not keep the queue across broker restarts
     #[arg(long)]
@@ -35,7 +36,7 @@ pub(crate) struct DeclareArgs {
     auto_delete: bool,
     /// Queue argument, like x-max-length=1000 or x-message-ttl=5min; may be repeated. The value is
     /// JSON if it parses, and otherwise text
-    #[arg(long = "arg", alias = "argument", value_name = "NAME=VALUE", value_parser = parse_argument)]
+    #[arg(long = "arg", value_name = "NAME=VALUE", value_parser = parse_argument)]
     arguments: Vec<(String, Value)>,
     #[command(flatten)]
     target: TargetArgs,

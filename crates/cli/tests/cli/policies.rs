@@ -49,7 +49,8 @@ fn setting_a_policy_names_what_is_pending_unused_or_replaced() {
     broker.ok("send jobs first");
     broker.ok("policy set old ^j --max-length 5");
     let set = broker.run(
-        r#"policy set new jobs {"queue-mode":"lazy"} --priority 1 --ordering-key account --dead-letter-exchange dlx"#,
+        "policy set new jobs {\"queue-mode\":\"lazy\"} --priority 1 --ordering-key account \
+         --dead-letter-exchange dlx",
     );
     let expected = [
         "pending ordering-key on jobs",

@@ -12,6 +12,7 @@ use tanda_api::policy::{Policy, PolicyStatus, Target};
 use tanda_engine::{
     AppliedPolicy, PolicyKind,
     manage::policy::{ClearPolicy, ListPolicies, SetPolicy},
+    manage::routing::SampleExchanges,
 };
 
 use super::{
@@ -24,34 +25,32 @@ use super::{
     users::{no_vhost, put_status},
     vhosts,
 };
-use crate::{definitions::policy, listing};
+use crate::definitions::policy;
 
 type Shared = State<Arc<ApiState>>;
-type VhostAndName = Path<(String, String)>;
+/// The virtual host and the policy's name.
+type Key = Path<(String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
     for (base, kind) in [
         ("policies", PolicyKind::Regular),
         ("operator-policies", PolicyKind::Operator),
     ] {
-        let list = move |State(state): Shared, auth, vhost: Option<Path<String>>| async move {
-            Policies { state, auth, kind }.list(vhost).await.map(Json)
+        let of = move |State(state): Shared, auth| Policies { state, auth, kind };
+        let list = move |state, auth, vhost: Option<Path<String>>| async move {
+            of(state, auth).list(vhost).await.map(Json)
         };
-        let show = move |State(state): Shared, auth, Path((vhost, name)): VhostAndName| async move {
-            Policies { state, auth, kind }
-                .find(vhost, &name)
-                .await
-                .map(Json)
+        let show = move |state, auth, Path((vhost, name)): Key| async move {
+            of(state, auth).find(vhost, &name).await.map(Json)
         };
-        let set = move |State(state): Shared,
-                        auth,
-                        Path((vhost, name)): VhostAndName,
-                        body: Bytes| async move {
-            let policies = Policies { state, auth, kind };
-            policies.set(&vhost, name, object(&body)?).await
+        let set = move |state, auth, Path((vhost, name)): Key, body: Bytes| async move {
+            of(state, auth).set(&vhost, name, object(&body)?).await
         };
-        let clear = move |State(state): Shared, auth, Path((vhost, name)): VhostAndName| async move {
-            Policies { state, auth, kind }.clear(&vhost, name).await
+        let clear = move |state, auth, Path((vhost, name)): Key| async move {
+            of(state, auth).clear(&vhost, name).await
+        };
+        let status = move |state, auth, Path((vhost, name)): Key| async move {
+            of(state, auth).status(&vhost, &name).await.map(Json)
         };
         routes.get(&format!("/api/{base}"), "List policies", list);
         routes.get(&format!("/api/{base}/{{vhost}}"), "List policies", list);
@@ -59,12 +58,6 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get(&path, "Show a policy", show);
         routes.put(&path, "Set a policy", set).body::<Policy>();
         routes.delete(&path, "Delete a policy", clear);
-        let status = move |State(state): Shared, auth, Path((vhost, name)): VhostAndName| async move {
-            Policies { state, auth, kind }
-                .status(&vhost, &name)
-                .await
-                .map(Json)
-        };
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
     }
@@ -124,11 +117,20 @@ impl Policies {
             name: name.to_owned(),
             keys: keys.cloned().collect(),
         };
-        let exchanges = listing::exchanges(&state.admin, info.id).await?;
-        let exchanges = exchanges
-            .iter()
-            .filter(|it| principal.has_any_permission(vhost, &it.name));
-        let exchanges = targets.among(exchanges.map(|it| (&*it.name, &it.policy)));
+        let (mut all, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let vhost = Some(info.id);
+            let slice = state.admin.ask(SampleExchanges { vhost, from }).await?;
+            all.extend(
+                slice
+                    .items
+                    .into_iter()
+                    .filter_map(|it| Some((it.info.name, it.policy?))),
+            );
+            next = slice.next;
+        }
+        all.retain(|(name, _)| principal.has_any_permission(vhost, name));
+        let exchanges = targets.among(all.iter().map(|(name, it)| (name.as_str(), &**it)));
         let queues = census::with_queues(state, principal, vec![info], move |rows| {
             targets.among(rows.iter().map(|it| (&*it.sample.name, &it.sample.policy)))
         });

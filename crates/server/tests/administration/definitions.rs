@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::{Api, HASH, names};
 
-/// A document with every kind of entry, and no default value.
-fn document() -> Value {
+/// The settings of a Fila queue, none of them with its default value.
+fn fila() -> Value {
     let key = json!([{"kind": "header", "name": "a"}, {"kind": "fairness_key", "name": ""}]);
-    let fila = json!({
+    json!({
         "visibility_timeout_ms": 1_001,
         "ordering": {"by": "key", "key": key, "missing": "unordered"},
         "dedup_key": [{"kind": "payload", "name": ""}],
@@ -20,7 +20,11 @@ fn document() -> Value {
         "delivery_durability": "fast",
         "reclaim_grace_ms": 1_005,
         "max_length": {"messages": 6, "overflow": "reject"},
-    });
+    })
+}
+
+/// A document with every kind of entry.
+fn document() -> Value {
     let exchange = |name, kind, arguments| {
         json!({
             "name": name, "vhost": "v", "type": kind, "durable": true, "auto_delete": false,
@@ -29,19 +33,21 @@ fn document() -> Value {
     };
     let queue = |name, arguments| {
         json!({
-            "name": name, "vhost": "v", "durable": true, "auto_delete": false, "arguments": arguments,
+            "name": name, "vhost": "v", "durable": true, "auto_delete": false,
+            "arguments": arguments,
         })
     };
     let mut fila_queue = queue("fila", json!({}));
-    fila_queue["fila"] = fila;
-    let rule = |definition| json!({"pattern": "", "apply-to": "queues", "priority": -1, "definition": definition});
+    fila_queue["fila"] = fila();
+    let rule = |definition: Value| super::policy("", &definition);
     let throttles = json!([{"name": "t", "max_deliveries": 1, "window_ms": 9}]);
     let mut policy = rule(json!({"dedup-window": 7, "throttles": throttles}));
     (policy["vhost"], policy["name"]) = (json!("v"), json!("p"));
+    let metadata = json!({"description": "d", "tags": ["t"], "default_queue_type": "quorum"});
     json!({
         "vhosts": [
             {"name": "/", "metadata": {"description": "", "tags": []}},
-            {"name": "v", "metadata": {"description": "d", "tags": ["t"], "default_queue_type": "quorum"}},
+            {"name": "v", "metadata": metadata},
         ],
         "global_parameters": [{"name": "cluster_name", "value": "shop"}],
         "parameters": [{

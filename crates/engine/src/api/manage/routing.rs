@@ -65,6 +65,8 @@ pub struct ExchangeSample {
     pub vhost: VhostId,
     /// The declaration.
     pub info: ExchangeInfo,
+    /// Its policy.
+    pub policy: Option<Box<crate::AppliedPolicy>>,
     /// The counters with their rates.
     pub rates: ExchangeCounts<Reading>,
     /// The routing keys of the last unroutable messages, most recent first.

@@ -65,6 +65,7 @@ impl Lister<'_> {
         ExchangeSample {
             vhost,
             info,
+            policy: self.topology.at(id).and_then(|it| it.policy.clone()),
             rates: self.traffic.rates(id, self.now),
             recent_keys: self.traffic.recent_keys(id).to_vec(),
         }

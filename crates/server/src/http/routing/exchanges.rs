@@ -221,7 +221,9 @@ impl Row for ExchangeRow<'_> {
             .publish_out(rates.publish_out)
             .drop_unroutable(rates.dropped)
             .return_unroutable(rates.returned);
+        let applied = self.sample.policy.as_ref();
         Exchange {
+            policy: applied.and_then(|it| it.policy.as_deref().map(str::to_owned)),
             watches: Some(info.watches),
             message_stats: Some(stats),
             unroutable: Some(Unroutable {
