@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
 use tanda_engine::{
     BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
     NewVhostPermissions, PasswordChange, PasswordHash, Policy, PolicyKind, TopicPermissions,
