@@ -45,25 +45,26 @@ impl<'a> Republish<'a> {
 
     /// Records one header of an AMQP message.
     pub(crate) fn note_amqp(&mut self, name: &[u8], value: &amqp::Value<'a>) {
-        let number = value.as_i64().and_then(|it| u64::try_from(it).ok());
-        self.note(name, number, value.as_long_string());
-    }
-
-    fn note_fire(&mut self, name: &str, value: &firemq::Value<'a>) {
-        if let firemq::Value::Uint(number) = value {
-            self.note(name.as_bytes(), Some(*number), None);
-        } else if let firemq::Value::Str(text) = value {
-            self.note(name.as_bytes(), None, Some(text.as_bytes()));
+        if name == DELAY.as_bytes() {
+            self.delay_ms = amqp_delay_ms(value).unwrap_or(self.delay_ms);
+        } else if let Some(text) = value.as_long_string() {
+            self.note_text(name, text);
         }
     }
 
-    fn note(&mut self, name: &[u8], number: Option<u64>, text: Option<&'a [u8]>) {
-        if name == DELAY.as_bytes() {
-            self.delay_ms = number.unwrap_or(self.delay_ms);
-        } else if name == KEY.as_bytes() {
-            self.key = text.unwrap_or(self.key);
+    fn note_fire(&mut self, name: &str, value: &firemq::Value<'a>) {
+        if name == DELAY {
+            self.delay_ms = fire_delay_ms(value).unwrap_or(self.delay_ms);
+        } else if let firemq::Value::Str(text) = value {
+            self.note_text(name.as_bytes(), text.as_bytes());
+        }
+    }
+
+    fn note_text(&mut self, name: &[u8], text: &'a [u8]) {
+        if name == KEY.as_bytes() {
+            self.key = text;
         } else if name == MARKER.as_bytes() {
-            self.marker = text.unwrap_or(self.marker);
+            self.marker = text;
         }
     }
 
@@ -130,4 +131,41 @@ impl<'a> Republish<'a> {
     fn digest(&self) -> String {
         format!("{:016x}", idempotency_hash(self.key) >> 64)
     }
+}
+
+/// The value of an AMQP `x-delay` header. Like the plugin, this accepts floats and decimal text.
+pub(crate) fn amqp_delay_ms(value: &amqp::Value<'_>) -> Option<u64> {
+    if let amqp::Value::F32(ms) = value {
+        truncated(f64::from(*ms))
+    } else if let amqp::Value::F64(ms) = value {
+        truncated(*ms)
+    } else if let Some(text) = value.as_long_string() {
+        core::str::from_utf8(text).ok()?.parse().ok()
+    } else {
+        u64::try_from(value.as_i64()?).ok()
+    }
+}
+
+/// The value of a FireMQ `x-delay` header; see [`amqp_delay_ms`].
+pub(crate) fn fire_delay_ms(value: &firemq::Value<'_>) -> Option<u64> {
+    if let firemq::Value::Uint(ms) = value {
+        Some(*ms)
+    } else if let firemq::Value::F32(ms) = value {
+        truncated(f64::from(*ms))
+    } else if let firemq::Value::F64(ms) = value {
+        truncated(*ms)
+    } else if let firemq::Value::Str(text) = value {
+        text.parse().ok()
+    } else {
+        None
+    }
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the number is not negative, and the cast saturates"
+)]
+fn truncated(ms: f64) -> Option<u64> {
+    (ms.is_finite() && ms >= 0.0).then_some(ms as u64)
 }

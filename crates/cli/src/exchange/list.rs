@@ -73,11 +73,14 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     let http = target.http()?;
     let bindings = http.read(&list_path("bindings", vhost.as_deref())).await?;
     let is_selected = |it: &Binding| {
-        args.exchange.as_deref().is_none_or(|wanted| {
-            let is_to =
-                it.destination_type == DestinationType::Exchange && it.destination == wanted;
-            it.source == wanted || is_to
-        })
+        // Every queue has a binding from the default exchange, so those are listed only on request.
+        args.exchange
+            .as_deref()
+            .map_or(!it.source.is_empty(), |wanted| {
+                let is_to =
+                    it.destination_type == DestinationType::Exchange && it.destination == wanted;
+                it.source == wanted || is_to
+            })
     };
     let mut selected = Vec::new();
     for entry in decode::<Vec<Value>>(&bindings)? {

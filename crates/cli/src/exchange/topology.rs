@@ -2,13 +2,13 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use tanda_client::fire::{Binding, Exchange, ExchangeKind, Fields};
+use tanda_client::fire::{Binding, Exchange, Fields};
 
 use super::{Connection, ConnectionArgs, refused};
 use crate::{failure::Failure, output::done, target::TargetArgs};
 
 /// Exchange type.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Kind {
     /// Routes to bindings whose key equals the routing key.
     Direct,
@@ -18,6 +18,19 @@ enum Kind {
     Topic,
     /// Routes to bindings whose arguments match the headers.
     Headers,
+    /// Routes to one destination by a hash of the routing key; binding keys are weights.
+    XConsistentHash,
+    /// Routes to one queue at random.
+    XLocalRandom,
+    /// Routes as --delayed-type.
+    XDelayedMessage,
+}
+
+impl Kind {
+    fn name(self) -> String {
+        let value = self.to_possible_value();
+        value.map(|it| it.get_name().to_owned()).unwrap_or_default()
+    }
 }
 
 #[derive(Args, Debug)]
@@ -39,6 +52,15 @@ pub(crate) struct DeclareArgs {
     /// Exchange that receives messages that match no binding
     #[arg(long, value_name = "EXCHANGE")]
     alternate: Option<String>,
+    /// How an x-delayed-message exchange routes
+    #[arg(long, value_name = "TYPE", required_if_eq("kind", "x-delayed-message"))]
+    delayed_type: Option<Kind>,
+    /// Header that an x-consistent-hash exchange hashes instead of the routing key
+    #[arg(long, value_name = "HEADER", conflicts_with = "hash_property")]
+    hash_header: Option<String>,
+    /// Property that an x-consistent-hash exchange hashes instead of the routing key
+    #[arg(long, value_parser = ["correlation_id", "message_id", "timestamp"])]
+    hash_property: Option<String>,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -73,15 +95,35 @@ pub(crate) struct BindArgs {
     connection: ConnectionArgs,
 }
 
+impl DeclareArgs {
+    fn arguments(&self) -> Result<Fields, Failure> {
+        if self.delayed_type.is_some() && self.kind != Kind::XDelayedMessage {
+            let text = "--delayed-type needs --type x-delayed-message";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        let hashes = self.hash_header.is_some() || self.hash_property.is_some();
+        if hashes && self.delayed_type.unwrap_or(self.kind) != Kind::XConsistentHash {
+            let text = "--hash-header and --hash-property need the type x-consistent-hash";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        let all = [
+            ("alternate-exchange", &self.alternate),
+            ("x-delayed-type", &self.delayed_type.map(Kind::name)),
+            ("hash-header", &self.hash_header),
+            ("hash-property", &self.hash_property),
+        ];
+        let given = all
+            .into_iter()
+            .filter_map(|(key, it)| Some((key, it.as_deref()?)));
+        Ok(given.fold(Fields::new(), |all, (key, value)| all.set(key, value)))
+    }
+}
+
 pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(), Failure> {
+    let arguments = args.arguments()?;
     let connection = args.connection.open(before).await?;
-    let kind = match args.kind {
-        Kind::Direct => ExchangeKind::Direct,
-        Kind::Fanout => ExchangeKind::Fanout,
-        Kind::Topic => ExchangeKind::Topic,
-        Kind::Headers => ExchangeKind::Headers,
-    };
-    let mut exchange = Exchange::new(args.name.as_str(), kind);
+    let kind = args.kind.name();
+    let mut exchange = Exchange::with_type(args.name.as_str(), &kind).arguments(arguments);
     if !args.transient {
         exchange = exchange.durable();
     }
@@ -91,13 +133,9 @@ pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(),
     if args.internal {
         exchange = exchange.internal();
     }
-    if let Some(alternate) = &args.alternate {
-        let arguments = Fields::new().set("alternate-exchange", alternate.as_str());
-        exchange = exchange.arguments(arguments);
-    }
     let declared = connection.fire.declare_exchange(exchange).await;
     declared.map_err(|error| refused(&format!("declare exchange {:?}", args.name), &error))?;
-    let sentence = format!("declared exchange {}: {}", args.name, kind.name());
+    let sentence = format!("declared exchange {}: {kind}", args.name);
     end(connection, &json!({ "exchange": args.name }), &sentence).await
 }
 

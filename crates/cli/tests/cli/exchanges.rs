@@ -115,3 +115,33 @@ fn listen_prints_messages_routed_while_it_runs() {
     let missing = broker.run("exchange listen nowhere");
     assert_eq!(missing.code, 3, "{missing:?}");
 }
+
+#[test]
+fn a_consistent_hash_keeps_each_tenant_in_one_queue_across_a_crash() {
+    let mut broker = Broker::start();
+    let declare = "exchange declare shards --type x-delayed-message --hash-header tenant";
+    for wrong in ["", "--delayed-type topic"] {
+        assert_eq!(broker.run(&format!("{declare} {wrong}")).code, 2);
+    }
+    broker.ok(&format!("{declare} --delayed-type x-consistent-hash"));
+    for queue in ["a", "b"] {
+        broker.ok(&format!("queue create {queue}"));
+        broker.ok(&format!("exchange bind shards {queue} --routing-key 1"));
+    }
+    let send = |broker: &Broker| {
+        for tenant in 0..6 {
+            broker.ok(&format!(
+                "exchange send shards {tenant} --header tenant={tenant}"
+            ));
+        }
+    };
+    send(&broker);
+    broker.kill_and_restart();
+    send(&broker);
+    assert!(broker.ok("exchange list").contains("x-delayed-message"));
+    for (queue, tenants) in [("a", "124"), ("b", "035")] {
+        let count = 2 * tenants.len();
+        let printed = broker.ok(&format!("consume {queue} --ack --raw --count {count}"));
+        assert_eq!(printed.replace('\n', ""), tenants.repeat(2));
+    }
+}

@@ -46,7 +46,7 @@ impl ExchangeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exchange {
     name: String,
-    kind: ExchangeKind,
+    kind: String,
     is_durable: bool,
     is_auto_delete: bool,
     is_internal: bool,
@@ -56,9 +56,14 @@ pub struct Exchange {
 impl Exchange {
     /// Defines an exchange. Names starting with `amq.` are reserved.
     pub fn new(name: impl Into<String>, kind: ExchangeKind) -> Self {
+        Self::with_type(name, kind.name())
+    }
+
+    /// Like [`Self::new`], for a type outside FireMQ's standard ones, such as `x-consistent-hash`.
+    pub fn with_type(name: impl Into<String>, kind: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            kind,
+            kind: kind.into(),
             is_durable: false,
             is_auto_delete: false,
             is_internal: false,
@@ -108,7 +113,7 @@ impl Exchange {
     pub(crate) fn to_wire<'a>(&'a self, arguments: &'a [u8]) -> DeclareExchange<'a> {
         DeclareExchange {
             name: &self.name,
-            kind: self.kind.name(),
+            kind: &self.kind,
             durable: self.is_durable,
             auto_delete: self.is_auto_delete,
             internal: self.is_internal,

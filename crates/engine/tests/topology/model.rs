@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
+pub(crate) const HASH: &str = "x-consistent-hash";
+pub(crate) const RANDOM: &str = "x-local-random";
+
 /// A binding: source, destination (a queue or an exchange), key, number of its arguments.
 pub(crate) type Binding = (String, String, String, u8);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     pub(crate) name: String,
+    /// The type that it routes as.
     pub(crate) kind: &'static str,
+    pub(crate) is_delayed: bool,
     pub(crate) durable: bool,
     pub(crate) auto_delete: bool,
     pub(crate) alternate: Option<String>,
@@ -43,7 +48,12 @@ impl Model {
 
     /// Returns true on success.
     pub(crate) fn bind(&mut self, binding: Binding) -> bool {
-        let can = self.exchange(&binding.0).is_some() && self.is_there(&binding.1);
+        let suits = self.exchange(&binding.0).is_some_and(|it| match it.kind {
+            HASH => binding.2.parse::<u8>().is_ok(),
+            RANDOM => binding.2.is_empty() && self.queues.contains(&binding.1),
+            _ => true,
+        });
+        let can = suits && self.is_there(&binding.1);
         if can {
             self.bindings.insert(binding);
         }
@@ -118,11 +128,13 @@ impl Model {
     }
 
     /// The queues and watches that a message reaches. Headers are `("h", n)` for each of `headers`.
+    /// Where an exchange selects one destination, the next digit of `choice` decides.
     pub(crate) fn route(
         &self,
         exchange: &str,
         key: &str,
         headers: &[u8],
+        mut choice: usize,
     ) -> (BTreeSet<String>, BTreeSet<u32>) {
         let (mut found, mut watched) = (BTreeSet::new(), BTreeSet::new());
         let mut seen: Vec<String> = vec![exchange.to_owned()];
@@ -133,15 +145,20 @@ impl Model {
                 continue;
             };
             let from_here = self.bindings.iter().filter(|it| it.0 == name);
-            let to: Vec<_> = from_here
+            let mut to: Vec<_> = from_here
                 .filter(|it| match exchange.kind {
                     "direct" => it.2 == key,
-                    "fanout" => true,
+                    "fanout" | HASH | RANDOM => true,
                     "topic" => topic(&words(&it.2), &words(key)),
                     _ => headers_match(it.3, headers),
                 })
                 .map(|it| it.1.clone())
                 .collect();
+            if [HASH, RANDOM].contains(&exchange.kind) && !to.is_empty() {
+                let count = to.len();
+                to = vec![to.swap_remove(choice % count)];
+                choice /= count;
+            }
             let here = self.watches.iter().filter(|it| it.exchange == name);
             let here = here.filter(|it| topic(&words(&it.pattern), &words(key)));
             let here: Vec<_> = here.map(|it| it.token).collect();

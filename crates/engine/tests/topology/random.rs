@@ -9,13 +9,15 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::topology::model::{Exchange, Model, Watch};
+use crate::topology::model::{Exchange, HASH, Model, RANDOM, Watch};
 use crate::topology::watches;
 use crate::topology::world::{Msg, QUEUES, World, batch_of, durable, table};
 
 const EXCHANGES: [&str; 5] = ["a", "b", "c", "d", "e"];
-const KINDS: [&str; 4] = ["direct", "fanout", "topic", "headers"];
-const KEYS: [&str; 8] = ["", "x", "x.y", "#", "*", "x.#", "#.y", "*.*"];
+const KINDS: [&str; 6] = ["direct", "fanout", "topic", "headers", HASH, RANDOM];
+const KEYS: [&str; 12] = [
+    "", "", "1", "1", "3", "x", "x.y", "#", "*", "x.#", "#.y", "*.*",
+];
 const ARGUMENTS: u8 = 6;
 const ROUTING_KEYS: [&str; 6] = ["", "x", "x.y", "y.y", ".", "x.z.y"];
 
@@ -23,6 +25,7 @@ const ROUTING_KEYS: [&str; 6] = ["", "x", "x.y", "y.y", ".", "x.z.y"];
 enum Op {
     Declare {
         name: usize,
+        /// An index of `KINDS`, plus its length for a delayed exchange.
         kind: usize,
         durable: bool,
         auto_delete: bool,
@@ -49,7 +52,7 @@ fn op() -> impl Strategy<Value = Op> {
     let key = || 0..KEYS.len();
     let args = || 0..2 * ARGUMENTS;
     prop_oneof![
-        4 => (name(), 0..4_usize, any::<bool>(), any::<bool>(), prop::option::of(name())).prop_map(
+        4 => (name(), 0..12_usize, any::<bool>(), any::<bool>(), prop::option::of(name())).prop_map(
             |(name, kind, durable, auto_delete, alternate)| Op::Declare {
                 name,
                 kind,
@@ -110,16 +113,27 @@ fn step(w: &mut World, model: &mut Model, op: &Op) {
         } => {
             let name = EXCHANGES[name];
             let alternate = alternate.map(|it| EXCHANGES[it]);
+            let (is_delayed, kind) = (kind >= KINDS.len(), KINDS[kind % KINDS.len()]);
             let args = alternate.map(|it| ("alternate-exchange", Value::text(it)));
+            let wrapped = is_delayed.then(|| ("x-delayed-type", Value::text(kind)));
+            let args: Vec<_> = args.into_iter().chain(wrapped).collect();
             let spec = ExchangeSpec {
                 durable: durable_too,
                 auto_delete,
-                args: table(args.as_slice()).into(),
-                ..durable(name, KINDS[kind])
+                args: table(&args).into(),
+                ..durable(
+                    name,
+                    if is_delayed {
+                        "x-delayed-message"
+                    } else {
+                        kind
+                    },
+                )
             };
             let declared = Exchange {
                 name: name.to_owned(),
-                kind: KINDS[kind],
+                kind,
+                is_delayed,
                 durable: durable_too,
                 auto_delete,
                 alternate: alternate.map(str::to_owned),
@@ -131,6 +145,10 @@ fn step(w: &mut World, model: &mut Model, op: &Op) {
                     model.exchanges.push(declared);
                 }
                 Some(known) => {
+                    let declared = Exchange {
+                        is_delayed: is_delayed && known.is_delayed,
+                        ..declared
+                    };
                     let same = format!("{known:?}") == format!("{declared:?}");
                     assert_eq!(result.is_ok(), same, "{result:?}");
                 }
@@ -211,7 +229,7 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
     let all = [("h1", Value::I32(1)), ("h2", Value::Bool(true))];
     let there: Vec<u8> = (1..3).filter(|n| mask & n != 0).collect();
     let headers: Vec<_> = there.iter().map(|n| all[usize::from(*n) - 1]).collect();
-    let before = w.depths();
+    let (before, copies_before) = (w.depths(), w.h.engine.exchange_totals().publish_out);
     let batch = batch_of(&[Msg {
         exchange,
         key,
@@ -240,12 +258,17 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
         .into_iter()
         .map(|(name, _)| (*name).to_owned())
         .collect();
-    let (expected, seen) = model.route(exchange, key, &there);
-    assert_eq!(got, expected, "{exchange:?} {key:?} {there:?}");
-    let told = model.tell(&seen);
     let mut events: Vec<_> = out.iter().filter_map(watched).collect();
     events.sort_unstable();
-    assert_eq!(events, told, "{exchange:?} {key:?}");
+    let mut possible = (0..1000).map(|choice| model.route(exchange, key, &there, choice));
+    let (expected, seen) = possible
+        .find(|(queues, seen)| {
+            let copies = (queues.len() + seen.len()) as u64;
+            let counted = w.h.engine.exchange_totals().publish_out - copies_before;
+            *queues == got && copies == counted && model.clone().tell(seen) == events
+        })
+        .unwrap_or_else(|| panic!("{exchange:?} {key:?} {there:?}: {got:?} {events:?}"));
+    let told = model.tell(&seen);
     let Some(Event::Queue(_, QueueEvent::Published(results))) = out.last().map(|it| &it.event)
     else {
         panic!("{out:?}");
@@ -286,6 +309,7 @@ fn watch(
         None => model.exchanges.push(Exchange {
             name: exchange.to_owned(),
             kind: "topic",
+            is_delayed: false,
             durable: true,
             auto_delete: false,
             alternate: None,

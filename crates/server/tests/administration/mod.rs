@@ -3,6 +3,7 @@
 mod access;
 mod definitions;
 mod policies;
+mod routing;
 mod users;
 
 use data_encoding::BASE64;

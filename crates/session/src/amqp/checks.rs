@@ -10,7 +10,7 @@ use tanda_wire::amqp::{
 use super::fault::Fault;
 use crate::batch::position;
 use crate::login::Identity;
-use crate::republish::Republish;
+use crate::republish::{Republish, amqp_delay_ms};
 
 /// The pseudo-queue of RabbitMQ's direct reply-to.
 pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
@@ -204,7 +204,7 @@ fn read_extension(
             let weight = number.and_then(|number| u32::try_from(number).ok());
             item.weight = weight.unwrap_or(item.weight);
         }
-        b"x-delay" => item.delay_ms = number.unwrap_or(item.delay_ms),
+        b"x-delay" => item.delay_ms = amqp_delay_ms(value).unwrap_or(item.delay_ms),
         _ => {}
     }
 }

@@ -85,3 +85,16 @@ fn a_copy_is_delivered_with_the_headers_that_it_was_published_with() {
     let copy = deliver(&published(Form::Amqp, 500));
     assert_eq!(deliver(&copy), copy);
 }
+
+#[test]
+fn a_delay_may_be_text_or_a_float() {
+    use crate::republish::{amqp_delay_ms, fire_delay_ms};
+    for (text, ms) in [("500", Some(500)), ("-500", None), ("soon", None)] {
+        assert_eq!(amqp_delay_ms(&amqp::Value::text(text)), ms);
+        assert_eq!(fire_delay_ms(&Value::Str(text)), ms);
+    }
+    for (float, ms) in [(500.9, Some(500)), (-1.0, None), (f64::INFINITY, None)] {
+        assert_eq!(amqp_delay_ms(&amqp::Value::F64(float)), ms);
+        assert_eq!(fire_delay_ms(&Value::F64(float)), ms);
+    }
+}

@@ -18,7 +18,7 @@ use super::topology::NAME_BYTES_MAX;
 use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
 use crate::login::Identity;
-use crate::republish::Republish;
+use crate::republish::{Republish, fire_delay_ms};
 
 /// Maximum header bytes per message. Reading them for keys and routing blocks the shard.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
@@ -255,7 +255,7 @@ fn read_headers(headers: RawMap<'_>, at: u32, item: &mut PublishItem) -> Option<
                 let weight = uint.and_then(|number| u32::try_from(number).ok());
                 item.weight = weight.unwrap_or(item.weight);
             }
-            ("x-delay", _) => item.delay_ms = uint.unwrap_or(item.delay_ms),
+            ("x-delay", _) => item.delay_ms = fire_delay_ms(&value).unwrap_or(item.delay_ms),
             _ => {}
         }
     }

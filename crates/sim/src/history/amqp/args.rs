@@ -2,7 +2,7 @@
 
 use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
-use super::draw::alternate_of;
+use super::draw::{alternate_of, kind_of};
 use super::{BindingDraw, Dead, Overflow, QueueDraw};
 
 /// The arguments of an exchange's declaration.
@@ -12,6 +12,10 @@ pub(crate) fn args_of_exchange(name: &str) -> Vec<u8> {
         let mut writer = TableWriter::new(&mut out);
         let key = ShortStr::clip("alternate-exchange");
         writer.value(key, &Value::text(alternate));
+    }
+    if kind_of(name) == "x-delayed-message" {
+        let key = ShortStr::clip("x-delayed-type");
+        TableWriter::new(&mut out).value(key, &Value::text("x-consistent-hash"));
     }
     out
 }

@@ -9,11 +9,21 @@ pub(crate) const EXCHANGES: [(&str, &str); 3] = [
     ("ex.topic", "topic"),
 ];
 
-/// Additional exchanges in some runs: a headers exchange and its chain of alternates.
-const MORE_EXCHANGES: [(&str, &str); 3] = [
+/// Additional exchanges in some runs: a headers exchange with its chain of alternates, and two
+/// that select one queue. The delayed one routes as `x-consistent-hash`.
+const MORE_EXCHANGES: [(&str, &str); 5] = [
     ("ex.headers", "headers"),
     ("ex.entry", "direct"),
     ("ex.alt", "fanout"),
+    ("ex.hash", "x-delayed-message"),
+    ("ex.random", "x-local-random"),
+];
+
+const SELECTING_BINDINGS: [Option<(&str, &str)>; 4] = [
+    Some(("ex.hash", "1")),
+    Some(("ex.hash", "3")),
+    Some(("ex.random", "")),
+    None,
 ];
 
 /// Every exchange that a run may have.
@@ -342,6 +352,9 @@ pub(crate) fn more(
         }
         if random.one_in(2) {
             add("ex.alt", "", name, None, random);
+        }
+        if let Some(Some((exchange, key))) = random.pick(&SELECTING_BINDINGS) {
+            add(exchange, key, name, None, random);
         }
     }
     let between = [

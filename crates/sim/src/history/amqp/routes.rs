@@ -7,8 +7,14 @@ pub(crate) fn takes(kind: &str, pattern: &str, key: &str) -> bool {
     match kind {
         "direct" => pattern == key,
         "fanout" => true,
+        _ if selects_one(kind) => true,
         _ => matches(&words(pattern), &words(key)),
     }
+}
+
+/// Whether an exchange of this kind routes to only one of the matching destinations.
+pub(crate) fn selects_one(kind: &str) -> bool {
+    kind.starts_with("x-")
 }
 
 /// Whether a headers binding matches these headers.

@@ -159,6 +159,12 @@ impl Amqp {
         while let Some(exchange) = seen.get(at).copied() {
             at += 1;
             let kind = kind_of(exchange);
+            let possible = self.bindings.iter().filter(|(binding, known)| {
+                binding.exchange == exchange && known.presence >= Presence::Maybe
+            });
+            if least == Presence::Yes && routes::selects_one(kind) && possible.count() > 1 {
+                continue;
+            }
             let mut is_taken = false;
             for (binding, known) in &self.bindings {
                 let takes = match binding.asks {
