@@ -1,0 +1,69 @@
+//! Checks the topology's indexes and counters against its exchanges and bindings.
+
+use std::collections::BTreeMap;
+
+use super::{Topology, memory_of, name_of};
+use crate::api::binding::Target;
+use crate::api::ids::ExchangeId;
+use crate::{QueueId, VhostId};
+
+impl Topology {
+    /// Panics if the catalog is inconsistent. `is_live` reports whether a queue exists.
+    pub(crate) fn assert_invariants(&self, is_live: impl Fn(QueueId, VhostId) -> bool) {
+        assert_eq!(self.ids.len(), self.exchanges.len(), "ids of exchanges");
+        assert_eq!(
+            self.by_name.len(),
+            self.exchanges.len(),
+            "names of exchanges"
+        );
+        let mut counted: BTreeMap<Target, BTreeMap<ExchangeId, usize>> = BTreeMap::new();
+        let (mut bindings, mut bytes) = (0, 0);
+        for id in &self.ids {
+            let Some(exchange) = self.at(*id) else {
+                unreachable!("{id:?} does not exist")
+            };
+            exchange.assert_invariants();
+            let it = &exchange.declaration;
+            assert!(self.vhosts.contains_key(&it.vhost), "vhost of {}", it.name);
+            assert_eq!(
+                self.by_name.get(&name_of(it)),
+                Some(id),
+                "name of {}",
+                it.name
+            );
+            bytes += memory_of(it);
+            for (binding, _) in exchange.bindings() {
+                bindings += 1;
+                bytes += binding.memory_bytes();
+                *counted
+                    .entry(binding.target)
+                    .or_default()
+                    .entry(*id)
+                    .or_default() += 1;
+                match binding.target {
+                    Target::Queue(queue) => {
+                        assert!(is_live(queue, it.vhost), "{} leads to {queue}", it.name);
+                    }
+                    Target::Exchange(to) => {
+                        let to = self.at(to).map(|to| to.declaration.vhost);
+                        assert_eq!(to, Some(it.vhost), "{} leads to an exchange", it.name);
+                    }
+                }
+            }
+        }
+        bytes += self
+            .vhosts
+            .values()
+            .map(|name| 256 + name.len())
+            .sum::<usize>();
+        assert_eq!((bindings, bytes), (self.bindings, self.bytes), "bindings");
+        assert_eq!(counted.len(), self.sources.len(), "targets of bindings");
+        for (target, sources) in &counted {
+            assert_eq!(
+                self.sources.get(target),
+                Some(sources),
+                "bindings to {target:?}"
+            );
+        }
+    }
+}
