@@ -128,7 +128,7 @@ fn a_dry_run_reports_what_an_import_would_and_changes_nothing() {
             {"name": "classic", "vhost": "v", "type": "quorum"},
             {"name": "broken", "fila": {"on_enqueue": "("}},
         ],
-        "bindings": [{"source": "random", "vhost": "v", "destination": "quorum"}],
+        "bindings": [{"source": "random", "vhost": "v", "destination": "fila"}],
     });
     let (status, tried) = api.call("POST tanda/definitions/dry-run", &changes);
     assert_eq!(
