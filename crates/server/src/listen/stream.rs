@@ -5,13 +5,20 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
-use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf},
+    time::timeout,
+};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::{Socket, WebSocket};
 use crate::registry::Transport;
+
+/// How long to discard the peer's input after the last response.
+const LINGER: Duration = Duration::from_secs(1);
 
 /// A protocol's byte stream, over a socket or a WebSocket.
 #[derive(Debug)]
@@ -114,12 +121,20 @@ impl Stream {
         }
     }
 
-    /// Closes the write side. Anything read afterwards must be discarded.
-    pub(crate) async fn shutdown(&mut self) -> io::Result<()> {
-        match self {
-            Self::Socket(socket) => socket.shutdown().await,
-            Self::Web(web) => web.shutdown().await,
-        }
+    /// Shuts down the write side and discards the peer's remaining input. Closing a socket with
+    /// unread data resets it, and the peer might miss the last response.
+    pub(crate) async fn linger(&mut self) {
+        let mut dropped = [0; 4096];
+        let drain = async {
+            match self {
+                Self::Socket(socket) => socket.shutdown().await?,
+                Self::Web(web) => web.shutdown().await?,
+            }
+            while self.read(&mut dropped).await? > 0 {}
+            Ok::<(), io::Error>(())
+        };
+        // The socket is closed whether or not the drain finished.
+        drop(timeout(LINGER, drain).await);
     }
 
     const fn socket(&self) -> &Socket {

@@ -19,10 +19,9 @@ use bytes::Buf;
 use tanda_engine::{Event, Millis, Request};
 use tanda_session::{Session, earlier};
 use tokio::{
-    io::AsyncReadExt,
     sync::watch,
     task::block_in_place,
-    time::{Instant, Sleep, sleep_until, timeout},
+    time::{Instant, Sleep, sleep_until},
 };
 
 use self::waiting::Woken;
@@ -41,10 +40,6 @@ use crate::{
     shard::{BroadcastGuard, DeletedVhosts, Mailbox},
     users::{Authenticated, Principals},
 };
-
-/// How long to read and discard the peer's input after the last response, so that the OS does not
-/// drop that response.
-const LINGER: Duration = Duration::from_secs(1);
 
 /// How often a peer that is blocked by an alarm is checked for a disconnect.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
@@ -176,7 +171,7 @@ impl<P: Protocol> Connection<P> {
         self.presence.leave();
         self.send_requests();
         if matches!(end, End::Finished) {
-            self.linger().await;
+            self.stream.linger().await;
         }
     }
 
@@ -485,18 +480,5 @@ impl<P: Protocol> Connection<P> {
         if timer.is_elapsed() || next < timer.deadline() {
             timer.reset(next);
         }
-    }
-
-    /// Shuts down the write side and discards the peer's remaining input. Closing a socket with
-    /// unread data resets it, and the peer might miss the last response.
-    async fn linger(mut self) {
-        let mut dropped = [0; 4096];
-        let drain = async {
-            self.stream.shutdown().await?;
-            while self.stream.read(&mut dropped).await? > 0 {}
-            Ok::<(), io::Error>(())
-        };
-        // Close the socket whether or not the drain finished.
-        drop(timeout(LINGER, drain).await);
     }
 }

@@ -15,6 +15,7 @@
 mod closing;
 mod link;
 mod protocol;
+mod state;
 
 use std::sync::Arc;
 
@@ -30,6 +31,7 @@ use crate::{Session, earlier};
 use closing::Closing;
 pub(crate) use link::{Limits, Link};
 pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
+use state::State;
 
 /// Bytes to read ahead while blocked, to detect that the peer closes.
 const READ_AHEAD_BYTES: usize = 256 << 10;
@@ -51,21 +53,11 @@ pub struct Lifecycle<P: Protocol> {
     seen_bytes: usize,
 }
 
-#[derive(Debug)]
-enum State<P: Protocol> {
-    /// Waiting for the protocol header.
-    Preamble,
-    Handshake(P::Handshake),
-    Open(P::Open),
-    Closing(Closing),
-    Gone,
-}
-
 impl<P: Protocol> Session for Lifecycle<P> {
     /// See [`crate::Session::on_bytes`]. Bodies are copied once, into the request.
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
         self.tell(now);
-        if input.len() > self.seen_bytes && self.is_open() {
+        if input.len() > self.seen_bytes && self.state.is_open() {
             self.heartbeat.on_received(self.link.now);
         }
         if matches!(self.state, State::Preamble) {
@@ -138,7 +130,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn wants_read(&self) -> bool {
-        self.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
+        self.state.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
             || self.wants_input()
     }
 
@@ -169,18 +161,11 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn is_closing(&self) -> bool {
-        match &self.state {
-            State::Preamble | State::Handshake(_) | State::Open(_) => false,
-            State::Closing(closing) => closing.is_done(self.link.now),
-            State::Gone => true,
-        }
+        self.state.is_done(self.link.now)
     }
 
     fn held_bytes(&self) -> usize {
-        let held = match &self.state {
-            State::Open(open) => open.held_bytes(),
-            State::Preamble | State::Handshake(_) | State::Closing(_) | State::Gone => 0,
-        };
+        let held = self.state.open().map_or(0, OpenState::<P>::held_bytes);
         held + self.link.outbound.held_bytes()
     }
 
@@ -272,27 +257,19 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_forced_close(&mut self, now: Millis, reason: &str) {
         self.on_dismissed(now, reason);
-        if let State::Closing(closing) = &mut self.state {
-            let deadline = self.link.now.after_ms(FORCED_CLOSE_MS);
-            closing.give_up_at = closing.give_up_at.min(deadline);
-        }
+        self.state.close_by(self.link.now.after_ms(FORCED_CLOSE_MS));
     }
 
     fn summary(&self) -> Option<Summary> {
-        let State::Open(open) = &self.state else {
-            return None;
-        };
         Some(Summary {
             is_blocked: self.is_blocked(),
-            ..open.summary()
+            ..self.state.open()?.summary()
         })
     }
 
     fn status(&self) -> Status {
-        let mut status = Status {
-            heartbeat_ms: self.heartbeat.interval_ms,
-            ..self.link.status()
-        };
+        let mut status = self.link.status();
+        status.heartbeat_ms = self.heartbeat.interval_ms;
         if let State::Open(open) = &self.state {
             open.describe_channels(&self.link, &mut status);
         }
@@ -300,8 +277,8 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn vhost(&self) -> Option<(VhostId, &str)> {
-        self.is_open()
-            .then_some((self.link.vhost, &self.link.vhost_name))
+        let vhost = (self.link.vhost, &*self.link.vhost_name);
+        self.state.is_open().then_some(vhost)
     }
 
     fn on_alarm(&mut self, now: Millis, reason: Option<&str>) {
@@ -314,7 +291,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn is_blocked(&self) -> bool {
-        self.is_open() && self.stall == Stall::Alarm && self.link.alarm.is_some()
+        self.state.is_open() && self.stall == Stall::Alarm && self.link.alarm.is_some()
     }
 
     fn probe(&mut self) {
@@ -345,10 +322,6 @@ impl<P: Protocol> Lifecycle<P> {
 
     fn tell(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
-    }
-
-    const fn is_open(&self) -> bool {
-        matches!(self.state, State::Open(_))
     }
 
     /// Takes whole frames off the front of `input` while that is possible.
@@ -441,7 +414,7 @@ impl<P: Protocol> Lifecycle<P> {
                 self.end();
             }
         }
-        !self.is_open()
+        !self.state.is_open()
     }
 
     fn check_heartbeat(&mut self) {
