@@ -12,5 +12,6 @@ mod clients;
 mod fire_client;
 mod kill9;
 mod large_bodies;
+mod management;
 mod released;
 mod serve;

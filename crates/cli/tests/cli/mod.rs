@@ -9,6 +9,7 @@ mod completions;
 mod connections;
 mod consume;
 mod container;
+mod demo;
 mod deploy;
 mod dist;
 mod doctor;

@@ -1,0 +1,51 @@
+//! RabbitMQ's management tools and the OpenAPI document, against the binary. The checks are the
+//! scripts in `tests/management`.
+
+use std::path::Path;
+
+use crate::cli::broker::{Broker, clean, new_dir, run, tanda};
+
+/// Runs one module of checks against a fresh broker with authentication on.
+fn check(module: &str) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let tools = root.join("target/clients/bin");
+    assert!(
+        tools.exists(),
+        "run `make clients` first (`make test` does)"
+    );
+    let data_dir = new_dir();
+    let mut serve = tanda();
+    serve.args(["serve", "--auth-enabled", "true", "--log-level", "error"]);
+    for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
+        serve.args([&format!("--{listener}"), "127.0.0.1:0"]);
+    }
+    serve.arg("--data-dir").arg(&data_dir);
+    serve
+        .env("RABBITMQ_DEFAULT_USER", "admin")
+        .env("RABBITMQ_DEFAULT_PASS", "admin-password");
+    let broker = Broker::spawn(serve, data_dir);
+    let mut python = clean(tools.join("python"));
+    python
+        .args(["-B", "-m", "unittest", module])
+        .current_dir(root.join("tests/management"))
+        .env("TOOLS", &tools)
+        .env("HTTP", broker.address("http"))
+        .env("AMQP", broker.address("amqp"));
+    let ran = run(python, b"");
+    assert_eq!(ran.code, 0, "{}", ran.err);
+}
+
+#[test]
+fn rabbitmqadmin() {
+    check("test_rabbitmqadmin");
+}
+
+#[test]
+fn amqpstorm() {
+    check("test_amqpstorm");
+}
+
+#[test]
+fn openapi() {
+    check("test_openapi");
+}

@@ -1,0 +1,132 @@
+"""The OpenAPI document is valid, and every operation in it behaves as it says."""
+
+import unittest
+from urllib.parse import quote
+
+import requests
+from jsonschema import Draft202012Validator
+from openapi_spec_validator import validate
+
+from broker import PASSWORD, URL, USER, connect
+
+ADMIN = (USER, PASSWORD)
+DOCUMENT = requests.get(f"{URL}/api/tanda/openapi.json", auth=ADMIN, timeout=60).json()
+OPERATIONS = [(method, path) for path, item in DOCUMENT["paths"].items() for method in item]
+# The name of the virtual host and of every object in it.
+NAME = "a/b <c> 100%"
+SEGMENT = quote(NAME, safe="")
+
+# These need no credentials.
+OPEN = {"/api/tanda/health"}
+# A user without tags may read these, because they reveal nothing about other users' objects.
+HARMLESS = set()
+
+
+def call(method, path, body=None, auth=ADMIN):
+    return requests.request(method, URL + path, json=body, auth=auth, timeout=60)
+
+
+def fill(path, value_of):
+    """Replaces each parameter with `value_of(previous segment, parameter)`."""
+    segments = path.split("/")
+    for at, segment in enumerate(segments):
+        if segment.startswith("{"):
+            value = value_of(path.split("/")[at - 1], segment[1:-1])
+            segments[at] = quote(str(value), safe="")
+    return "/".join(segments)
+
+
+class Operations(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        both = f"{SEGMENT}/{SEGMENT}"
+        rule = {"pattern": ".", "apply-to": "queues", "definition": {"max-length": 9}}
+        message = {"routing_key": NAME, "payload": "x", "payload_encoding": "string"}
+        for method, path, body in [
+            ("put", f"vhosts/{SEGMENT}", {"description": "test"}),
+            ("put", f"users/{SEGMENT}", {"password": "pw", "tags": ""}),
+            ("put", f"permissions/{both}", {"configure": ".*", "write": ".*", "read": ".*"}),
+            ("put", f"topic-permissions/{both}", {"exchange": NAME, "write": "a", "read": "a"}),
+            ("put", f"queues/{both}", {"durable": True}),
+            ("put", f"queues/%2F/{SEGMENT}", {"durable": True}),
+            ("put", f"exchanges/{both}", {"type": "topic"}),
+            ("post", f"bindings/{SEGMENT}/e/{SEGMENT}/q/{SEGMENT}", {"routing_key": ""}),
+            ("post", f"bindings/{SEGMENT}/e/{SEGMENT}/e/{SEGMENT}", {"routing_key": ""}),
+            ("post", f"exchanges/{SEGMENT}/amq.default/publish", {**message, "properties": {}}),
+            ("put", f"policies/{both}", rule),
+            ("put", f"operator-policies/{both}", rule),
+            ("put", f"global-parameters/{SEGMENT}", {"value": 1}),
+        ]:
+            response = call(method, f"/api/{path}", body)
+            assert response.ok, f"{method} {path}: {response.text}"
+        cls.connection = connect(virtual_host=NAME)
+        cls.addClassCleanup(cls.connection.close)
+        throttle = {"name": NAME, "max_deliveries": 1, "window_ms": 1000}
+        cls.connection.channel().basic.consume(print, NAME, arguments={"x-throttles": [throttle]})
+        [connection] = call("get", "/api/connections").json()
+        cls.values = {
+            "connections": connection["name"],
+            "channels": f"{connection['name']} (1)",
+            "username": USER,
+            "nodes": call("get", "/api/overview").json()["node"],
+            "port-listener": URL.rsplit(":", 1)[1],
+            "protocol-listener": "amqp",
+        }
+
+    def existing(self, previous, parameter):
+        return self.values.get(previous, self.values.get(parameter, NAME))
+
+    def assert_documented(self, method, path, response):
+        responses = DOCUMENT["paths"][path][method]["responses"]
+        content = responses["2XX" if response.ok else "default"].get("content")
+        if content is None:
+            is_json = "json" in response.headers.get("content-type", "")
+            self.assertFalse(is_json, "the body is not documented")
+        elif response.status_code != 204:
+            schema = {**content["application/json"]["schema"], "components": DOCUMENT["components"]}
+            Draft202012Validator(schema).validate(response.json())
+
+    def each(self, check):
+        for method, path in OPERATIONS:
+            with self.subTest(f"{method} {path}"):
+                check(method, path)
+
+    def test_the_document_is_valid(self):
+        validate(DOCUMENT)
+
+    def test_reads_match_their_schemas(self):
+        def check(method, path):
+            if method == "get":
+                response = call(method, fill(path, self.existing))
+                self.assertTrue(response.ok, response.text)
+                self.assert_documented(method, path, response)
+
+        self.each(check)
+
+    def test_missing_objects_and_empty_bodies_get_documented_responses(self):
+        def check(method, path):
+            response = call(method, fill(path, lambda *_: f"missing {method}"), {})
+            self.assertLess(response.status_code, 500, response.text)
+            self.assertNotEqual(response.status_code, 405)
+            self.assertNotIn(b"no endpoint", response.content)
+            self.assert_documented(method, path, response)
+
+        self.each(check)
+
+    def test_every_operation_needs_credentials(self):
+        def check(method, path):
+            if path not in OPEN:
+                response = call(method, fill(path, self.existing), {}, auth=None)
+                self.assertEqual(response.status_code, 401)
+                self.assert_documented(method, path, response)
+
+        self.each(check)
+
+    def test_a_user_without_tags_sees_and_changes_nothing(self):
+        def check(method, path):
+            if path not in OPEN | HARMLESS:
+                response = call(method, fill(path, self.existing), {}, auth=(NAME, "pw"))
+                if not (method == "get" and response.ok and response.json() == []):
+                    self.assertIn(response.status_code, [401, 403], response.text)
+
+        self.each(check)
