@@ -20,7 +20,7 @@ const document = await broker.api("GET", "/api/tanda/openapi.json").finally(() =
 const paths = Object.fromEntries(
   Object.entries(document.paths).filter(([path]) => sources.includes(`"${path}"`)),
 );
-/** @type {Record<string, unknown>} */
+/** @type {Record<string, import("openapi-typescript").SchemaObject>} */
 const schemas = {};
 /** @param {unknown} value */
 function addReferences(value) {

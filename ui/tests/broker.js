@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
-export const TANDA = process.env.TANDA ?? join(import.meta.dirname, "../../target/debug/tanda");
+const TANDA = process.env.TANDA ?? join(import.meta.dirname, "../../target/debug/tanda");
 export const ROOT_KEY = "the-first-key-of-this-test-0123456789";
 const LISTENERS = ["fila", "amqp", "firemq", "amaquet", "http"];
 
@@ -21,8 +21,12 @@ export class Broker {
     const ports = LISTENERS.flatMap((name) => [`--${name}`, "127.0.0.1:0"]);
     const args = ["serve", "--data-dir", this.dataDir, "--log-level", "error"];
     this.process = spawn(TANDA, [...args, ...ports, ...options], {
-      stdio: ["ignore", "pipe", "inherit"],
+      stdio: ["ignore", "pipe", "pipe"],
     });
+    createInterface(this.process.stderr).on(
+      "line",
+      (line) => line.includes("audit:") || console.error(line),
+    );
     this.exited = once(this.process, "exit");
   }
 
@@ -52,6 +56,14 @@ export class Broker {
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
     return text ? JSON.parse(text) : undefined;
+  }
+
+  /** Starts a command of the CLI as the administrator. @param {string[]} args */
+  spawn(...args) {
+    const { fila, amaquet } = this.addresses;
+    const target = { TANDA_ADDR: fila, TANDA_AMAQUET: amaquet, TANDA_HTTP: this.url };
+    const env = { ...target, TANDA_API_KEY: ROOT_KEY };
+    return spawn(TANDA, args, { env, stdio: ["ignore", "ignore", "inherit"] });
   }
 
   async stop() {

@@ -15,3 +15,4 @@ mod large_bodies;
 mod management;
 mod released;
 mod serve;
+mod web_ui;

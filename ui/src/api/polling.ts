@@ -17,6 +17,7 @@ export interface Resource<T> {
   error?: ApiError;
 }
 
+const RETRY_MS = 2000;
 const generation = createStore(0);
 
 /** Reloads everything on the page, after a change. */
@@ -46,6 +47,7 @@ export function useApi<P extends PathOf<"get">>(
         document.addEventListener("visibilitychange", poll, { once: true, signal });
         return;
       }
+      let delayMs = everyMs;
       try {
         setState({ object, data: await request(url, { signal }) });
       } catch (error) {
@@ -56,9 +58,9 @@ export function useApi<P extends PathOf<"get">>(
           const data = isFinal || old.object !== object ? undefined : old.data;
           return { object, data, error: failure };
         });
-        if (isFinal) return;
+        delayMs = isFinal ? 0 : everyMs || RETRY_MS;
       }
-      if (everyMs > 0 && !signal.aborted) timer = window.setTimeout(poll, everyMs);
+      if (delayMs > 0 && !signal.aborted) timer = window.setTimeout(poll, delayMs);
     };
     void poll();
     return () => {

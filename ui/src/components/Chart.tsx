@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import * as format from "../format";
-import { theme } from "../state/preferences";
+import { systemTheme, theme } from "../state/preferences";
 
 export interface Series<T> {
   label: string;
@@ -22,7 +22,7 @@ interface Props<T> {
 }
 
 const HEIGHT = 190;
-const SPAN_SECONDS_MIN = 60;
+const SPAN_SECONDS_MIN = 10;
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 export function Chart<T extends { at_ms: number }>(props: Props<T>) {
@@ -42,8 +42,11 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
       created.setSize({ width: parent.clientWidth, height: HEIGHT });
     });
     resize.observe(parent);
-    const unsubscribe = theme.subscribe(() => created.redraw());
+    const redraw = () => created.redraw();
+    const unsubscribe = theme.subscribe(redraw);
+    systemTheme.addEventListener("change", redraw);
     return () => {
+      systemTheme.removeEventListener("change", redraw);
       unsubscribe();
       resize.disconnect();
       created.destroy();
@@ -95,7 +98,8 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
     stroke: color(it.color),
     fill: stacked ? color(it.color, 0.22) : undefined,
     width: stacked ? 1.25 : 1.75,
-    points: { show: false },
+    // A single sample has no line yet.
+    points: { show: (self: uPlot) => self.data[0].length === 1, fill: color(it.color) },
   }));
   return {
     width: parent.clientWidth,
@@ -124,7 +128,7 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
       },
       {
         ...axis,
-        size: 44,
+        size: 40,
         space: 36,
         grid: { stroke: color("line"), width: 1 },
         values: (_, ticks) => ticks.map(format.compact),

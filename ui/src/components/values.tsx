@@ -10,12 +10,11 @@ export function Badge({ tone, children }: { tone?: Tone; children: ComponentChil
   return <span class={`badge ${tone ?? ""}`}>{children}</span>;
 }
 
-export function Stat(props: { label: string; value: string; detail?: string }) {
+export function Stat(props: { label: string; value: string }) {
   return (
     <div class="stat">
       <div class="stat-label">{props.label}</div>
       <div class="stat-value">{props.value}</div>
-      {props.detail && <div class="muted small">{props.detail}</div>}
     </div>
   );
 }

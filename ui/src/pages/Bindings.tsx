@@ -9,7 +9,7 @@ import { Badge, Link, Pairs } from "../components/values";
 
 type Binding = Schemas["Binding"];
 
-const TO_QUEUE = "/api/bindings/{vhost}/e/{source}/q/{destination}";
+const TO_QUEUE = "/api/bindings/{vhost}/e/{source}/q/{queue}";
 const TO_EXCHANGE = "/api/bindings/{vhost}/e/{source}/e/{destination}";
 
 export const bindingKey = (it: Binding) =>
@@ -44,10 +44,12 @@ export function bindingColumns(
 /** Takes either the source or the destination queue, and asks for the other. */
 export function Bind(props: { vhost: string; source?: string; queue?: string }) {
   const run = async (values: Values) => {
+    const destination = props.queue ?? values.text("destination");
     const params = {
       vhost: props.vhost,
       source: props.source ?? values.text("source"),
-      destination: props.queue ?? values.text("destination"),
+      destination,
+      queue: destination,
     };
     const body = { routing_key: values.text("routing_key"), arguments: values.object("arguments") };
     const path = values.text("type") === "exchange" ? TO_EXCHANGE : TO_QUEUE;
@@ -76,11 +78,12 @@ function Unbind({ vhost, binding }: { vhost: string; binding: Binding }) {
     const path =
       destination_type === "exchange"
         ? "/api/bindings/{vhost}/e/{source}/e/{destination}/{properties_key}"
-        : "/api/bindings/{vhost}/e/{source}/q/{destination}/{properties_key}";
+        : "/api/bindings/{vhost}/e/{source}/q/{queue}/{properties_key}";
     await send("delete", path, {
       vhost,
       source,
       destination,
+      queue: destination,
       properties_key: properties_key ?? "",
     });
     return "The binding was removed.";

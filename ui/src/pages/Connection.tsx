@@ -27,7 +27,7 @@ export function Connection({ name }: { name: string }) {
         {(data) => (
           <>
             <Details connection={data} />
-            <Channels name={name} />
+            {data.channel_max > 0 && <Channels name={name} />}
           </>
         )}
       </Loaded>
@@ -53,13 +53,11 @@ function Details({ connection: it }: { connection: Schemas["Connection"] }) {
           ]}
         />
       </Card>
-      <Card title="Client">
-        {properties.length ? (
+      {properties.length > 0 && (
+        <Card title="Client">
           <Facts rows={properties.map(([key, value]) => [key, format.plain(value)])} />
-        ) : (
-          <Empty icon="info" title="The client sent no properties" />
-        )}
-      </Card>
+        </Card>
+      )}
     </div>
   );
 }

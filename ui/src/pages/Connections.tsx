@@ -9,7 +9,7 @@ export function Connections() {
   return (
     <Page title="Connections">
       <PagedTable
-        {...scoped("/api/connections", "/api/vhosts/{vhost}/connections")}
+        {...scoped("/api/connections", "/api/vhosts/{name}/connections")}
         noun="connection"
         rowKey={(it) => it.name}
         columns={[

@@ -70,6 +70,9 @@ function History() {
   const history = useApi("/api/tanda/history", {}).data?.samples ?? [];
   const samples = history.map((it) => ({
     ...it,
+    publish: it.publish_rate,
+    deliver: it.deliver_rate,
+    ack: it.ack_rate,
     inFlight: it.unacknowledged,
     blocked: it.behind + it.parked,
   }));
@@ -123,7 +126,7 @@ function Resources() {
               used={memory.bytes}
               limit={memory.limit_bytes}
               unit={format.bytes}
-              alarm={memory.alarm}
+              alarm={memory.short}
             />
             <Gauge
               label="Disk"

@@ -10,7 +10,7 @@ import { keyText, limitText } from "./Throttles";
 export function Throttle({ name }: { name: string }) {
   const state = useApi("/api/tanda/throttles/{name}", { name });
   const throttle = state.data?.throttle;
-  const each = throttle?.key.length ? ` for each ${keyText(throttle.key)}` : "";
+  const each = throttle?.key.length ? ` for each value of ${keyText(throttle.key)}` : "";
   const subtitle = throttle && `At most ${throttle.limits.map(limitText).join(" and ")}${each}.`;
   return (
     <Page title={name} parent={["Throttles", "throttles"]} subtitle={subtitle}>
@@ -41,7 +41,7 @@ export function Throttle({ name }: { name: string }) {
 function Buckets({ state }: { state: Schemas["ThrottleState"] }) {
   const usage = state.throttle.limits.map(
     (limit, index): Column<Schemas["Bucket"]> => ({
-      label: `Used of ${limitText(limit)}`,
+      label: `Usage (${limitText(limit)})`,
       cell: ({ counted }) => {
         const used = counted[index] ?? 0;
         const fraction = used / limit.max_deliveries;

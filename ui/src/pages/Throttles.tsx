@@ -7,8 +7,11 @@ import { Table } from "../components/Table";
 import { Link } from "../components/values";
 import * as format from "../format";
 
+const WINDOWS: Record<number, string> = { 1000: "second", 60000: "minute", 3600000: "hour" };
+
 export function limitText(limit: Schemas["ThrottleLimit"]): string {
-  return `${format.count(limit.max_deliveries)} per ${format.duration(limit.window_ms)}`;
+  const window = WINDOWS[limit.window_ms] ?? format.duration(limit.window_ms);
+  return `${format.count(limit.max_deliveries)} per ${window}`;
 }
 
 export function keyText(parts: Schemas["KeyPart"][]): string {
@@ -29,7 +32,7 @@ export function Throttles() {
               columns={[
                 { label: "Name", cell: (it) => <Link to={["throttles", it.name]} /> },
                 { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },
-                { label: "Bucket for each", minor: true, cell: (it) => keyText(it.key) || "–" },
+                { label: "Key", minor: true, cell: (it) => keyText(it.key) || "–" },
                 {
                   label: "Declarations",
                   numeric: true,

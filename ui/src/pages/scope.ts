@@ -6,8 +6,11 @@ import { useStore } from "../state/store";
 
 /** The route of a list and its parameters: `all`, or `one` when a virtual host is chosen. */
 export function scoped<All extends string, One extends string>(all: All, one: One) {
-  // Both routes return the same type.
-  return { path: (scope.value ? one : all) as One, params: { vhost: scope.value } };
+  // Both routes return the same type. Under /api/vhosts, the parameter is called `name`.
+  return {
+    path: (scope.value ? one : all) as One,
+    params: { vhost: scope.value, name: scope.value },
+  };
 }
 
 /** The column of virtual hosts, if the list can contain several. */

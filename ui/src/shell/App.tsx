@@ -14,7 +14,7 @@ import { CurrentPage } from "./sections";
 
 export function App() {
   const account = useStore(session);
-  const first = useApi("/api/tanda/session", {}, { everyMs: account === undefined ? 2000 : 0 });
+  const first = useApi("/api/tanda/session", {}, { everyMs: 0 });
   useEffect(() => {
     // `refresh` repeats the request, so the navigation follows a change of the account's tags.
     const reported = first.data?.account;

@@ -3,7 +3,7 @@ import { messageOf } from "../api/client";
 import { itemsOf, useApi } from "../api/polling";
 import { Icon, IconButton } from "../components/Icon";
 import { toast } from "../components/toast";
-import { scope, theme, vhostNames } from "../state/preferences";
+import { scope, systemTheme, theme, vhostNames } from "../state/preferences";
 import { href, route } from "../state/route";
 import { type Account, logOut } from "../state/session";
 import { useStore } from "../state/store";
@@ -77,7 +77,7 @@ function ScopeSelect() {
 
 /** Switching back to the system's theme follows the system again. */
 function switchTheme() {
-  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const system = systemTheme.matches ? "dark" : "light";
   const next = (theme.value || system) === "dark" ? "light" : "dark";
   theme.set(next === system ? "" : next);
 }

@@ -13,6 +13,8 @@ function remembered(key: string): Store<string> {
   return store;
 }
 
+export const systemTheme = matchMedia("(prefers-color-scheme: dark)");
+
 /** `light`, `dark`, or empty to follow the system. */
 export const theme = remembered("tanda.theme");
 const applyTheme = () => document.documentElement.setAttribute("data-theme", theme.value);

@@ -1,6 +1,7 @@
 // The account that is logged in.
 
 import { link, request, type Schemas, send } from "../api/client";
+import { navigate } from "./route";
 import { createStore } from "./store";
 
 export type Account = Schemas["Account"];
@@ -27,4 +28,5 @@ export async function logIn(user: string, secret: string) {
 export async function logOut() {
   await send("delete", "/api/tanda/session", {});
   session.set(null);
+  navigate("");
 }

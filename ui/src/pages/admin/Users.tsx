@@ -1,4 +1,5 @@
-import { type Schemas, send } from "../../api/client";
+import { send } from "../../api/client";
+import type { UserInfo } from "../../api/objects";
 import { itemsOf } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Input } from "../../components/fields";
@@ -40,7 +41,7 @@ export function Tags({ tags }: { tags: string[] }) {
   );
 }
 
-export function EditUser({ user }: { user?: Schemas["User"] }) {
+export function EditUser({ user }: { user?: UserInfo }) {
   const run = async (values: Values) => {
     const name = user?.name ?? values.text("name");
     if (!user) {

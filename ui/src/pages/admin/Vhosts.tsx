@@ -1,4 +1,5 @@
-import { type Schemas, send } from "../../api/client";
+import { send } from "../../api/client";
+import type { VhostInfo } from "../../api/objects";
 import { Action } from "../../components/dialog";
 import { Input, Select } from "../../components/fields";
 import type { Values } from "../../components/form";
@@ -36,7 +37,7 @@ export function Vhosts() {
   );
 }
 
-function Edit({ vhost }: { vhost?: Schemas["Vhost"] }) {
+function Edit({ vhost }: { vhost?: VhostInfo }) {
   const run = async (values: Values) => {
     const body = {
       description: values.text("description"),

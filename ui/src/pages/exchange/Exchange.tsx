@@ -1,4 +1,5 @@
-import { type Schemas, send } from "../../api/client";
+import { send } from "../../api/client";
+import type { ExchangeInfo } from "../../api/objects";
 import { useApi } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Card, Page } from "../../components/layout";
@@ -78,7 +79,7 @@ export function Exchange(id: Id) {
   );
 }
 
-function Traits({ exchange }: { exchange: Schemas["Exchange"] }) {
+function Traits({ exchange }: { exchange: ExchangeInfo }) {
   return (
     <div class="badges">
       <Badge>virtual host {exchange.vhost}</Badge>
@@ -86,7 +87,6 @@ function Traits({ exchange }: { exchange: Schemas["Exchange"] }) {
       <Badge>{exchange.durable ? "durable" : "transient"}</Badge>
       {exchange.internal && <Badge>internal</Badge>}
       {exchange.auto_delete && <Badge>auto-delete</Badge>}
-      {exchange.policy && <Badge tone="info">policy {exchange.policy}</Badge>}
       {Object.keys(exchange.arguments ?? {}).length > 0 && <Pairs of={exchange.arguments} />}
     </div>
   );

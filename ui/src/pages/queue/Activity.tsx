@@ -1,12 +1,12 @@
 // A queue's charts, tenants and consumers.
 
 import { useEffect, useState } from "preact/hooks";
-import type { Schemas } from "../../api/client";
+import type { QueueInfo } from "../../api/objects";
 import { Chart } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import * as format from "../../format";
-import { Consumers } from "../Consumers";
 import { type Depths, RATES, type Rates, STATES } from "../states";
+import { Consumers } from "./Consumers";
 import { Tenants } from "./Tenants";
 
 type Sample = Depths & Rates;
@@ -14,7 +14,7 @@ type Sample = Depths & Rates;
 const HISTORY_MS = 5 * 60_000;
 
 /** The broker keeps no history per queue, so the page collects its own. */
-export function useSamples(queue?: Schemas["Queue"]): Sample[] {
+export function useSamples(queue?: QueueInfo): Sample[] {
   const [samples, setSamples] = useState<Sample[]>([]);
   useEffect(() => {
     if (!queue) return;
@@ -35,11 +35,7 @@ export function useSamples(queue?: Schemas["Queue"]): Sample[] {
   return samples;
 }
 
-export function Activity(props: {
-  queue: Schemas["Queue"];
-  samples: Sample[];
-  mayInspect: boolean;
-}) {
+export function Activity(props: { queue: QueueInfo; samples: Sample[]; mayInspect: boolean }) {
   const { queue, samples } = props;
   const age = queue.oldest_message_age_ms;
   const size = `${format.plural(queue.messages, "message")} · ${format.bytes(queue.message_bytes)}`;
@@ -60,7 +56,7 @@ export function Activity(props: {
         </Card>
       </div>
       {props.mayInspect && <Tenants queue={queue} />}
-      <Consumers consumers={queue.consumer_details ?? []} of="queue" />
+      <Consumers queue={queue} />
     </>
   );
 }

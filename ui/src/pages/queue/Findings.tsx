@@ -9,7 +9,7 @@ import * as format from "../../format";
 import { href } from "../../state/route";
 import type { QueueId } from "./Queue";
 
-const SHOWN = 2;
+const SHOWN = 1;
 const TONES: Record<string, Tone> = { ok: "ok", warning: "warning", critical: "critical" };
 
 export function Findings({ queue, message }: { queue: QueueId; message?: string }) {
@@ -38,11 +38,12 @@ export function Findings({ queue, message }: { queue: QueueId; message?: string 
 
 function Finding({ finding, queue }: { finding: Schemas["Finding"]; queue: QueueId }) {
   const { cause, ends, advice, object } = finding;
+  const [headline = "", ...details] = cause.split(/(?<=\.) (?=[A-Z])/);
   const target = object && routeOf(object, queue);
   return (
-    <Notice tone={TONES[finding.severity] ?? "info"} title={<Prose text={cause} />}>
+    <Notice tone={TONES[finding.severity] ?? "info"} title={<Prose text={headline} />}>
       <p>
-        <Prose text={ends} />
+        <Prose text={[...details, ends].join(" ")} />
       </p>
       {(advice || target) && (
         <p class="muted">

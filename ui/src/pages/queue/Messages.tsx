@@ -33,15 +33,19 @@ export function Messages(props: Props) {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages";
   const page = useApi(path, props.queue, { query, everyMs: 0 });
   const { onSubmit } = useSubmit((values) => {
-    const names = ["state", "fairness_key", "header", "contains"];
-    setFilter(Object.fromEntries(names.map((name) => [name, values.text(name)])));
+    setFilter({
+      contains: values.text("payload"),
+      fairness_key: values.text("fairness_key"),
+      header: values.text("header"),
+      state: values.text("state"),
+    });
     reset();
     refresh();
   });
   return (
     <Card title="Messages" aside="Browsing does not consume or change messages." flush>
       <form class="fields filters" onSubmit={onSubmit}>
-        <Input name="contains" label="Payload contains" />
+        <Input name="payload" label="Payload contains" />
         <Input name="fairness_key" label="Fairness key" />
         <Input name="header" label="Header" placeholder="name:value" />
         <Select name="state" label="State" options={STATES} placeholder="any" />
@@ -81,11 +85,11 @@ function Row({ message, queue, mayInspect }: Props & { message: Message }) {
       </summary>
       {isOpen && (
         <div class="stack">
-          {mayInspect && <Findings queue={queue} message={message.id} />}
           <div class="columns">
             <Payload message={message} />
             <Details message={message} vhost={queue.vhost} />
           </div>
+          {mayInspect && <Findings queue={queue} message={message.id} />}
         </div>
       )}
     </details>

@@ -1,6 +1,7 @@
 // The page of one queue: the explanation, then a tab for each task.
 
-import { type Schemas, send } from "../../api/client";
+import { send } from "../../api/client";
+import type { QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Card, Page, Tabs } from "../../components/layout";
@@ -22,7 +23,7 @@ export type QueueId = { vhost: string; name: string };
 
 export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const id = { vhost, name };
-  const resource = useApi("/api/queues/{vhost}/{name}", id);
+  const resource = useApi("/api/queues/{vhost}/{name}", id, { everyMs: 1000 });
   const access = useApi("/api/tanda/vhosts/{vhost}/access/{name}", id, { everyMs: 0 }).data;
   const queue = resource.data;
   const samples = useSamples(queue);
@@ -69,7 +70,7 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   );
 }
 
-function Traits({ queue }: { queue: Schemas["Queue"] }) {
+function Traits({ queue }: { queue: QueueInfo }) {
   return (
     <span class="badges">
       <Badge>virtual host {queue.vhost}</Badge>
@@ -100,7 +101,7 @@ function QueueBindings({ queue, mayBind }: { queue: QueueId; mayBind: boolean })
   );
 }
 
-function Purge({ queue }: { queue: Schemas["Queue"] }) {
+function Purge({ queue }: { queue: QueueInfo }) {
   const run = async () => {
     await send("delete", "/api/queues/{vhost}/{name}/contents", queue);
     return "The queue was purged.";
@@ -116,7 +117,7 @@ function Purge({ queue }: { queue: Schemas["Queue"] }) {
   );
 }
 
-function Delete({ queue }: { queue: Schemas["Queue"] }) {
+function Delete({ queue }: { queue: QueueInfo }) {
   const run = async () => {
     await send("delete", "/api/queues/{vhost}/{name}", queue);
     navigate("queues");

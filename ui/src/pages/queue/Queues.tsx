@@ -1,4 +1,5 @@
-import { type Schemas, send } from "../../api/client";
+import { send } from "../../api/client";
+import type { QueueInfo } from "../../api/objects";
 import { Action } from "../../components/dialog";
 import { Checkbox, Input, Select, TextArea, VhostSelect } from "../../components/fields";
 import type { Values } from "../../components/form";
@@ -11,9 +12,7 @@ import * as format from "../../format";
 import { href, navigate } from "../../state/route";
 import { scoped, useVhostColumn } from "../scope";
 
-type Queue = Schemas["Queue"];
-
-const counted = (label: string, field: keyof Queue, minor = true): Column<Queue> => ({
+const counted = (label: string, field: keyof QueueInfo, minor = true): Column<QueueInfo> => ({
   label,
   sort: field,
   numeric: true,
@@ -21,7 +20,10 @@ const counted = (label: string, field: keyof Queue, minor = true): Column<Queue>
   cell: (it) => <Count value={Number(it[field])} />,
 });
 
-const rated = (label: string, field: "publish_details" | "deliver_get_details"): Column<Queue> => ({
+const rated = (
+  label: string,
+  field: "publish_details" | "deliver_get_details",
+): Column<QueueInfo> => ({
   label,
   sort: `message_stats.${field}.rate`,
   numeric: true,
@@ -29,7 +31,7 @@ const rated = (label: string, field: "publish_details" | "deliver_get_details"):
   cell: (it) => <Rate of={it.message_stats[field]} />,
 });
 
-export const QUEUE_COLUMNS: Column<Queue>[] = [
+export const QUEUE_COLUMNS: Column<QueueInfo>[] = [
   { label: "Name", sort: "name", cell: (it) => <Link to={["queues", it.vhost, it.name]} /> },
   counted("Messages", "messages", false),
   counted("Ready", "messages_ready"),

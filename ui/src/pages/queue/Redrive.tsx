@@ -25,7 +25,7 @@ function requestOf(values: Values) {
   const header = text("header");
   return {
     filter: {
-      contains: text("contains"),
+      contains: text("payload"),
       fairness_key: text("fairness_key"),
       reason: text("reason"),
       header: header ? [header] : [],
@@ -71,7 +71,7 @@ export function Redrive({ queue }: { queue: QueueId }) {
         <form class="stack" onSubmit={onSubmit} onInput={() => setTried(undefined)}>
           <p class="muted">Every field is optional. A dry run shows what would move.</p>
           <div class="fields">
-            <Input name="contains" label="Payload contains" />
+            <Input name="payload" label="Payload contains" />
             <Input name="header" label="Header" placeholder="name:value" />
           </div>
           <div class="fields">
@@ -79,7 +79,7 @@ export function Redrive({ queue }: { queue: QueueId }) {
             <Input name="reason" label="Dead-letter reason" />
           </div>
           <div class="fields">
-            <Input name="count" label="Most messages" type="number" placeholder="all" />
+            <Input name="count" label="Maximum count" type="number" placeholder="all" />
             <Input name="rate" label="Messages per second" type="number" placeholder="no limit" />
           </div>
           <Input

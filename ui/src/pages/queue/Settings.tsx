@@ -1,13 +1,14 @@
 // A queue's arguments, policy, delivery settings and scripts.
 
 import type { Schemas } from "../../api/client";
+import type { QueueInfo } from "../../api/objects";
 import { useApi } from "../../api/polling";
 import { Card } from "../../components/layout";
 import { Facts, Link, Pairs } from "../../components/values";
 import * as format from "../../format";
 import { keyText } from "../Throttles";
 
-export function Settings({ queue, mayInspect }: { queue: Schemas["Queue"]; mayInspect: boolean }) {
+export function Settings({ queue, mayInspect }: { queue: QueueInfo; mayInspect: boolean }) {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}";
   const details = useApi(path, mayInspect ? queue : null, { everyMs: 10_000 }).data;
   return (
@@ -16,9 +17,10 @@ export function Settings({ queue, mayInspect }: { queue: Schemas["Queue"]; mayIn
         <Facts
           rows={[
             ["Arguments", <Pairs key="arguments" of={queue.arguments} />],
-            ["Policy", queue.policy ?? "none"],
-            ["Operator policy", queue.operator_policy ?? "none"],
+            ["Policy", queue.policy],
+            ["Operator policy", queue.operator_policy],
             ["From policies", <Pairs key="policy" of={queue.effective_policy_definition} />],
+            ["Not yet in effect", queue.pending_policy_keys.join(", ")],
           ]}
         />
       </Card>

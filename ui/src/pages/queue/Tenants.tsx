@@ -14,7 +14,8 @@ export function Tenants({ queue }: { queue: QueueId }) {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/stats";
   const stats = useApi(path, queue, { query: { top: TOP } });
   const keys = stats.data?.fairness_keys ?? [];
-  const aside = keys.length >= TOP && `the ${TOP} largest fairness keys`;
+  const omitted = stats.data?.fairness_keys_omitted ?? 0;
+  const aside = omitted > 0 && `${format.plural(omitted, "smaller tenant")} not shown`;
   return (
     <Card title="Tenants" aside={aside} flush>
       <Loaded from={stats}>
@@ -27,7 +28,7 @@ export function Tenants({ queue }: { queue: QueueId }) {
                 label: "Fairness key",
                 cell: (it) => <span class={it.key ? "name" : "muted"}>{it.key || "none"}</span>,
               },
-              { label: "Weight", minor: true, cell: (it) => it.weight },
+              { label: "Weight", minor: true, cell: (it) => it.weight || "–" },
               {
                 label: "Backlog",
                 cell: (it) => (
@@ -41,6 +42,12 @@ export function Tenants({ queue }: { queue: QueueId }) {
                     {format.percent(it.share)}
                   </Bar>
                 ),
+              },
+              {
+                label: "Delivered",
+                numeric: true,
+                minor: true,
+                cell: (it) => format.rate(it.delivery_rate),
               },
             ]}
             empty={

@@ -1,0 +1,58 @@
+import { useApi } from "../../api/polling";
+import { Card } from "../../components/layout";
+import { Empty, Loaded } from "../../components/status";
+import { Table } from "../../components/Table";
+import { Badge, Count, Link, type Tone } from "../../components/values";
+import * as format from "../../format";
+import type { QueueId } from "./Queue";
+
+const SHOWN = 50;
+const TONES: Record<string, Tone> = { ready: "ok", not_reading: "critical" };
+
+export function Consumers({ queue }: { queue: QueueId }) {
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/consumers";
+  const list = useApi(path, queue, { query: { limit: SHOWN } });
+  const total = list.data?.total ?? 0;
+  const aside = total > SHOWN && `the first ${SHOWN} of ${format.count(total)}`;
+  return (
+    <Card title="Consumers" aside={aside} flush>
+      <Loaded from={list}>
+        {({ consumers }) => (
+          <Table
+            rows={consumers}
+            rowKey={(it) => JSON.stringify([it.channel_details.name, it.consumer_tag])}
+            columns={[
+              {
+                label: "Connection",
+                cell: (it) => <Link to={["connections", it.channel_details.connection_name]} />,
+              },
+              { label: "Tag", minor: true, cell: (it) => <p>{it.consumer_tag}</p> },
+              {
+                label: "State",
+                cell: (it) => <Badge tone={TONES[it.state]}>{format.words(it.state)}</Badge>,
+              },
+              {
+                label: "In flight",
+                numeric: true,
+                cell: (it) => <Count value={it.messages_unacknowledged} />,
+              },
+              {
+                label: "Prefetch",
+                numeric: true,
+                minor: true,
+                cell: (it) => it.prefetch_count || "–",
+              },
+              {
+                label: "Oldest in flight",
+                numeric: true,
+                minor: true,
+                cell: ({ oldest_unacknowledged: it }) => (it ? format.duration(it.age_ms) : "–"),
+              },
+            ]}
+            empty={<Empty icon="connection" title="No consumers" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,240 @@
+// The main flows of the UI, against a real broker. The tests run in order and share one page.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { after, afterEach, test } from "node:test";
+import { Broker, ROOT_KEY } from "./broker.js";
+import { launch } from "./browser.js";
+import { Ui } from "./ui.js";
+
+const [broker, browser] = await Promise.all([Broker.start(), launch()]);
+after(() => Promise.all([browser.close(), broker.stop()]));
+
+const ui = await Ui.open(browser, broker.url);
+const { page } = ui;
+afterEach(() => assert.deepEqual(ui.problems.splice(0), []));
+
+const SCRIPT = "<script>";
+const MARKUP = '<img src=x onerror="alert(1)">';
+/** @param {string} name */
+const queuePath = (name) => `/api/queues/%2F/${encodeURIComponent(name)}`;
+/** @param {string} queue */
+const depth = async (queue) => (await broker.api("GET", queuePath(queue))).messages;
+/** @param {string} queue @param {string} payload */
+const publish = (queue, payload) =>
+  broker.api("POST", "/api/exchanges/%2F/amq.default/publish", {
+    routing_key: queue,
+    properties: {},
+    payload,
+    payload_encoding: "string",
+  });
+
+test("a wrong password is refused, and the right one logs in", async () => {
+  await broker.api("PUT", "/api/users/zoë", { password: "pass:wörd", tags: "administrator" });
+  await ui.logIn("zoë", "wrong");
+  await page.getByRole("alert").getByText("password is wrong").waitFor();
+  await ui.logIn("zoë", "pass:wörd");
+  await ui.heading("Overview");
+  await page.reload();
+  await ui.heading("Overview");
+  assert.equal(await page.evaluate(() => document.cookie + JSON.stringify(localStorage)), "{}");
+});
+
+test("a queue named <script> is created, published to, explained and browsed", async () => {
+  await ui.link("Queues").click();
+  await ui.act("Create queue", { Name: SCRIPT }, "Create");
+  await ui.heading(SCRIPT);
+  const headers = JSON.stringify({ [MARKUP]: MARKUP, "x-fairness-key": SCRIPT });
+  await ui.act("Publish", { Payload: MARKUP, Headers: headers });
+  await ui
+    .region("Explanation")
+    .getByText(/no consumer/i)
+    .first()
+    .waitFor();
+  await ui.region("Tenants").getByText(SCRIPT).waitFor();
+  await ui.link("Messages").click();
+  await page.locator("summary").click();
+  assert.equal(await page.locator("pre").textContent(), MARKUP);
+  await page.getByText(`${MARKUP}: ${MARKUP}`).waitFor();
+  assert.equal(await page.locator("main img, main script").count(), 0);
+  assert.equal(await depth(SCRIPT), 1);
+});
+
+test("a page of another origin cannot write with the session", async (context) => {
+  // Another port is the same site, so the browser does attach the cookie.
+  const server = createServer((_, response) => response.end("<html></html>"));
+  await new Promise((resolve) => server.listen(0, "127.0.0.1", () => resolve(null)));
+  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+  context.after(() => server.close().closeAllConnections());
+  const location = page.url();
+  await page.goto(`http://127.0.0.1:${port}`);
+  const purge = `${broker.url}/api/tanda/queues/${encodeURIComponent(SCRIPT)}/purge`;
+  await page.setContent(`<form method="post" action="${purge}"><button>Win</button></form>`);
+  await ui.button("Win").click();
+  await page.getByText("cross_site").waitFor();
+  assert.match(ui.problems.splice(0).join(), /status of 403/);
+  assert.equal(await depth(SCRIPT), 1);
+  await page.goto(location);
+});
+
+test("a purge needs confirmation, and Escape returns the focus", async () => {
+  await ui.button("Purge").press("Enter");
+  await page.getByRole("dialog").getByText("1 message").waitFor();
+  await page.keyboard.press("Escape");
+  await page.locator("button:focus", { hasText: "Purge" }).waitFor();
+  assert.equal(await depth(SCRIPT), 1);
+  await ui.act("Purge");
+  await page.getByText("No messages found").waitFor();
+  assert.equal(await depth(SCRIPT), 0);
+});
+
+test("lists are paged and filtered, and any name works in a link", async () => {
+  const name = "a/b %2F #?+&é";
+  const names = [name, ...Array.from({ length: 55 }, (_, index) => `many-${100 + index}`)];
+  for (const it of names) await broker.api("PUT", queuePath(it), { durable: true });
+  await ui.go("queues");
+  await ui.button("Next page").click();
+  await ui.link("many-154").waitFor();
+  await page.getByLabel("Filter by name").fill("%2F #?+&");
+  await page.getByText("1 queue", { exact: true }).waitFor();
+  await ui.link(name).click();
+  await page.reload();
+  await ui.heading(name);
+  await ui.act("Delete");
+  await ui.heading("Queues");
+  await assert.rejects(depth(name), /404/);
+});
+
+test("a dry run moves nothing, and the redrive moves what it reported", async () => {
+  const deadLetters = { "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead" };
+  await broker.api("PUT", queuePath("dead"), { durable: true });
+  await broker.api("PUT", queuePath("work"), { durable: true, arguments: deadLetters });
+  for (const payload of ["retry 1", "retry 2", "poison"]) await publish("work", payload);
+  const reject = { count: 3, ackmode: "reject_requeue_false", encoding: "auto" };
+  await broker.api("POST", `${queuePath("work")}/get`, reject);
+  await ui.go("queues", "/", "dead", "redrive");
+  await page.getByText("No redrives yet").waitFor();
+  while ((await depth("dead")) < 3) {
+    // Dead letters move after the reply.
+  }
+  await page.getByLabel("Payload contains").fill("retry");
+  await ui.button("Dry run").click();
+  await page.getByText("2 messages would move").waitFor();
+  assert.equal(await depth("work"), 0);
+  await ui.act("Redrive");
+  await page.locator("article", { hasText: "2 messages moved" }).getByText("done").waitFor();
+  assert.deepEqual([await depth("work"), await depth("dead")], [2, 1]);
+});
+
+test("the route tester follows a binding that is added and removed", async () => {
+  await ui.go("exchanges");
+  await ui.link("amq.topic").click();
+  await ui.act("Add binding", { Name: SCRIPT, "Routing key": "order.#" });
+  const tester = ui.region("Route tester");
+  await tester.getByLabel("Routing key").fill("order.paid");
+  await ui.button("Test route").click();
+  await tester.getByRole("link", { name: SCRIPT }).waitFor();
+  await ui.act("Unbind");
+  await ui.button("Test route").click();
+  await tester.getByText("would match no binding").waitFor();
+});
+
+test("a policy is checked, saved and shown on its queue", async () => {
+  await ui.link("Policies").click();
+  await ui.button("Add policy").click();
+  await ui.fill({ Name: "fair", Pattern: "^work$", Definition: '{"max-length": "many"}' });
+  await ui.button("Save").click();
+  await page.getByRole("alert").getByText("max-length").waitFor();
+  await ui.fill({ Definition: '{"fairness-key": "tenant"}' });
+  await ui.button("Save").click();
+  await ui.region("Policies").getByText("fairness-key: tenant").waitFor();
+  await ui.go("queues", "/", "work", "settings");
+  await page.getByText("policy fair").waitFor();
+});
+
+test("a consumer's connection is opened from its queue and closed", async () => {
+  const consumer = broker.spawn("consume", "many-100", "--ack");
+  try {
+    await ui.go("queues", "/", "many-100");
+    const link = ui.region("Consumers").getByRole("link");
+    const name = (await link.textContent()) ?? "";
+    await link.click();
+    await ui.act("Close connection");
+    await ui.heading("Connections");
+    await ui.link(name).waitFor({ state: "detached" });
+    await assert.rejects(broker.api("GET", `/api/connections/${encodeURIComponent(name)}`), /404/);
+  } finally {
+    consumer.kill();
+  }
+});
+
+test("exported definitions restore a deleted queue", async () => {
+  await ui.go("definitions");
+  const download = page.waitForEvent("download");
+  await ui.button("Download").click();
+  const buffer = readFileSync(await (await download).path());
+  await broker.api("DELETE", queuePath("many-101"));
+  const file = { name: "definitions.json", mimeType: "application/json", buffer };
+  await page.getByLabel("Definitions file").setInputFiles(file);
+  await ui.button("Dry run").click();
+  await page.getByText("Would be imported").waitFor();
+  await assert.rejects(depth("many-101"), /404/);
+  await ui.act("Import");
+  assert.equal(await depth("many-101"), 0);
+});
+
+test("a restricted user sees only what it may do, until its password changes", async () => {
+  await ui.link("Users").click();
+  await ui.act("Add user", { Name: "anna", Password: "secret", Tags: "management" }, "Save");
+  await ui.act("Grant access", { Configure: "", Write: "", Read: "^work$" }, "Save");
+  await ui.button("Log out").click();
+  await page.getByLabel("User name").waitFor();
+  await page.reload();
+  await ui.logIn("anna", "secret");
+  await ui.link("Queues").click();
+  await page.getByText("1 queue", { exact: true }).waitFor();
+  await ui.link("work").click();
+  await ui.link("Messages").click();
+  await page.getByText("retry 1").waitFor();
+  for (const hidden of [
+    ui.link("Users"),
+    ui.link("Policies"),
+    ui.button("Delete"),
+    ui.button("Publish"),
+  ]) {
+    assert.equal(await hidden.count(), 0);
+  }
+  await broker.api("PUT", "/api/users/anna", { password: "changed" });
+  await page.getByLabel("User name").waitFor();
+});
+
+test("an API key logs in under a service name, until it is revoked", async () => {
+  const named = await Ui.open(browser, broker.url.replace("127.0.0.1", "broker.test"));
+  await named.logInWithKey(ROOT_KEY);
+  await named.link("API keys").click();
+  await named.button("Create key").click();
+  await named.fill({ Name: "deploy" });
+  await named.page.getByLabel("Superadmin").check();
+  await named.button("Create").click();
+  const key = await named.page.getByRole("textbox", { name: "API key" }).inputValue();
+  await named.button("Done").click();
+  await named.button("Log out").click();
+  await named.logInWithKey(key);
+  await named.link("API keys").click();
+  await named.page.getByRole("row", { name: "deploy" }).getByText("Revoke").click();
+  await named.page.getByRole("dialog").getByRole("button", { name: "Revoke" }).click();
+  await named.page.getByLabel("User name").waitFor();
+  assert.deepEqual(named.problems, []);
+});
+
+test("without authentication, an alarm and a stopped broker are shown", async (context) => {
+  const open = await Broker.start({ needsLogin: false, options: ["--disk-alarm", "1024TiB"] });
+  context.after(() => open.stop());
+  const anonymous = await Ui.open(browser, open.url);
+  await anonymous.heading("Overview");
+  await anonymous.page.locator(".banners").getByText(/disk/i).first().waitFor();
+  assert.deepEqual(anonymous.problems, []);
+  await open.stop();
+  await anonymous.page.getByText("The broker does not answer.", { exact: true }).waitFor();
+});
