@@ -225,6 +225,7 @@ impl Redriving {
             bytes: content.payload().map_or(0, |it| it.len() as u64),
         };
         self.check_destination(engine, to, load)?;
+        self.scan.charge_transfer();
         let transfer = Transfer::new(cx.now, queue, found, content, to);
         transfer.check(engine).map_err(skipped)?;
         if self.request.dry_run.is_none() {

@@ -22,6 +22,8 @@ const SLICES_MAX: u32 = 64;
 /// disk access cost.
 const SLICE_BYTES: usize = 4 << 20;
 const MESSAGE_BYTES: usize = 4 << 10;
+/// Storing a copy decodes the headers several times and writes a record.
+const TRANSFER_BYTES: usize = 12 << 10;
 const DISK_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
@@ -160,6 +162,10 @@ impl Scan {
             self.charge_disk();
         }
         read.is_read().then_some(bytes)
+    }
+
+    pub(super) const fn charge_transfer(&mut self) {
+        self.spent_bytes += TRANSFER_BYTES;
     }
 
     pub(super) const fn charge_disk(&mut self) {

@@ -18,6 +18,8 @@ use crate::{
 
 /// A job with a rate spreads each second's messages over this many steps.
 const STEPS_PER_SECOND: u32 = 10;
+/// Keeps a step well within the reply timeout on a slow machine, and a cancel prompt.
+const STEP_MESSAGES_MAX: u64 = 2048;
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 /// Publishers can name any number of destinations.
 const CHECKED_DESTINATIONS_MAX: usize = 256;
@@ -56,7 +58,7 @@ impl Runner {
             }
             self.renew_permissions()?;
             let began = Instant::now();
-            let Some(progress) = self.run_step().await.map_err(|it| it.to_string())? else {
+            let Some(progress) = self.run_step().await? else {
                 next_at = began + BUSY_PAUSE;
                 continue;
             };
@@ -96,15 +98,21 @@ impl Runner {
     }
 
     /// `None` if the broker is busy.
-    async fn run_step(&self) -> Result<Option<RedriveProgress>, Problem> {
+    async fn run_step(&self) -> Result<Option<RedriveProgress>, String> {
         let mut step = self.step.clone();
+        step.count = step.count.min(STEP_MESSAGES_MAX);
         if let Some(rate) = self.rate {
             step.count = step.count.min(rate.div_ceil(STEPS_PER_SECOND).into());
         }
         match self.state.admin.ask(step).await {
-            Ok(progress) => progress.map(Some).map_err(|it| self.queue.problem(it)),
+            Ok(progress) => progress
+                .map(Some)
+                .map_err(|it| self.queue.problem(it).to_string()),
             Err(AdminError::Busy) => Ok(None),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(format!(
+                "{}; more messages may have moved than the job reports",
+                Problem::from(error)
+            )),
         }
     }
 
