@@ -637,6 +637,7 @@ export interface paths {
                                 } | null;
                             } | null;
                             name?: string;
+                            policy?: string | null;
                             type?: string;
                             unroutable?: {
                                 count?: number;
@@ -904,6 +905,7 @@ export interface paths {
                                 } | null;
                             } | null;
                             name?: string;
+                            policy?: string | null;
                             type?: string;
                             unroutable?: {
                                 count?: number;
@@ -2370,6 +2372,7 @@ export interface paths {
                                 } | null;
                             } | null;
                             name?: string;
+                            policy?: string | null;
                             type?: string;
                             unroutable?: {
                                 count?: number;
@@ -2609,6 +2612,7 @@ export interface paths {
                                 } | null;
                             } | null;
                             name?: string;
+                            policy?: string | null;
                             type?: string;
                             unroutable?: {
                                 count?: number;
@@ -4503,6 +4507,7 @@ export interface components {
             internal: boolean;
             message_stats?: components["schemas"]["MessageStats"] | null;
             name: string;
+            policy?: string | null;
             type: string;
             unroutable?: components["schemas"]["Unroutable"] | null;
             vhost?: string | null;
@@ -5251,6 +5256,9 @@ export interface components {
         Vhost2: {
             default_queue_type: string;
             description: string;
+            messages: number;
+            messages_ready: number;
+            messages_unacknowledged: number;
             metadata: components["schemas"]["Metadata"];
             name: string;
             tags: string[];

@@ -24,7 +24,7 @@ export function Connections() {
             ),
           },
           useVhostColumn(),
-          { label: "Protocol", sort: "protocol", cell: (it) => it.protocol },
+          { label: "Protocol", sort: "protocol", minor: true, cell: (it) => it.protocol },
           {
             label: "User",
             sort: "user",

@@ -16,5 +16,5 @@ export function scoped<All extends string, One extends string>(all: All, one: On
 /** The column of virtual hosts, if the list can contain several. */
 export function useVhostColumn(): Column<{ vhost?: string | null }> | false {
   const isMixed = useStore(vhostNames).length > 1 && !scope.value;
-  return isMixed && { label: "Virtual host", sort: "vhost", minor: true, cell: (it) => it.vhost };
+  return isMixed && { label: "Virtual host", sort: "vhost", cell: (it) => it.vhost };
 }

@@ -87,6 +87,7 @@ function Traits({ exchange }: { exchange: ExchangeInfo }) {
       <Badge>{exchange.durable ? "durable" : "transient"}</Badge>
       {exchange.internal && <Badge>internal</Badge>}
       {exchange.auto_delete && <Badge>auto-delete</Badge>}
+      {exchange.policy && <Badge tone="info">policy {exchange.policy}</Badge>}
       {Object.keys(exchange.arguments ?? {}).length > 0 && <Pairs of={exchange.arguments} />}
     </div>
   );

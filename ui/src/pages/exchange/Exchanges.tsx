@@ -33,7 +33,7 @@ export function Exchanges() {
             cell: (it) => <Link to={["exchanges", it.vhost ?? "", it.name || "amq.default"]} />,
           },
           useVhostColumn(),
-          { label: "Type", sort: "type", cell: (it) => <Badge>{it.type}</Badge> },
+          { label: "Type", sort: "type", minor: true, cell: (it) => <Badge>{it.type}</Badge> },
           {
             label: "In",
             sort: "message_stats.publish_in_details.rate",

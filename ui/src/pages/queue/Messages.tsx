@@ -117,7 +117,7 @@ function Details({ message, vhost }: { message: Message; vhost: string }) {
     <Facts
       rows={[
         ["ID", <code key="id">{message.id}</code>],
-        ["Dead-letter reason", dead && format.words(dead.reason)],
+        ["Dead-letter reason", dead?.reason],
         ["Last error", dead?.error],
         ["Came from", dead?.queue && <Link to={["queues", vhost, dead.queue]} />],
         ["Enqueued", format.time(message.enqueued_at_ms)],

@@ -46,7 +46,7 @@ export const QUEUE_COLUMNS: Column<QueueInfo>[] = [
   },
   rated("Published", "publish_details"),
   rated("Delivered", "deliver_get_details"),
-  counted("Consumers", "consumers", false),
+  counted("Consumers", "consumers"),
 ];
 
 export function Queues() {
