@@ -8,6 +8,8 @@ const AUTOMATON_BYTES_MAX: usize = 128 << 10;
 /// Backtracking steps of one match, and the size of a backtracking program. Ordinary look-around
 /// takes one or two steps per byte of the name.
 const STEPS_MAX: usize = 10_000;
+/// Constructs that need backtracking. Each splits the pattern into more automata.
+const IRREGULAR_MAX: usize = 16;
 
 /// A compiled regular expression. As in RabbitMQ, it matches bytes, anywhere in the name.
 #[derive(Debug)]
@@ -33,6 +35,13 @@ impl Pattern {
                 "the pattern {text:?} is too large; use smaller repetition counts"
             ));
         }
+        let irregular = irregular_parts(&tree.expr);
+        if irregular > IRREGULAR_MAX {
+            return Err(format!(
+                "the pattern {text:?} is too complex; use at most {IRREGULAR_MAX} look-arounds, \
+                 word boundaries and back-references, and no subroutine calls"
+            ));
+        }
         let regex = RegexBuilder::new(text)
             .bytes_mode(BytesMode::Ascii)
             .backtrack_limit(STEPS_MAX)
@@ -41,7 +50,7 @@ impl Pattern {
             .delegate_dfa_size_limit(AUTOMATON_BYTES_MAX)
             .build()
             .map_err(invalid)?;
-        let backtracks = !is_regular(&tree.expr);
+        let backtracks = irregular > 0;
         Ok(Self { regex, backtracks })
     }
 
@@ -61,8 +70,12 @@ fn forced_repetitions(expr: &Expr) -> usize {
     inner
 }
 
-fn is_regular(expr: &Expr) -> bool {
+fn irregular_parts(expr: &Expr) -> usize {
     use fancy_regex::Assertion::{EndText, StartText};
+    if matches!(expr, Expr::SubroutineCall(_)) {
+        // The compiler copies the called group, so nested calls multiply the automata.
+        return IRREGULAR_MAX + 1;
+    }
     let is_plain = matches!(
         expr,
         Expr::Empty
@@ -75,5 +88,5 @@ fn is_regular(expr: &Expr) -> bool {
             | Expr::Repeat { .. }
             | Expr::Delegate { .. }
     );
-    is_plain && expr.children_iter().all(is_regular)
+    usize::from(!is_plain) + expr.children_iter().map(irregular_parts).sum::<usize>()
 }

@@ -146,6 +146,8 @@ fn invalid_policies_are_refused_with_the_key_and_the_value() {
         (never, "throttle 'api'"),
         (policy("p", "(", &limit), "cannot use the pattern \"(\""),
         (policy("p", "(?=(a{999}){999})", &limit), "too large"),
+        (policy("p", &"(?!a)".repeat(17), &limit), "too complex"),
+        (policy("p", r"(a\g<1>?\g<1>?)", &limit), "too complex"),
         (policy("p", "", &[]), "the definition is empty"),
         (policy("", "", &limit), "1 to 255 bytes"),
     ] {
