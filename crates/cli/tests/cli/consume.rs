@@ -33,6 +33,20 @@ fn a_peek_uses_no_attempt_over_http_or_fila() {
 }
 
 #[test]
+fn a_peek_over_fila_does_not_reach_the_delivery_limit() {
+    let broker = Broker::start();
+    broker.ok("queue declare q --arg x-delivery-limit=0");
+    broker.ok("send q a");
+    let peek = format!(
+        "consume q --count 1 --raw --addr {}",
+        broker.address("fila")
+    );
+    for _ in 0..2 {
+        assert_eq!(broker.ok(&peek), "a\n");
+    }
+}
+
+#[test]
 fn consume_exits_after_the_idle_timeout() {
     let broker = Broker::start();
     broker.ok("queue create q");

@@ -86,6 +86,8 @@ pub enum Settlement {
     },
     /// Requeue at the original position without counting a failure.
     Requeue,
+    /// Like `Requeue`, but the delivery does not count towards a declared queue's delivery limit.
+    Release,
     /// Requeue a delivery that was never sent. Fails with `MessageNotFound` unless this exact lease
     /// is still active, since the id alone could match a later lease.
     Unsent {
@@ -155,6 +157,7 @@ impl Settlement {
             Self::Ack
             | Self::Fail { .. }
             | Self::Requeue
+            | Self::Release
             | Self::Reject
             | Self::Nack { .. }
             | Self::Extend { .. }
@@ -187,9 +190,11 @@ impl SettleItem {
                 retry_after_ms: Some(0),
             },
             Settlement::Nack { requeue: false } => Settlement::Reject,
+            Settlement::Release if !declared => Settlement::Requeue,
             other @ (Settlement::Ack
             | Settlement::Fail { .. }
             | Settlement::Requeue
+            | Settlement::Release
             | Settlement::Unsent { .. }
             | Settlement::Oversized { .. }
             | Settlement::Reject

@@ -141,6 +141,23 @@ fn a_message_over_the_delivery_limit_is_dead_lettered() {
 }
 
 #[test]
+fn a_released_delivery_does_not_count_toward_the_delivery_limit() {
+    let mut w = World::new();
+    let mut args = dead_to("dead");
+    args.push(("x-delivery-limit", Value::I32(1)));
+    w.queue("q", &args);
+    w.queue("dead", &[]);
+    w.consume("q");
+    w.send(&Msg::to("q", "m"));
+    for settlement in [Settlement::Release; 3].into_iter().chain([REQUEUE]) {
+        w.settle("m", settlement);
+        assert_eq!(w.counts("q").in_flight, 1);
+    }
+    w.settle("m", REQUEUE);
+    assert_eq!(w.depths(["q", "dead"]), [0, 1]);
+}
+
+#[test]
 fn a_lost_connection_counts_toward_the_delivery_limit() {
     let mut w = World::new();
     let mut args = dead_to("dead");

@@ -246,7 +246,7 @@ impl Model {
                 }
                 return Ok(end);
             }
-            Settlement::Nack { .. } => panic!("the model nacks nothing"),
+            Settlement::Nack { .. } | Settlement::Release => panic!("the model nacks nothing"),
             Settlement::Oversized { .. } => panic!("the model passes nothing over"),
             Settlement::Refused(error) => return Err(error),
         }

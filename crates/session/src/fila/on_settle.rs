@@ -26,7 +26,7 @@ pub(super) fn on_nack(link: &mut Link, call: Call) {
         queue: SettleQueue::Name(span(item.queue_start, item.queue.len())),
         id: MessageId::from_bytes(item.message_id),
         settlement: match (item.error, item.retry_after_ms) {
-            (REQUEUE_ERROR, Some(0)) => Settlement::Requeue,
+            (REQUEUE_ERROR, Some(0)) => Settlement::Release,
             (error, retry_after_ms) => Settlement::Fail {
                 error: span(item.error_start, error.len()),
                 retry_after_ms,

@@ -98,6 +98,7 @@ impl Engine {
                 Settlement::Ack
                 | Settlement::Fail { .. }
                 | Settlement::Requeue
+                | Settlement::Release
                 | Settlement::Unsent { .. }
                 | Settlement::Oversized { .. }
                 | Settlement::Reject
@@ -159,8 +160,10 @@ impl Engine {
             return Err(SettleError::MessageNotFound);
         }
         match item.settlement {
-            Settlement::Oversized { frame_limit, .. } => {
-                queue.set_oversized(lease.slot, frame_limit);
+            Settlement::Oversized { .. } | Settlement::Release => {
+                if let Settlement::Oversized { frame_limit, .. } = item.settlement {
+                    queue.set_oversized(lease.slot, frame_limit);
+                }
                 self.requeue(index, lease.slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
                 scratch.any_requeued = true;
