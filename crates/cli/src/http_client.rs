@@ -223,6 +223,12 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<(StatusCode, Bytes), Failure> {
+        // The server ignores a trailing slash, so an empty name would select all objects.
+        if path.ends_with('/') {
+            return Err(Failure::NotFound(
+                "a name on the command line is empty; check for an unset variable".to_owned(),
+            ));
+        }
         timeout(self.timeout, self.exchange(method, path, request_body))
             .await
             .unwrap_or(Err(TransportError::TimedOut(self.timeout)))

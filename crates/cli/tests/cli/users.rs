@@ -10,7 +10,7 @@ use std::{
 use serde_json::json;
 
 use crate::cli::amqp_peer::AmqpPeer;
-use crate::cli::broker::{Broker, new_dir};
+use crate::cli::broker::{Broker, new_dir, run};
 
 fn open(broker: &Broker, user: &str, password: &str) -> Result<AmqpPeer, String> {
     AmqpPeer::open(&broker.address("amqp"), user, password)
@@ -102,6 +102,19 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
     for secret in ["first-pw", "second-pw"] {
         assert!(!holds(broker.data_dir(), secret.as_bytes()), "{secret}");
     }
+}
+
+#[test]
+fn an_empty_name_does_not_select_all_objects() {
+    let broker = Broker::start();
+    broker.ok("topic-permission set guest amq.topic a a");
+    for line in ["topic-permission clear guest", "definitions export --vhost"] {
+        let mut command = broker.command(line);
+        command.arg("");
+        let ran = run(command, b"");
+        assert_eq!(ran.code, 3, "{line}: {ran:?}");
+    }
+    assert_eq!(broker.json("topic-permission list")[0]["read"], "a");
 }
 
 /// Whether any file under `folder` contains `bytes`.
@@ -250,7 +263,7 @@ fn configured_users_are_created_once() {
 }
 
 fn run_with(broker: &Broker, line: &str, input: &str) -> crate::cli::broker::CommandOutput {
-    crate::cli::broker::run(broker.command(line), input.as_bytes())
+    run(broker.command(line), input.as_bytes())
 }
 
 /// A shortened RabbitMQ 4.1 export; the password is `test12`.
@@ -387,7 +400,7 @@ fn check_config_imports_the_definitions_file_in_memory() {
         let mut command = crate::cli::broker::tanda();
         command.args(["check-config", "--data-dir"]).arg(&data_dir);
         command.arg("--load-definitions").arg(&file);
-        let ran = crate::cli::broker::run(command, b"");
+        let ran = run(command, b"");
         assert!(ran.code == code && ran.err.contains(says), "{ran:?}");
     }
     assert!(!data_dir.exists());
