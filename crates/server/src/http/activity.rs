@@ -5,7 +5,10 @@
 
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -89,6 +92,8 @@ impl Activity {
 pub(super) struct RequestBody {
     pub(super) body: Incoming,
     pub(super) activity: Arc<Activity>,
+    /// Set once the body has been read to its end.
+    pub(super) is_read: Arc<AtomicBool>,
 }
 
 impl hyper::body::Body for RequestBody {
@@ -101,6 +106,9 @@ impl hyper::body::Body for RequestBody {
             self.activity.on_wait();
         } else if !self.activity.on_work() {
             return Poll::Ready(Some(Err(axum::Error::new("the connection was evicted"))));
+        }
+        if matches!(polled, Poll::Ready(None)) || self.body.is_end_stream() {
+            self.is_read.store(true, Ordering::Relaxed);
         }
         polled.map_err(axum::Error::new)
     }

@@ -107,6 +107,13 @@ impl Principal {
         }
     }
 
+    /// Like [`Self::can_monitor`], for the contents of one virtual host: the grants of an API key
+    /// apply only in its own.
+    pub(super) fn can_monitor_vhost(&self, vhost: &str) -> bool {
+        let is_confined = matches!(self, Self::Caller(_, granted) if vhost != &**granted);
+        self.is_superadmin() || self.can_monitor() && !is_confined
+    }
+
     /// Whether the principal may do everything, including managing keys and users.
     pub(super) fn is_superadmin(&self) -> bool {
         match self {

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use axum::{
     extract::{MatchedPath, Request, State},
-    http::{Method, StatusCode},
+    http::{Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
 use tanda_api::{Error, ErrorResponse, RabbitError};
 
-use super::{body::Json, routes::ErrorFormats};
+use super::{
+    body::{Json, bad},
+    routes::ErrorFormats,
+};
 use crate::admin_handle::AdminError;
 
 /// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless [`format_error`]
@@ -144,6 +147,27 @@ impl IntoResponse for Problem {
     }
 }
 
+/// Converts the plain text with which `axum` rejects a path or a body to a [`Problem`].
+async fn convert_rejection(response: Response) -> Response {
+    const TEXT_BYTES_MAX: usize = 4096;
+    let (status, kind) = (
+        response.status(),
+        response.headers().get(header::CONTENT_TYPE),
+    );
+    let is_text = kind.is_some_and(|it| it.as_bytes().starts_with(b"text/plain"));
+    if !status.is_client_error() || !is_text {
+        return response;
+    }
+    if status == StatusCode::PAYLOAD_TOO_LARGE {
+        let message = "the request body exceeds the limit of this route";
+        let hint = "send less; most routes accept 2 MiB, and definitions 32 MiB";
+        return Problem::new(status, "body_too_large", message, hint).into_response();
+    }
+    let text = axum::body::to_bytes(response.into_body(), TEXT_BYTES_MAX).await;
+    let problem = bad(String::from_utf8_lossy(&text.unwrap_or_default()));
+    Problem { status, ..problem }.into_response()
+}
+
 /// Converts the errors of the routes that use RabbitMQ's format.
 pub(super) async fn format_error(
     State(formats): State<Arc<ErrorFormats>>,
@@ -152,14 +176,12 @@ pub(super) async fn format_error(
 ) -> Response {
     let method = request.method().clone();
     let path = request.extensions().get::<MatchedPath>().cloned();
-    let mut response = next.run(request).await;
+    let mut response = convert_rejection(next.run(request).await).await;
     if let Some(problem) = response.extensions_mut().remove::<Problem>()
         && path.is_some_and(|path| formats.is_rabbitmq(&method, path.as_str()))
     {
         let body = Json(problem.into_rabbitmq(&method)).into_response();
-        response
-            .headers_mut()
-            .remove(axum::http::header::CONTENT_LENGTH);
+        response.headers_mut().remove(header::CONTENT_LENGTH);
         *response.body_mut() = body.into_body();
     }
     response

@@ -259,7 +259,15 @@ async fn explain(
         message,
     };
     let outcome = state.admin.ask(request).await?;
-    let explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    let mut explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    // A script's error can quote a message, which the `monitoring` tag alone must not reveal.
+    let may = |it| auth.principal.has_permission(it, &vhost, &name);
+    if let Some(error) = &mut explanation.last_script_error
+        && !may(Permission::Admin)
+        && !may(Permission::Consume)
+    {
+        "(hidden without the read or configure permission)".clone_into(error);
+    }
     let viewer = Viewer {
         state: &state,
         principal: &auth.principal,

@@ -2,17 +2,24 @@
 
 use std::{
     convert::Infallible,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use axum::{
     Router,
     body::Body,
-    http::{Request, Response, Uri},
+    http::{HeaderValue, Request, Response, Uri, header},
     response::IntoResponse,
 };
-use hyper::{body::Incoming, server::conn::http1, service::Service as _};
+use hyper::{
+    body::{Body as _, Incoming},
+    server::conn::http1,
+    service::Service as _,
+};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
@@ -76,8 +83,19 @@ impl Server {
         request.extensions_mut().insert(client.peer);
         request.extensions_mut().insert(client.tls);
         let activity = Arc::clone(&client.activity);
-        let request = request.map(|body| RequestBody { body, activity });
-        let Ok(response) = self.router.call(request).await;
+        let is_read = Arc::new(AtomicBool::new(request.body().is_end_stream()));
+        let request = request.map(|body| RequestBody {
+            body,
+            activity,
+            is_read: Arc::clone(&is_read),
+        });
+        let Ok(mut response) = self.router.call(request).await;
+        // `hyper` may close a connection with an unread body without saying so, and the client's
+        // next request on it would then fail.
+        if !is_read.load(Ordering::Relaxed) {
+            let close = HeaderValue::from_static("close");
+            response.headers_mut().insert(header::CONNECTION, close);
+        }
         response
     }
 }

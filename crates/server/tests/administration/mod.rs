@@ -1,7 +1,9 @@
 //! Users, virtual hosts, policies, parameters and definitions in RabbitMQ's management API.
 
 mod access;
+mod bad_requests;
 mod definitions;
+mod monitors;
 mod policies;
 mod routing;
 mod users;

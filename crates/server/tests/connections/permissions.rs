@@ -6,7 +6,7 @@ use tanda_wire::base64;
 use super::{Client, encoded, name_of, path_of, started};
 use crate::support::{
     TempDir, TestServer,
-    api_keys::{create_key, enter},
+    api_keys::{create_key, enter, set_acl},
 };
 
 const ROOT: &str = "the-first-key-of-this-test-0123456789";
@@ -126,4 +126,23 @@ fn a_user_named_like_an_api_key_does_not_own_its_connections() {
     assert_eq!(of_key(), json!([{"protocol": "Fila"}]));
     let close = format!("DELETE {}", path_of(&peer.stream));
     assert_eq!(with_key(&server, &key.secret, &close, &json!({})).0, 204);
+}
+
+#[test]
+fn a_key_monitors_only_the_connections_of_its_virtual_host() {
+    for (vhost, count) in [("/", 1), ("other", 0)] {
+        let (_dir, server) = started(&[("auth.bootstrap_apikey", ROOT), ("fila.vhost", vhost)]);
+        add_user(&server, "anna", "");
+        let mut anna = Client::open(&server, "anna");
+        anna.fill(0, b"");
+        anna.consume(1);
+        let mut root = enter(&server, ROOT);
+        let key = create_key(&mut root, "monitor", 0, false);
+        set_acl(&mut root, &key.id, &[("admin", "*")]);
+        for list in ["connections/username/anna", "channels", "consumers"] {
+            let request = format!("GET /api/{list}");
+            let found = with_key(&server, &key.secret, &request, &json!({})).1;
+            assert_eq!(found.as_array().unwrap().len(), count, "{vhost} {list}");
+        }
+    }
 }

@@ -35,7 +35,7 @@ impl ConnectionRow {
     }
 
     pub(super) fn is_visible_to(&self, principal: &Principal) -> bool {
-        principal.can_monitor() || self.belongs_to(principal)
+        principal.can_monitor_vhost(&self.status.session.vhost) || self.belongs_to(principal)
     }
 
     /// Whether the client logged in as the principal. A user may be named like a key's id.

@@ -194,8 +194,7 @@ impl ExchangeRow<'_> {
     /// Routing keys are a part of other clients' messages, so they need the read permission.
     fn recent_keys(&self) -> Vec<RecentKey> {
         let (principal, name) = (self.principal, permission_name(self.name()));
-        if !principal.can_monitor() && !principal.has_permission(Granted::Consume, self.vhost, name)
-        {
+        if !principal.has_permission(Granted::Consume, self.vhost, name) {
             return Vec::new();
         }
         let keys = self.sample.recent_keys.iter().map(|it| RecentKey {

@@ -14,6 +14,7 @@ use axum::{
     http::StatusCode,
 };
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use tanda_api::redrive::{self, Job, List, Start};
 use tanda_engine::{
     Permission, Reclassify,
@@ -25,7 +26,7 @@ use super::{QueuePath, Source, filter};
 use crate::http::{
     ApiState,
     auth::AuthContext,
-    body::{Json, bad},
+    body::{Json, bad, object},
     problem::Problem,
 };
 
@@ -87,11 +88,13 @@ pub(super) async fn start(
 }
 
 /// Unknown fields are errors, because a misspelt filter or `dry_run` would move every message.
-fn read(body: &[u8]) -> Result<Start, Problem> {
-    if body.is_empty() {
-        return Ok(Start::default());
+fn read(body: &Bytes) -> Result<Start, Problem> {
+    // `serde` alone would read `[]` as a request with all the defaults.
+    let fields: Map<String, Value> = object(body)?;
+    if fields.get("filter").is_some_and(|it| !it.is_object()) {
+        return Err(bad("\"filter\" must be an object"));
     }
-    let start: Start = serde_json::from_slice(body)
+    let start: Start = serde_json::from_value(fields.into())
         .map_err(|error| bad(format!("cannot read the redrive request: {error}")))?;
     if start.count == Some(0) || start.rate == Some(0) {
         return Err(bad("count or rate is 0; use at least 1, or omit it"));
