@@ -302,6 +302,11 @@ impl Model {
         if count > 0 {
             ids.truncate(usize::try_from(count).unwrap());
         }
+        let queue = self.queue(source).unwrap();
+        if let Some(max) = queue.config.max_length {
+            let room = max.messages.saturating_sub(queue.depth());
+            ids.truncate(usize::try_from(room).unwrap());
+        }
         for id in &ids {
             let dead_letters = self.queue(&format!("{source}.dlq")).unwrap();
             let mut message = dead_letters.take_out(*id, 0);

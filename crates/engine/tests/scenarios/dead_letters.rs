@@ -1,8 +1,8 @@
 //! Dead-letter queues and redrive.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, Millis, QueueChanges,
-    QueueSpec, RedriveError, Settlement, UpdateQueueError, VhostId,
+    AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, MaxLength, Millis,
+    Overflow, QueueChanges, QueueSpec, RedriveError, Settlement, UpdateQueueError, VhostId,
 };
 
 use crate::harness::Msg;
@@ -26,6 +26,24 @@ fn kill<const N: usize>(b: &mut Broker, names: [&str; N]) {
     b.settle("jobs", &items);
     b.unsubscribe(w);
     b.got();
+}
+
+#[test]
+fn a_redrive_stops_at_the_length_limit() {
+    for overflow in [Overflow::DropHead, Overflow::Reject] {
+        let mut b = Broker::with(QueueSpec {
+            max_attempts: 1,
+            max_length: Some(MaxLength {
+                messages: 3,
+                overflow,
+            }),
+            ..queue("jobs")
+        });
+        kill(&mut b, ["a", "b", "c"]);
+        b.send(&jobs(["d"]));
+        assert_eq!(b.redrive("jobs.dlq", 0), 2);
+        assert_eq!((b.held("jobs"), b.held("jobs.dlq")), ((3, 0), (1, 0)));
+    }
 }
 
 #[test]

@@ -135,6 +135,13 @@ impl Engine {
             if candidates.len() >= work.left || candidates.is_full() {
                 break;
             }
+            // Overfilling a drop-head queue would drop confirmed messages.
+            let source = self.state.queues.at(to);
+            let max = source.config().max_length;
+            if max.is_some_and(|max| source.depth() + candidates.len() >= max.messages) {
+                finished = true;
+                break;
+            }
             let (slot, due) = match self.take_dead_letter(cx, from, work.limit, &mut reads) {
                 TakeResult::Message(taken) => taken,
                 TakeResult::OutOfReads => break,
