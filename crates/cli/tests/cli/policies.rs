@@ -43,6 +43,27 @@ fn one_command_gives_an_amqp_queue_fairness_and_a_rate_limit() {
 }
 
 #[test]
+fn virtual_hosts_do_not_share_the_throttles_of_their_policies() {
+    let broker = Broker::start();
+    broker.ok("queue declare jobs");
+    broker.ok("policy set p jobs --throttle api=2/1h");
+    for vhost in ["a", "b"] {
+        broker.ok(&format!("vhost add {vhost}"));
+        broker.ok(&format!("queue declare jobs --vhost {vhost}"));
+        broker.ok(&format!(
+            "policy set p jobs --throttle api=1/1h --vhost {vhost}"
+        ));
+        let queue = broker.json(&format!("queue explain jobs --vhost {vhost}"));
+        assert_eq!(queue["throttles"][0]["name"], format!("api@{vhost}"));
+    }
+    broker.ok("send jobs 1 2");
+    assert_eq!(
+        broker.ok("consume jobs --ack --count 2 --raw --wait 30s"),
+        "1\n2\n"
+    );
+}
+
+#[test]
 fn setting_a_policy_names_what_is_pending_unused_or_replaced() {
     let broker = Broker::start();
     broker.ok("queue declare jobs --arg x-dead-letter-exchange=own");

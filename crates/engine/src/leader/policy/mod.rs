@@ -8,6 +8,7 @@ mod overlay;
 pub(crate) mod queue;
 mod set;
 
+use crate::state::topology::exchange::Exchange;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_wire::amqp::Table;
@@ -169,7 +170,8 @@ impl Engine {
         let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
         let object = Object::Queue(declared.map(|it| it.kind).unwrap_or_default());
         let set = self.policies.by_vhost.get_mut(&identity.vhost);
-        let matched = set.and_then(|set| set.find(object, &identity.name, &mut work));
+        let vhost = self.state.topology.vhost_name(identity.vhost);
+        let matched = set.and_then(|set| set.find(vhost?, object, &identity.name, &mut work));
         self.set_policies(cx, index, matched);
         work
     }
@@ -177,12 +179,24 @@ impl Engine {
     /// Gives an exchange the policy that matches it, and returns the work.
     pub(super) fn match_exchange(&mut self, id: ExchangeId) -> usize {
         let mut work = OBJECT_WORK;
-        let Some(exchange) = self.state.topology.at_mut(id) else {
+        let topology = &mut self.state.topology;
+        let matched = topology.at(id).and_then(
+            |Exchange {
+                 declaration: it, ..
+             }| {
+                let set = self.policies.by_vhost.get_mut(&it.vhost)?;
+                set.find(
+                    topology.vhost_name(it.vhost)?,
+                    Object::Exchange,
+                    &it.name,
+                    &mut work,
+                )
+            },
+        );
+        let Some(exchange) = topology.at_mut(id) else {
             return work;
         };
         let it = &exchange.declaration;
-        let set = self.policies.by_vhost.get_mut(&it.vhost);
-        let matched = set.and_then(|set| set.find(Object::Exchange, &it.name, &mut work));
         let args = Table::new(&it.args).unwrap_or_default();
         let mut effects: &[Effect] = &[];
         if !matches!(args.find(ALTERNATE.as_bytes()), Ok(Some(_))) {

@@ -8,7 +8,7 @@ use crate::api::parameter::pattern::Pattern;
 use crate::{AppliedPolicy, ApplyTo, Policy, PolicyKind, QueueKind};
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
-pub(super) const BACKTRACKING_MAX: usize = 64;
+pub(super) const BACKTRACKING_MAX: usize = 16;
 /// The cost of matching a backtracking pattern, where a linear one costs 1.
 const BACKTRACKING_COST: usize = 64;
 /// Merged definitions that are kept for reuse.
@@ -122,9 +122,10 @@ impl PolicySet {
         self.merged.clear();
     }
 
-    /// The policies of an object. Adds the cost of the patterns that it tried to `work`.
+    /// The policies of an object in `vhost`. Adds the cost of the patterns that it tried to `work`.
     pub(super) fn find(
         &mut self,
+        vhost: &str,
         object: Object,
         name: &str,
         work: &mut usize,
@@ -145,11 +146,17 @@ impl PolicySet {
         if let Some(known) = self.merged.get(&names) {
             return Some(Arc::clone(known));
         }
-        let definition = match found {
+        let mut definition = match found {
             [None, None] => return None,
             [Some(only), None] | [None, Some(only)] => only.definition.clone(),
             [Some(policy), Some(operator)] => policy.definition.capped_by(&operator.definition),
         };
+        // Throttle names are broker-wide, but one tenant's policy must not limit another's queues.
+        if vhost != "/" {
+            for throttle in &mut definition.throttles {
+                throttle.name = format!("{}@{vhost}", throttle.name);
+            }
+        }
         let matched = Arc::new(Matched { names, definition });
         if self.merged.len() >= MERGED_MAX {
             self.merged.clear();
