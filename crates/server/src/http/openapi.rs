@@ -1,6 +1,9 @@
 //! Generates the OpenAPI 3.1 document from the route table and the types of the bodies.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+};
 
 use axum::{
     body::Bytes,
@@ -15,9 +18,17 @@ use super::{ApiState, routes::Route};
 
 pub(super) const PATH: &str = "/api/tanda/openapi.json";
 
-pub(super) fn handler(routes: &[Route]) -> MethodRouter<Arc<ApiState>> {
-    let document = Bytes::from(document(routes).to_string());
-    get(async move || ([(header::CONTENT_TYPE, "application/json")], document))
+/// Generates the document on first use, so that an idle broker stays small.
+pub(super) fn handler(routes: Vec<Route>) -> MethodRouter<Arc<ApiState>> {
+    let text = Arc::new(LazyLock::new(move || {
+        Bytes::from(document(&routes).to_string())
+    }));
+    get(async move || {
+        (
+            [(header::CONTENT_TYPE, "application/json")],
+            Bytes::clone(&text),
+        )
+    })
 }
 
 fn document(routes: &[Route]) -> Value {

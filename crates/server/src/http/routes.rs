@@ -72,10 +72,12 @@ impl Routes {
     }
 
     /// The router, which also serves the OpenAPI document.
-    pub(super) fn into_router(self) -> Router<Arc<ApiState>> {
-        let router = Router::new().route(openapi::PATH, openapi::handler(&self.0));
-        let add = |router: Router<_>, route: Route| router.route(&route.path, route.handler);
-        self.0.into_iter().fold(router, add)
+    pub(super) fn into_router(mut self) -> Router<Arc<ApiState>> {
+        let add = |router: Router<_>, route: &mut Route| {
+            router.route(&route.path, std::mem::take(&mut route.handler))
+        };
+        let router = self.0.iter_mut().fold(Router::new(), add);
+        router.route(openapi::PATH, openapi::handler(self.0))
     }
 }
 
