@@ -1,4 +1,4 @@
-//! The demo's producers and workers. On average the workers keep up, so backlogs stay small.
+//! The demo's producers and workers. A flood pauses at a backlog, so the queues stay small.
 
 use std::time::Duration;
 
@@ -15,6 +15,8 @@ use crate::{failure::Failure, http_client::HttpClient, target::Target};
 const TICK: Duration = Duration::from_millis(100);
 /// The large tenant floods the queues at the start of each period.
 const PERIOD_TICKS: u64 = 400;
+const FLOOD_TICKS: u64 = 30;
+const BACKLOG_MAX: u64 = 3_000;
 const WORKERS: usize = 3;
 const JOB_TIME: Duration = Duration::from_millis(20);
 /// The small tenants, their weights, and the ticks between their jobs.
@@ -49,44 +51,57 @@ async fn produce(client: Client) -> Result<(), Failure> {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for tick in 0.. {
         ticks.tick().await;
-        for sent in client.producer().send_batch(messages(tick)).await {
+        let mut is_flood = tick % PERIOD_TICKS < FLOOD_TICKS;
+        if is_flood {
+            let stats = client.admin().queue_stats(JOBS).await;
+            is_flood = stats.map_err(|error| failed(&error))?.depth < BACKLOG_MAX;
+        }
+        let flood = is_flood.then(|| flood(tick)).into_iter().flatten();
+        let batch = flood.chain(messages(tick)).collect();
+        for sent in client.producer().send_batch(batch).await {
             sent.map_err(|error| failed(&error))?;
         }
     }
     Ok(())
 }
 
+fn flood(tick: u64) -> Vec<Message> {
+    let jobs = vec![message(JOBS, "acme", "export", tick); 110];
+    [jobs, vec![webhook("acme", tick); 6]].concat()
+}
+
 fn messages(tick: u64) -> Vec<Message> {
-    let message = |queue: &str, tenant: &str, task: &str| {
-        let payload = json!({"task": task, "tenant": tenant, "tick": tick}).to_string();
-        Message::to(queue).fairness_key(tenant).payload(payload)
-    };
-    let webhook = |tenant| message(WEBHOOKS, tenant, "notify").header("customer", tenant);
     let mut all = Vec::new();
-    if tick % PERIOD_TICKS < 30 {
-        all.extend(vec![message(JOBS, "acme", "export"); 110]);
-        all.extend(vec![webhook("acme"); 6]);
-    }
     for (tenant, weight, ticks_apart) in TENANTS {
         if tick.is_multiple_of(ticks_apart) {
-            all.push(message(JOBS, tenant, "resize").weight(weight));
+            all.push(message(JOBS, tenant, "resize", tick).weight(weight));
         }
         if tick.is_multiple_of(ticks_apart * 10) {
-            all.push(webhook(tenant));
+            all.push(webhook(tenant, tick));
             all.push(
-                message(JOBS, tenant, "remind")
+                message(JOBS, tenant, "remind", tick)
                     .weight(weight)
                     .delay(TICK * 600),
             );
         }
     }
-    let order = message(ORDERS, "acme", "charge").header("account", format!("A-{}", tick % 7));
+    let order =
+        message(ORDERS, "acme", "charge", tick).header("account", format!("A-{}", tick % 7));
     all.push(if tick.is_multiple_of(100) {
         order.header("card", "expired")
     } else {
         order
     });
     all
+}
+
+fn message(queue: &str, tenant: &str, task: &str, tick: u64) -> Message {
+    let payload = json!({"task": task, "tenant": tenant, "tick": tick}).to_string();
+    Message::to(queue).fairness_key(tenant).payload(payload)
+}
+
+fn webhook(tenant: &str, tick: u64) -> Message {
+    message(WEBHOOKS, tenant, "notify", tick).header("customer", tenant)
 }
 
 async fn work(subscribe: Subscribe) -> Result<(), Failure> {
