@@ -6,7 +6,7 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run dist test check sim clients bench fuzz lint verify fix
+.PHONY: run dist test check sim clients ui bench fuzz lint verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
@@ -26,7 +26,7 @@ test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, 
 QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
-PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: management:: serve::
+PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
@@ -39,7 +39,14 @@ sim: ## the simulator on 100 fresh seeds, or on given ones: make sim SEEDS=0..10
 
 CLIENTS := target/clients
 
-clients: $(CLIENTS)/installed ## the clients of others that the tests drive, pinned, into target/clients
+clients: $(CLIENTS)/installed ui/node_modules/installed ## the pinned clients and tools that tests and lint use
+
+ui/node_modules/installed: ui/package-lock.json
+	npm ci --silent --no-audit --no-fund --prefix ui
+	touch $@
+
+ui: ui/node_modules/installed ## rebuild the web UI's committed bundle
+	npm run --silent --prefix ui build
 
 LAPIN := tests/clients/lapin
 
@@ -72,11 +79,14 @@ lint: clients ## format, linters and documentation, warnings are errors
 	shellcheck $(SCRIPTS)
 	$(CLIENTS)/bin/ruff check --no-cache tests/management
 	$(CLIENTS)/bin/ruff format --no-cache --check tests/management
+	npm run --silent --prefix ui check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
 
 verify: lint test ## what CI runs
 
-fix: ## format, and apply the fixes that clippy is sure of
+fix: clients ## format, and apply the fixes that the linters are sure of
+	$(CLIENTS)/bin/ruff format --no-cache tests/management
+	npm run --silent --prefix ui fix
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
