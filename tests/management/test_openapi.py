@@ -1,5 +1,7 @@
 """The OpenAPI document is valid, and every operation in it behaves as it says."""
 
+import os
+import subprocess
 import unittest
 from urllib.parse import quote
 
@@ -13,13 +15,19 @@ ADMIN = (USER, PASSWORD)
 DOCUMENT = requests.get(f"{URL}/api/tanda/openapi.json", auth=ADMIN, timeout=60).json()
 OPERATIONS = [(method, path) for path, item in DOCUMENT["paths"].items() for method in item]
 # The name of the virtual host and of every object in it.
-NAME = "a/b <c> 100%"
+NAME = "a/b c#d"
 SEGMENT = quote(NAME, safe="")
 
 # These need no credentials.
-OPEN = {"/api/tanda/health"}
-# A user without tags may read these, because they reveal nothing about other users' objects.
-HARMLESS = set()
+OPEN = {"/api/tanda/health", "/api/tanda/session"}
+# A user without tags may call these, but must learn only about itself.
+OWN = {
+    "/api/whoami": lambda body: body == {"name": NAME, "tags": []},
+    "/api/overview": lambda body: not any(body["object_totals"].values()),
+    "/api/tanda/queues": lambda body: body == {"queues": []},
+    "/api/tanda/scripts/check": lambda body: body == {"ok": True, "problem": None},
+    "/api/tanda/vhosts/{vhost}/access/{name}": lambda body: not any(body.values()),
+}
 
 
 def call(method, path, body=None, auth=ADMIN):
@@ -64,17 +72,33 @@ class Operations(unittest.TestCase):
         throttle = {"name": NAME, "max_deliveries": 1, "window_ms": 1000}
         cls.connection.channel().basic.consume(print, NAME, arguments={"x-throttles": [throttle]})
         [connection] = call("get", "/api/connections").json()
+        node = call("get", "/api/overview").json()["node"]
         cls.values = {
             "connections": connection["name"],
             "channels": f"{connection['name']} (1)",
             "username": USER,
-            "nodes": call("get", "/api/overview").json()["node"],
+            "nodes": node,
+            "node": node,
             "port-listener": URL.rsplit(":", 1)[1],
             "protocol-listener": "amqp",
+            "within": 1,
+            "unit": "days",
+            "component": "operator_policy",
+            "properties_key": "~",
         }
+        # Keys and redrives are in the default virtual host.
+        key = call("post", "/api/tanda/keys", {"name": "k", "is_superadmin": True}).json()["key"]
+        command = ["amaquet", "--amaquet", os.environ["AMAQUET"], "value.set", NAME, "x"]
+        subprocess.run([os.environ["TANDA"], *command], env={"TANDA_API_KEY": key}, check=True)
+        job = call("post", f"/api/tanda/queues/{SEGMENT}/redrives", {"dry_run": True})
+        cls.values["redrives"] = job.json()["id"]
 
-    def existing(self, previous, parameter):
-        return self.values.get(previous, self.values.get(parameter, NAME))
+    def existing(self, path):
+        """The path of an object that exists."""
+        values = dict(self.values)
+        if "/store" in path or "/redrives" in path:
+            values["vhost"] = "/"
+        return fill(path, lambda before, name: values.get(before, values.get(name, NAME)))
 
     def assert_documented(self, method, path, response):
         responses = DOCUMENT["paths"][path][method]["responses"]
@@ -97,7 +121,7 @@ class Operations(unittest.TestCase):
     def test_reads_match_their_schemas(self):
         def check(method, path):
             if method == "get":
-                response = call(method, fill(path, self.existing))
+                response = call(method, self.existing(path))
                 self.assertTrue(response.ok, response.text)
                 self.assert_documented(method, path, response)
 
@@ -106,6 +130,8 @@ class Operations(unittest.TestCase):
     def test_missing_objects_and_empty_bodies_get_documented_responses(self):
         def check(method, path):
             response = call(method, fill(path, lambda *_: f"missing {method}"), {})
+            if response.status_code == 503 and "/health/checks/" in path:
+                return self.assertEqual(response.json()["status"], "failed")
             self.assertLess(response.status_code, 500, response.text)
             self.assertNotEqual(response.status_code, 405)
             self.assertNotIn(b"no endpoint", response.content)
@@ -116,7 +142,7 @@ class Operations(unittest.TestCase):
     def test_every_operation_needs_credentials(self):
         def check(method, path):
             if path not in OPEN:
-                response = call(method, fill(path, self.existing), {}, auth=None)
+                response = call(method, self.existing(path), {}, auth=None)
                 self.assertEqual(response.status_code, 401)
                 self.assert_documented(method, path, response)
 
@@ -124,9 +150,13 @@ class Operations(unittest.TestCase):
 
     def test_a_user_without_tags_sees_and_changes_nothing(self):
         def check(method, path):
-            if path not in OPEN | HARMLESS:
-                response = call(method, fill(path, self.existing), {}, auth=(NAME, "pw"))
-                if not (method == "get" and response.ok and response.json() == []):
-                    self.assertIn(response.status_code, [401, 403], response.text)
+            if path not in OPEN:
+                response = call(method, self.existing(path), {}, auth=(NAME, "pw"))
+                if response.ok:
+                    is_harmless = OWN.get(path, lambda body: method == "get" and body == [])
+                    self.assertTrue(is_harmless(response.json()), response.text)
+                else:
+                    refusals = [403, 404] if method == "get" else [403]
+                    self.assertIn(response.status_code, refusals, response.text)
 
         self.each(check)

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::cli::broker::{Broker, clean, new_dir, run, tanda};
+use crate::cli::broker::{Broker, TANDA, clean, new_dir, run, tanda};
 
 /// Runs one module of checks against a fresh broker with authentication on.
 fn check(module: &str) {
@@ -29,6 +29,8 @@ fn check(module: &str) {
         .args(["-B", "-m", "unittest", module])
         .current_dir(root.join("tests/management"))
         .env("TOOLS", &tools)
+        .env("TANDA", TANDA)
+        .env("AMAQUET", broker.address("amaquet"))
         .env("HTTP", broker.address("http"))
         .env("AMQP", broker.address("amqp"));
     let ran = run(python, b"");
