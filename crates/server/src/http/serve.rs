@@ -1,5 +1,6 @@
 //! Serves one HTTP connection.
 
+use axum::http::Method;
 use std::{
     convert::Infallible,
     sync::{
@@ -79,7 +80,12 @@ impl Server {
         {
             return handshake(fire, &client.slot, &mut request, &client.next);
         }
-        trim_trailing_slash(request.uri_mut());
+        // Here the slash would turn an empty exchange name into all of a user's exchanges.
+        let is_ambiguous = request.method() == Method::DELETE
+            && request.uri().path().starts_with("/api/topic-permissions/");
+        if !is_ambiguous {
+            trim_trailing_slash(request.uri_mut());
+        }
         request.extensions_mut().insert(client.peer);
         request.extensions_mut().insert(client.tls);
         let activity = Arc::clone(&client.activity);
