@@ -19,7 +19,6 @@ use tokio::{
 use crate::{
     admin_handle::AdminHandle,
     alarms,
-    audit::Audit,
     clock::Clock,
     config::{Config, ConfiguredSecret},
     connection_limit::ConnectionLimit,
@@ -195,16 +194,8 @@ impl Server {
     }
 
     fn open(&mut self, config: Arc<Config>, deps: ListenerDeps, sockets: Sockets) {
-        let ListenerDeps {
-            fila_vhost,
-            clock,
-            authentication,
-            authenticator,
-            admin,
-            node_key,
-            disk,
-        } = deps;
-        let audit = Arc::new(Audit::default());
+        let (fila_vhost, clock) = (deps.fila_vhost, deps.clock);
+        let (authentication, authenticator) = (deps.authentication, deps.authenticator);
         let memory_bytes = settings::usize_of(config.limits_connections_memory);
         let commons = protocols::SharedContext {
             shard: self.shard.clone(),
@@ -212,10 +203,10 @@ impl Server {
             frame_timeout: config.limits_frame_timeout,
             memory: protocols::ConnectionMemory::new(memory_bytes),
             authenticator: Arc::clone(&authenticator),
-            audit: Arc::clone(&audit),
+            audit: Arc::default(),
             registry: Arc::default(),
         };
-        let registry = Arc::clone(&commons.registry);
+        let (audit, registry) = (Arc::clone(&commons.audit), Arc::clone(&commons.registry));
         let connections = ConnectionLimit::new(settings::count(config.limits_connections_max));
         let limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
         let [fila, amqp, firemq, amaquet, http] = sockets.by_protocol();
@@ -224,9 +215,8 @@ impl Server {
             config: Arc::new(session(socket.addr.to_string())),
         });
         let certificate_users = users::CertificateUsers::new(&config, self.shard.principals());
-        let session = Arc::new(settings::amqp(&config));
         self.listen_all(&config, amqp, &limit, &commons, |_| protocols::Amqp {
-            config: Arc::clone(&session),
+            config: Arc::new(settings::amqp(&config)),
             certificate_users: certificate_users.clone(),
         });
         let fire = Arc::new(settings::fire(&config));
@@ -235,7 +225,7 @@ impl Server {
             certificate_users: certificate_users.clone(),
         });
         let facts = Arc::new(protocols::Facts::new(clock, &connections));
-        let session = settings::amaquet(&config, authentication, node_key, facts);
+        let session = settings::amaquet(&config, authentication, deps.node_key, facts);
         let session = Arc::new(session);
         let patient = commons.with_frame_timeout(settings::amaquet_frame_timeout(&config));
         self.listen_all(&config, amaquet, &limit, &patient, |_| protocols::Amaquet {
@@ -257,7 +247,7 @@ impl Server {
             authenticator,
             sessions: http::Sessions::default(),
             shard,
-            admin,
+            admin: deps.admin,
             clock,
             config: Arc::clone(&config),
             authentication,
@@ -268,7 +258,7 @@ impl Server {
             connections: connection_limit,
             listeners,
             stop,
-            disk,
+            disk: deps.disk,
             certificates,
             census: http::Census::default(),
             history: Arc::default(),

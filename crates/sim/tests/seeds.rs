@@ -13,6 +13,22 @@ fn passes(seed: u64) -> Report {
     }
 }
 
+fn add_amqp(sum: &mut AmqpCounts, counts: AmqpCounts) {
+    sum.confirmed += counts.confirmed;
+    sum.refused += counts.refused;
+    sum.returned += counts.returned;
+    sum.redelivered += counts.redelivered;
+    sum.dead_lettered += counts.dead_lettered;
+    sum.acked += counts.acked;
+    sum.requeued += counts.requeued;
+    sum.crossed += counts.crossed;
+    sum.confirmed_by_fire += counts.confirmed_by_fire;
+    sum.vanished += counts.vanished;
+    sum.locked += counts.locked;
+    sum.committed += counts.committed;
+    sum.unknown_commits += counts.unknown_commits;
+}
+
 fn add(sum: &mut AmaquetCounts, counts: AmaquetCounts) {
     sum.answered += counts.answered;
     sum.popped += counts.popped;
@@ -63,20 +79,7 @@ fn the_fixed_seeds_hold_every_invariant() {
         sum.forbidden += counts.forbidden;
         sum.unauthorized += counts.unauthorized;
         sum.inherited += counts.inherited;
-        let counts = report.amqp;
-        amqp.confirmed += counts.confirmed;
-        amqp.refused += counts.refused;
-        amqp.returned += counts.returned;
-        amqp.redelivered += counts.redelivered;
-        amqp.dead_lettered += counts.dead_lettered;
-        amqp.acked += counts.acked;
-        amqp.requeued += counts.requeued;
-        amqp.crossed += counts.crossed;
-        amqp.confirmed_by_fire += counts.confirmed_by_fire;
-        amqp.vanished += counts.vanished;
-        amqp.locked += counts.locked;
-        amqp.committed += counts.committed;
-        amqp.unknown_commits += counts.unknown_commits;
+        add_amqp(&mut amqp, report.amqp);
         add(&mut amaquet, report.amaquet);
     }
     // A set of seeds that does nothing proves nothing.

@@ -131,8 +131,13 @@ fn salvaged_messages_are_served_from_the_new_directory() {
     copy_dir(broker.data_dir(), &data);
     drop(broker);
 
-    // Corrupt the first message: the third batch, after those for the user guest and the queue.
-    flip(&data.join("shard-0/000001.seg"), 12_288 + 80);
+    // Corrupt the first message. Its batch starts at a block boundary.
+    let segment = data.join("shard-0/000001.seg");
+    let content = fs::read(&segment).unwrap();
+    let payload = content.windows(7).position(|it| it == b"\0\0\0\x03one");
+    let payload = payload.unwrap();
+    flip(&segment, payload);
+    let batch = format!("byte {}", payload / 4096 * 4096);
     let mut command = tanda();
     command.args([
         "serve",
@@ -150,7 +155,7 @@ fn salvaged_messages_are_served_from_the_new_directory() {
     command.arg("--data-dir").arg(&data);
     let refused = run(command, b"");
     assert_eq!(refused.code, 1, "{refused:?}");
-    for part in ["000001.seg", "byte 12288", "tanda repair"] {
+    for part in ["000001.seg", &batch, "tanda repair"] {
         assert!(refused.err.contains(part), "{part}: {refused:?}");
     }
 

@@ -43,6 +43,18 @@ fn those<'a>(list: &'a Value, key: &str, value: &str) -> Vec<&'a Value> {
     all.filter(|it| it[key] == value).collect()
 }
 
+/// Compares two lists of objects, in the fields that `expected` has. Responses may gain fields.
+#[track_caller]
+fn assert_fields(list: &Value, expected: &Value) {
+    let (list, expected) = (list.as_array().unwrap(), expected.as_array().unwrap());
+    assert_eq!(list.len(), expected.len(), "{list:?}");
+    for (item, expected) in list.iter().zip(expected) {
+        for (field, value) in expected.as_object().unwrap() {
+            assert_eq!(item.get(field), Some(value), "{field}");
+        }
+    }
+}
+
 #[test]
 fn queues_are_listed_by_virtual_host() {
     let broker = with_shop();
@@ -50,15 +62,12 @@ fn queues_are_listed_by_virtual_host() {
     let mut shop = open(&broker, "shop");
     shop.declare("jobs").unwrap();
     let queues = broker.json("queue list --vhost shop");
-    assert_eq!(queues.as_array().unwrap().len(), 1);
     let expected = json!({
         "name": "jobs", "vhost": "shop", "type": "classic", "durable": false,
         "auto_delete": false, "exclusive": false, "arguments": {}, "messages": 0,
         "messages_ready": 0, "messages_unacknowledged": 0, "message_bytes": 0, "consumers": 0,
     });
-    for (field, value) in expected.as_object().unwrap() {
-        assert_eq!(&queues[0][field], value, "{field}");
-    }
+    assert_fields(&queues, &json!([expected]));
     let root = broker.json("queue list --vhost /");
     let names: Vec<_> = root
         .as_array()
@@ -99,13 +108,11 @@ fn exchanges_and_bindings_are_listed_by_virtual_host() {
 
     let exchanges = broker.json("exchange list --vhost shop");
     assert_eq!(exchanges.as_array().unwrap().len(), 7);
-    assert_eq!(
-        those(&exchanges, "name", "events"),
-        [&json!({
-            "name": "events", "vhost": "shop", "type": "topic", "durable": true,
-            "auto_delete": true, "internal": true, "arguments": {}, "watches": 0,
-        })]
-    );
+    let expected = json!([{
+        "name": "events", "vhost": "shop", "type": "topic", "durable": true,
+        "auto_delete": true, "internal": true, "arguments": {}, "watches": 0,
+    }]);
+    assert_fields(&json!(those(&exchanges, "name", "events")), &expected);
     assert_eq!(broker.json("exchange list").as_array().unwrap().len(), 13);
     let bindings = broker.json("exchange bindings");
     let to_jobs = json!({
@@ -116,11 +123,11 @@ fn exchanges_and_bindings_are_listed_by_virtual_host() {
         "source": "amq.fanout", "vhost": "shop", "destination": "events",
         "destination_type": "exchange", "routing_key": "", "arguments": {},
     });
-    assert_eq!(bindings, json!([to_events, to_jobs]));
+    assert_fields(&bindings, &json!([to_events, to_jobs]));
     assert_eq!(broker.json("exchange bindings --vhost /"), json!([]));
-    assert_eq!(
-        broker.json("exchange bindings amq.fanout"),
-        json!([to_events])
+    assert_fields(
+        &broker.json("exchange bindings amq.fanout"),
+        &json!([to_events]),
     );
 
     let shown = broker.ok("exchange bindings events --vhost shop");

@@ -89,7 +89,7 @@ pub(crate) fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
 }
 
 fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
-    let name = text(table.find(b"name")?).ok_or_else(|| Invalid("each throttle needs a name"))?;
+    let name = text(table.find(b"name")?).ok_or(Invalid("each throttle needs a name"))?;
     let missing = match text(table.find(b"when_key_missing")?).as_deref() {
         None | Some("shared") => MissingThrottleKey::SharedBucket,
         Some("unthrottled") => MissingThrottleKey::Unthrottled,
@@ -127,7 +127,7 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
 }
 
 fn part(value: Option<Value<'_>>) -> Result<KeyPart, ThrottleArgumentError> {
-    let name = text(value).ok_or_else(|| Invalid("key must be an array of header names"))?;
+    let name = text(value).ok_or(Invalid("key must be an array of header names"))?;
     Ok(KeyPart {
         kind: KeyKind::Header,
         name,

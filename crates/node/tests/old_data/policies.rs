@@ -87,14 +87,8 @@ pub(crate) fn scene() -> MemDisk {
         name: "cluster_name".to_owned(),
         ..ParameterKey::default()
     };
-    call(
-        world,
-        SetParameter {
-            key,
-            value: "\"east\"".to_owned(),
-        },
-    )
-    .unwrap();
+    let value = "\"east\"".to_owned();
+    call(world, SetParameter { key, value }).unwrap();
     world.disk.kill()
 }
 

@@ -93,7 +93,13 @@ fn delivering(facts: &Facts<'_>) -> Finding {
 
 fn at_prefetch(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
     let limit = match consumer.prefetch {
-        Some(prefetch) if prefetch > 0 => format!("has reached its prefetch limit of {prefetch}"),
+        Some(prefetch) if consumer.unacked >= prefetch && prefetch > 0 => {
+            format!("has reached its prefetch limit of {prefetch}")
+        }
+        // A Fila client renews its credit in batches.
+        Some(prefetch) if prefetch > 0 => {
+            format!("has used the credit of its prefetch of {prefetch}")
+        }
         Some(_) | None => "has no credit".to_owned(),
     };
     let ends = match consumer.unacked {

@@ -36,15 +36,12 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             is_oversized: true, ..
         } => waiting::oversized(format!("Message {id} exceeds"), Some(id)),
         MessageStatus::Ready {
-            fairness_key,
+            fairness_key: key,
             ahead_in_key,
             keys_in_ring,
             ..
-        } => draft(
-            "message_ready",
-            &ready(fairness_key, *ahead_in_key, *keys_in_ring),
-        )
-        .ends("It is delivered in its turn, when a consumer can take it."),
+        } => draft("message_ready", &ready(key, *ahead_in_key, *keys_in_ring))
+            .ends("It is delivered in its turn, when a consumer can take it."),
         MessageStatus::Delayed { due_at, attempts } => draft("delayed", &delayed(*attempts))
             .ends_at(Some(*due_at))
             .ends(format!("It is due {}.", facts.when(*due_at))),
@@ -91,10 +88,8 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             dead_letters::unsent(facts, &format!("message {id} ({reason})"))
         }
         MessageStatus::DeadLettered { queue } => {
-            let cause = format!(
-                "Message {id} is in the dead-letter queue {}.",
-                quoted(queue)
-            );
+            let name = quoted(queue);
+            let cause = format!("Message {id} is in the dead-letter queue {name}.");
             dead_letters::stored(facts, queue, cause)
         }
     }

@@ -127,7 +127,10 @@ impl Pages {
     ) -> Result<Page<usize>, Problem> {
         let passed = self.filter.apply(all.iter().map(name))?;
         let filtered = passed.len();
-        let (page, size) = self.page.map_or((1, filtered.max(1)), |it| (it, self.size));
+        let (page, size) = match self.page {
+            Some(page) => (page, self.size),
+            None => (1, filtered.max(1)),
+        };
         let page_count = filtered.div_ceil(size);
         if page > page_count.max(1) {
             return Err(bad_query(format!(

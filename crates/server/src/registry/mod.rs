@@ -74,7 +74,7 @@ impl Registry {
         totals.connections_closed += u64::from(after.is_none());
         totals.connections = totals.connections_opened - totals.connections_closed;
         let before = before.unwrap_or_default();
-        let after = after.unwrap_or(Summary {
+        let after = after.unwrap_or_else(|| Summary {
             channels_opened: before.channels_opened,
             ..Summary::default()
         });

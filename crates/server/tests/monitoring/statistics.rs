@@ -81,13 +81,14 @@ fn fetches_dead_letters_and_unroutable_messages_are_counted() {
     );
     publish(&server, "work");
     publish(&server, "nowhere");
+    let queue = "/api/queues/%2F/work";
     for mode in [
         "ack_requeue_true",
         "reject_requeue_false",
         "ack_requeue_true",
     ] {
         let request = json!({"count": 1, "ackmode": mode, "encoding": "auto"});
-        send(&server, "POST /api/queues/%2F/work/get", &request);
+        send(&server, &format!("POST {queue}/get"), &request);
     }
     let stats = |path: &str| server.get(path).1["message_stats"].clone();
     let work = json!({"publish": 1, "get": 2, "redeliver": 1, "get_empty": 1, "dead_letter": 1});

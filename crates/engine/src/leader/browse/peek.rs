@@ -103,7 +103,7 @@ impl Peeking {
         let bytes = self.scan.read(cx, queue, found);
         let content = bytes.as_ref().map(|it| Content::new(flags.form(), it));
         let matches = |it| filter.matches_content(queues, index, it);
-        if !content.map_or(!filter.needs_content(), matches) {
+        if !content.map_or_else(|| !filter.needs_content(), matches) {
             return None;
         }
         let (key, message) = (queue.keys.at(found.lane), &found.message);

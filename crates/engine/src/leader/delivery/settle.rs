@@ -6,6 +6,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::causes::Causes;
 use crate::leader::dead_letter::death::Reason;
+use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::leader::script::hooks::Failing;
 use crate::leader::script::replies::{PendingItem, ReplyBuilder};
@@ -149,16 +150,8 @@ impl Engine {
             return Err(error);
         }
         let queue = self.state.queues.at_mut(index);
-        let Some(lease) = queue.lease_for(item) else {
-            return Err(SettleError::MessageNotFound);
-        };
-        let entry = queue.entries.at(lease.slot);
+        let lease = settled_lease(queue, item).ok_or(SettleError::MessageNotFound)?;
         let position = queue.logged_position(lease.slot);
-        let lease_of = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
-        let named = item.settlement.of_lease();
-        if named.is_some_and(|named| named != lease_of) {
-            return Err(SettleError::MessageNotFound);
-        }
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
                 if let Settlement::Oversized { frame_limit, .. } = item.settlement {
@@ -192,15 +185,12 @@ impl Engine {
                 retry_after_ms,
             } => {
                 let delay_ms = retry_after_ms.or_else(|| lease.reclaim.then_some(0));
-                match self.fail(index, lease.slot, Retry { now, delay_ms }) {
-                    Some(due) => {
-                        scratch.failed.push(position, due);
-                        scratch.any_requeued = true;
-                    }
-                    None => {
-                        let reason = DeadLetterReason::MaxAttempts;
-                        self.set_dead(index, lease.slot, reason, error.of(data), scratch);
-                    }
+                if let Some(due) = self.fail(index, lease.slot, Retry { now, delay_ms }) {
+                    scratch.failed.push(position, due);
+                    scratch.any_requeued = true;
+                } else {
+                    let reason = DeadLetterReason::MaxAttempts;
+                    self.set_dead(index, lease.slot, reason, error.of(data), scratch);
                 }
             }
             Settlement::Reject => {
@@ -391,4 +381,14 @@ impl Engine {
             self.trim_after_requeue(cx, index);
         }
     }
+}
+
+/// The lease that `item` settles. A settlement that names a delivery does not match a later one.
+#[inline]
+fn settled_lease(queue: &Queue, item: &SettleItem) -> Option<Lease> {
+    let lease = queue.lease_for(item)?;
+    let entry = queue.entries.at(lease.slot);
+    let current = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
+    let named = item.settlement.of_lease();
+    named.is_none_or(|it| it == current).then_some(lease)
 }

@@ -113,7 +113,7 @@ fn the_matching_policy_of_highest_priority_applies() {
             .map(|name| {
                 b.applied(name)
                     .policy
-                    .map_or("-".to_owned(), |it| it.to_string())
+                    .map_or_else(|| "-".to_owned(), |it| it.to_string())
             })
             .join(" ")
     };

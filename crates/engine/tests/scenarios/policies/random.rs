@@ -58,7 +58,8 @@ proptest! {
             match step {
                 0..=2 => {
                     let some = (sent..sent + a % 30).map(|n| {
-                        let message = job(&format!("{n:04}")).header("tenant", &(n % 3).to_string());
+                        let tenant = (n % 3).to_string();
+let message = job(&format!("{n:04}")).header("tenant", &tenant);
                         message.delay(if mask % 7 == n % 7 { 300 } else { 0 })
                     });
                     b.publish(&some.collect::<Vec<_>>());
