@@ -58,6 +58,8 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         Severity::Critical => 0,
         Severity::Warning => 1,
         Severity::Ok => 2,
+        // Messages in flight are normal, and do not explain why others wait.
+        Severity::Info if it.code == "in_flight" => 4,
         Severity::Info | Severity::Other(_) => 3,
     });
     findings

@@ -45,6 +45,22 @@ fn delays_and_throttles_say_when_they_end() {
 }
 
 #[test]
+fn the_cause_of_waiting_precedes_messages_in_flight() {
+    let broker = Broker::start();
+    broker.ok("queue create q --visibility-timeout 1h");
+    broker.ok("send q a b");
+    // The peek holds its one message while it waits for more.
+    let mut worker = broker.command("consume q --wait 1h --throttle crm=1/1h");
+    let mut worker = worker.stdout(std::process::Stdio::null()).spawn().unwrap();
+    finding(&broker, "q", "in_flight", &[]);
+    finding(&broker, "q", "throttled", &[]);
+    let findings = broker.json("queue explain q")["findings"].take();
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+    assert_eq!(findings[0]["code"], "throttled");
+}
+
+#[test]
 fn a_length_limit_is_reported_once_it_is_reached() {
     let broker = Broker::start();
     let mut peer = peer(&broker);
