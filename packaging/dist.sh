@@ -35,6 +35,7 @@ install_shared() {
     write "$prefix/lib/sysusers.d/tanda.conf" <tanda.sysusers
     mkdir -p "$prefix/share/doc/tanda"
     cp -r --no-preserve=mode ../{README,ARCHITECTURE,CHANGELOG}.md ../docs "$prefix/share/doc/tanda"
+    install -D -m 644 -t "$prefix/share/doc/tanda/packaging/monitoring" monitoring/{alerts.yml,dashboard.json}
 }
 
 install_configuration() {
