@@ -13,11 +13,15 @@ use crate::{
 pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {
     let all = sockets::configured(config).into_iter().flatten();
     let enabled: Vec<_> = all.filter_map(|(name, addr)| Some((name, addr?))).collect();
-    for &(door, addr) in &enabled {
+    for &(name, addr) in &enabled {
         if let Err(source) = TcpListener::bind(addr)
             && !(is_running && source.kind() == io::ErrorKind::AddrInUse)
         {
-            let error = StartError::Bind { door, addr, source };
+            let error = StartError::Bind {
+                door: name,
+                addr,
+                source,
+            };
             report.add(Level::Error, "listeners", error);
         }
     }
