@@ -109,6 +109,11 @@ impl Scheduler {
             {
                 if lane == Lane::Quick {
                     state.running.insert(work.version(), now);
+                    // Jobs that arrived before this turn began did not wake the slow thread.
+                    if !state.quick.is_empty() && !state.watching {
+                        state.watching = true;
+                        self.slow.notify_one();
+                    }
                 }
                 return Next::Work(work);
             }
