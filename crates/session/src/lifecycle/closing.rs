@@ -65,9 +65,11 @@ impl Closing {
             Event::Admin { token, .. } | Event::StorageFailed { token } => *token,
             Event::Queue(token, QueueEvent::Delivery(batch)) => {
                 // Otherwise a no-ack consumer would empty its queue while nothing is sent.
-                let unsubscribe = SubRequest::Unsubscribe(Held::Requeue);
-                let request = Request::Sub(link.sub_id(*token), unsubscribe);
-                link.requests.push(request);
+                if link.is_connected {
+                    let unsubscribe = SubRequest::Unsubscribe(Held::Requeue);
+                    let request = Request::Sub(link.sub_id(*token), unsubscribe);
+                    link.requests.push(request);
+                }
                 link.outbound.count_drained(batch.budget_bytes());
                 return;
             }

@@ -61,7 +61,7 @@ pub(crate) struct Link<P: Protocol> {
     /// Pending audit events.
     pub(super) audit: Vec<AuditEvent>,
     /// The connection is, or is about to be, registered with the engine.
-    is_connected: bool,
+    pub(super) is_connected: bool,
     /// The peer declared exclusive queues, which must be deleted on close.
     pub(crate) has_exclusive_queues: bool,
 }
