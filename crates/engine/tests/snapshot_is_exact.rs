@@ -9,11 +9,11 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
-    EngineConfig, Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessageStatus,
-    MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
-    QueueRequest, QueueSpec, Rebalancing, Reclassify, ReplyTo, Request, ScriptJob, SegmentUse,
-    Settlement, Span, SubId, SubRequest, SubscribeSpec, SurvivorCursor, ThrottleLimit,
-    ThrottleSpec, VhostId,
+    EngineConfig, Event, Journal, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId,
+    MessageStatus, MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult,
+    QueueChanges, QueueEvent, QueueRequest, QueueSpec, Rebalancing, Reclassify, ReplyTo, Request,
+    ScriptJob, SegmentUse, Settlement, Span, SubId, SubRequest, SubscribeSpec, SurvivorCursor,
+    ThrottleLimit, ThrottleSpec, VhostId,
 };
 
 struct Random(SplitMix64);
@@ -633,8 +633,9 @@ impl World {
             self.charged += u32::from(charges.0.iter().any(is_active));
         }
         let (mut expected, mut found) = charges;
-        expected.extend(observe(&mut whole, &ids, (fast, &self.origins)));
-        found.extend(observe(&mut quick, &ids, (fast, &self.origins)));
+        let of = (fast, &self.origins, self.h.journal.end());
+        expected.extend(observe(&mut whole, &ids, of));
+        found.extend(observe(&mut quick, &ids, of));
         let differs = expected.iter().zip(&found).position(|(a, b)| a != b);
         if let Some(at) = differs {
             let around = |seen: &[String]| seen[at..seen.len().min(at + 4)].join("\n");
@@ -651,8 +652,9 @@ impl World {
     }
 }
 
-/// The fast queue, if any, and the original positions of relocated contents.
-type Of<'a> = (Option<&'a str>, &'a BTreeMap<Lsn, Lsn>);
+/// The fast queue, if any, the original positions of relocated contents, and the end of the log
+/// that both restarts read.
+type Of<'a> = (Option<&'a str>, &'a BTreeMap<Lsn, Lsn>, Lsn);
 
 /// The throttle counters.
 fn observe_throttles(h: &mut Harness) -> Vec<String> {
@@ -777,7 +779,7 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
     seen
 }
 
-fn drain(h: &mut Harness, names: &[String], (fast, places): Of<'_>, seen: &mut Vec<String>) {
+fn drain(h: &mut Harness, names: &[String], (fast, places, end): Of<'_>, seen: &mut Vec<String>) {
     for name in names {
         h.subscribe(CONN, name, None);
     }
@@ -793,6 +795,12 @@ fn drain(h: &mut Harness, names: &[String], (fast, places): Of<'_>, seen: &mut V
                 let is_fast = fast.is_some_and(|fast| batch.queue.starts_with(fast));
                 let deliveries = (!is_fast).then_some(item.deliveries);
                 let at = places.get(&item.at).copied().unwrap_or(item.at);
+                // A dead letter from after the restart has a new position in each log.
+                let mut content = Vec::new();
+                if at >= end {
+                    assert!(h.journal.read_content(at, item.len, &mut content).is_read());
+                }
+                let at = (at.min(end), content);
                 let line = format!(
                     "{step} {:?} {} {:?} {} {deliveries:?} {} {}",
                     item.id, item.len, at, item.attempts, item.redrives, item.weight

@@ -46,7 +46,7 @@ impl Fixture {
         broker
     }
 
-    /// Everything that the fixture's build exported is still exported; entries may have gained fields.
+    /// The fixture's definitions are still exported; entries may have gained fields.
     fn assert_definitions(&self, broker: &Broker) {
         let before = fs::read(self.0.join("definitions.json")).unwrap();
         let before: Value = serde_json::from_slice(&before).unwrap();
