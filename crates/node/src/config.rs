@@ -5,7 +5,7 @@ use tanda_engine::EngineConfig;
 /// The settings of one node.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// Engine settings. `segment_shift` is overridden by the log's segment size.
+    /// Engine settings. The node overrides `segment_shift` and `memory_limit_bytes`.
     pub engine: EngineConfig,
     /// Log settings.
     pub log: tanda_wal::Config,

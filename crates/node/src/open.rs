@@ -144,6 +144,7 @@ impl<D: Disk> Node<D> {
         let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
         let mut engine_config = config.engine;
         engine_config.segment_shift = config.log.segment_bytes.trailing_zeros();
+        engine_config.memory_limit_bytes = config.memory_limit_bytes;
         let page_bytes = tanda_engine::page_bytes(engine_config.page_messages);
         let log_id = config.log.log_id;
         let mut replica = Replica::new(engine_config);

@@ -28,6 +28,8 @@ pub struct EngineConfig {
     /// Ready messages in memory per queue above which each fairness key keeps only one page, so
     /// that memory does not grow as keys × `lane_hot`.
     pub queue_hot: u64,
+    /// The node's `memory.limit`, from which the engine derives its budgets; 0 = no limit.
+    pub memory_limit_bytes: u64,
     /// Messages per slice of a long operation such as a purge. A slice blocks all other requests.
     pub slice_messages: u32,
     /// Seeds hash tables and message ids.
@@ -46,6 +48,7 @@ impl Default for EngineConfig {
             lane_hot: 8192,
             throttled_hot: 1 << 20,
             queue_hot: 4 << 20,
+            memory_limit_bytes: 0,
             slice_messages: 1024,
             seed: [1, 2, 3, 4],
         }
