@@ -60,6 +60,7 @@ pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
 pub use api::kv::{KeyScan, KvOp, KvRequest};
+pub use api::limit::Limit;
 pub use api::manage;
 pub use api::meter::{Meter, Reading};
 pub use api::output::{
@@ -69,7 +70,7 @@ pub use api::parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
 pub use api::parameter::{ParameterKey, VhostMetadata};
 pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
 pub use api::publish::{
-    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, ScriptErrors,
+    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, Reasons,
 };
 pub use api::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,

@@ -297,6 +297,7 @@ impl World {
             Event::Queue(..)
             | Event::Kv { .. }
             | Event::Watch(..)
+            | Event::Blocked(_)
             | Event::StorageFailed { .. } => None,
         });
         match stats.next() {

@@ -207,11 +207,14 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
             QueueEvent::Committed(..)
             | QueueEvent::Published(_)
             | QueueEvent::Settled(_)
-            | QueueEvent::ScriptErrors(_)
+            | QueueEvent::Reasons(_)
             | QueueEvent::SubscribeFailed(_) => false,
         },
         Event::Watch(..) => true,
-        Event::Admin { .. } | Event::Kv { .. } | Event::StorageFailed { .. } => false,
+        Event::Admin { .. }
+        | Event::Kv { .. }
+        | Event::Blocked(_)
+        | Event::StorageFailed { .. } => false,
     }
 }
 
@@ -254,11 +257,12 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Subscribed(_)
-            | QueueEvent::ScriptErrors(_)
+            | QueueEvent::Reasons(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::SubscriptionEnded(_),
         )
         | Event::Watch(..)
+        | Event::Blocked(_)
         | Event::Admin { .. }
         | Event::StorageFailed { .. } => None,
     }
@@ -283,10 +287,9 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
         | Event::StorageFailed { token } => *token,
         Event::Queue(
             _,
-            QueueEvent::Delivery(_)
-            | QueueEvent::ScriptErrors(_)
-            | QueueEvent::SubscriptionEnded(_),
+            QueueEvent::Delivery(_) | QueueEvent::Reasons(_) | QueueEvent::SubscriptionEnded(_),
         )
+        | Event::Blocked(_)
         | Event::Watch(_, WatchEvent::Message(_) | WatchEvent::Ended) => return None,
     };
     Some((conn, Event::StorageFailed { token }))
@@ -297,7 +300,7 @@ fn event_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Queue(_, event) => match event {
             QueueEvent::Published(results) => size_of_val(results.as_slice()),
-            QueueEvent::ScriptErrors(errors) => errors.memory_bytes(),
+            QueueEvent::Reasons(reasons) => reasons.memory_bytes(),
             QueueEvent::Settled(results) => size_of_val(results.as_slice()),
             QueueEvent::Committed(published, settled) => {
                 size_of_val(published.as_slice()) + size_of_val(settled.as_slice())
@@ -319,6 +322,7 @@ fn event_bytes(event: &Event) -> usize {
             message.budget_bytes().try_into().unwrap_or(0)
         }
         Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
+        | Event::Blocked(_)
         | Event::StorageFailed { .. } => 0,
     };
     size_of::<Waiting>() + held

@@ -169,6 +169,6 @@ const fn token_of(event: &Event) -> Option<u32> {
         Event::Admin { token, .. } | Event::Kv { token, .. } | Event::StorageFailed { token } => {
             Some(*token)
         }
-        Event::Queue(..) | Event::Watch(..) => None,
+        Event::Queue(..) | Event::Watch(..) | Event::Blocked(_) => None,
     }
 }

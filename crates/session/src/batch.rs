@@ -1,7 +1,7 @@
 //! Collects the messages of one read into one publish request.
 
 use bytes::Bytes;
-use tanda_engine::{PublishBatch, PublishItem, Span, VhostId};
+use tanda_engine::{ConnId, PublishBatch, PublishItem, Span, VhostId};
 
 use crate::envelope::Envelope;
 
@@ -83,7 +83,11 @@ impl<K: Copy + PartialEq> Batch<K> {
 
 impl<K> Batch<K> {
     /// Splits the batch into the state to keep and the request to send.
-    pub(crate) fn into_request(self, vhost: VhostId) -> (Published<K>, PublishBatch) {
+    pub(crate) fn into_request(
+        self,
+        vhost: VhostId,
+        blockable: Option<ConnId>,
+    ) -> (Published<K>, PublishBatch) {
         let data = Bytes::from(self.data);
         let published = Published {
             data: data.clone(),
@@ -96,6 +100,7 @@ impl<K> Batch<K> {
             routes: Vec::new(),
             extra_keys: self.extra_keys,
             confirm: self.confirm,
+            blockable,
         };
         (published, request)
     }

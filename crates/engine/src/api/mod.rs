@@ -13,6 +13,7 @@ pub(crate) mod dead_letter_cause;
 pub(crate) mod explanation;
 pub(crate) mod ids;
 pub(crate) mod kv;
+pub(crate) mod limit;
 pub mod manage;
 pub(crate) mod meter;
 pub(crate) mod output;

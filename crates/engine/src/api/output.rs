@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::settle::holder_of;
 use crate::{
     AdminReply, ConnId, Content, Form, GetError, Got, KvError, KvReply, Lsn, MessageId, Millis,
-    PublishResult, QueueId, ScriptErrors, SettleResult, Span, SubscribeError, TopologyError,
-    VhostId, WatchedMessage,
+    PublishResult, QueueId, Reasons, SettleResult, Span, SubscribeError, TopologyError, VhostId,
+    WatchedMessage,
 };
 
 /// An effect. It may be released only when the log is durable up to `after`.
@@ -22,8 +22,8 @@ pub struct Output {
     pub event: Event,
 }
 
-/// An event for a session, grouped by family so that code can skip a family as a whole. Each has
-/// the token that the session chose for the request, subscription or watch.
+/// An event for a session, grouped by family so that code can skip a family as a whole. A token
+/// is the one that the session chose for the request, subscription or watch.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// An event about queued messages or a subscription.
@@ -46,6 +46,8 @@ pub enum Event {
         /// The reply.
         reply: Box<AdminReply>,
     },
+    /// The connection must stop publishing, for this reason, or may publish again (`None`).
+    Blocked(Option<String>),
     /// The log failed, so nothing more can be confirmed. The outcome of the token's request, if
     /// any, is unknown.
     StorageFailed {
@@ -60,9 +62,8 @@ pub enum Event {
 pub enum QueueEvent {
     /// Reply to `Publish`.
     Published(Vec<PublishResult>),
-    /// Precedes a `Published` that has [`crate::PublishError::ScriptFailed`] results, unless the
-    /// messages came over Fila, whose results have no text.
-    ScriptErrors(ScriptErrors),
+    /// Precedes a `Published` or `Committed` whose rejected messages have a text.
+    Reasons(Reasons),
     /// Reply to `Settle`.
     Settled(Vec<SettleResult>),
     /// Reply to `Transaction`. If any result is an error, nothing took effect.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Form, MessageId, QueueId, Span, VhostId};
+use crate::{ConnId, Form, Limit, MessageId, QueueId, Span, VhostId};
 
 /// Messages that arrived together and share one reply. All spans point into `data`.
 #[derive(Clone, Debug)]
@@ -19,6 +19,8 @@ pub struct PublishBatch {
     pub extra_keys: Vec<Span>,
     /// Whether the reply must wait until the messages are durable.
     pub confirm: bool,
+    /// The sender, if its protocol can pause it with [`crate::Event::Blocked`].
+    pub blockable: Option<ConnId>,
 }
 
 impl Default for PublishBatch {
@@ -30,6 +32,7 @@ impl Default for PublishBatch {
             routes: Vec::new(),
             extra_keys: Vec::new(),
             confirm: true,
+            blockable: None,
         }
     }
 }
@@ -117,34 +120,64 @@ pub enum PublishResult {
     Refused(PublishError),
 }
 
-/// The errors of `on_enqueue` for the first rejected messages of a batch.
+/// The texts for the rejected messages of a batch, where a [`PublishError`] does not say enough.
 #[derive(Clone, Debug, Default)]
-pub struct ScriptErrors(Vec<(u32, String)>);
+pub struct Reasons {
+    /// The errors of `on_enqueue`, by item.
+    scripts: Vec<(u32, String)>,
+    limits: Vec<(Limit, String)>,
+}
 
-impl ScriptErrors {
+impl Reasons {
+    /// The most texts of each kind.
     const COUNT_MAX: usize = 16;
 
     /// `text`, followed by the script's error for the item at index `item`, if it is known.
     #[must_use]
     pub fn append_to(&self, text: &str, item: usize) -> String {
-        let found = self.0.iter().find(|(at, _)| *at as usize == item);
+        let found = self.scripts.iter().find(|(at, _)| *at as usize == item);
         found.map_or_else(|| text.to_owned(), |(_, error)| format!("{text}: {error}"))
+    }
+
+    /// The text for [`PublishError::Limited`].
+    #[must_use]
+    pub fn of_limit(&self, limit: Limit) -> &str {
+        let found = self.limits.iter().find(|(it, _)| *it == limit);
+        found.map_or("a limit is reached: try again later", |(_, text)| text)
+    }
+
+    /// Adds the text of a limit, unless it is known.
+    pub fn add_limit(&mut self, limit: Limit, text: impl FnOnce() -> String) {
+        if self.limits.len() < Self::COUNT_MAX && self.limits.iter().all(|(it, _)| *it != limit) {
+            self.limits.push((limit, text()));
+        }
+    }
+
+    /// Adds the limits of another part of the same batch.
+    pub fn add_limits_of(&mut self, other: Self) {
+        for (limit, text) in other.limits {
+            self.add_limit(limit, || text);
+        }
     }
 
     /// Approximate memory usage.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        self.0.iter().map(|(_, error)| error.len()).sum()
+        let scripts = self.scripts.iter().map(|(_, text)| text.len());
+        let limits = self.limits.iter().map(|(_, text)| text.len());
+        scripts.chain(limits).sum()
     }
 
-    pub(crate) fn push(&mut self, item: u32, error: String) {
-        if self.0.len() < Self::COUNT_MAX {
-            self.0.push((item, error));
+    /// Whether there is no text.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.scripts.is_empty() && self.limits.is_empty()
+    }
+
+    pub(crate) fn add_script_error(&mut self, item: u32, error: String) {
+        if self.scripts.len() < Self::COUNT_MAX {
+            self.scripts.push((item, error));
         }
-    }
-
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 }
 
@@ -180,6 +213,8 @@ pub enum PublishError {
     TooManyExchanges,
     /// Matching the message, or its transaction, against the bindings takes too many steps.
     RouteTooCostly,
+    /// A limit is reached: try again later. [`Reasons::of_limit`] has the text.
+    Limited(Limit),
     /// The disk is full or the log failed: try again later.
     Storage,
 }

@@ -40,6 +40,7 @@ use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
 use self::policy::Policies;
+use self::publish::blocked::Blocked;
 use self::publish::message_ids::MessageIds;
 use self::publish::store::StoreScratch;
 use self::queue::Queue;
@@ -69,6 +70,7 @@ pub struct Engine {
     // The rest is leader state.
     agenda: Agenda,
     consumers: Consumers,
+    blocked: Blocked,
     watches: Watches,
     monitor: Monitor,
     throttles: Throttles,

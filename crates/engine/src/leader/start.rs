@@ -45,6 +45,7 @@ impl Engine {
             storage: replica.storage,
             agenda: Agenda::default(),
             consumers: Consumers::new(&replica.config.hasher()),
+            blocked: Default::default(),
             watches: Watches::new(replica.config.hasher()),
             throttles: replica.throttles.finish(now, end),
             scripts: Scripts::default(),

@@ -68,7 +68,7 @@ fn name(released: (ConnId, Event)) -> String {
     let (conn, event) = released;
     let what = match event {
         Event::Queue(token, QueueEvent::Published(_)) => format!("published {token}"),
-        Event::Queue(token, QueueEvent::ScriptErrors(_)) => format!("script errors {token}"),
+        Event::Queue(token, QueueEvent::Reasons(_)) => format!("reasons {token}"),
         Event::Queue(token, QueueEvent::Settled(_)) => format!("settled {token}"),
         Event::Queue(token, QueueEvent::Subscribed(_)) => format!("subscribed {token}"),
         Event::Queue(token, QueueEvent::SubscribeFailed(_)) => format!("refused {token}"),
@@ -83,6 +83,7 @@ fn name(released: (ConnId, Event)) -> String {
         Event::Watch(token, WatchEvent::Started(_)) => format!("watching {token}"),
         Event::Watch(token, WatchEvent::Message(_)) => format!("watched {token}"),
         Event::Watch(token, WatchEvent::Ended) => format!("watch ended {token}"),
+        Event::Blocked(reason) => format!("blocked {reason:?}"),
         Event::StorageFailed { token } => format!("failed {token}"),
     };
     format!("{} {what}", conn.0)

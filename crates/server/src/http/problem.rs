@@ -86,6 +86,16 @@ impl Problem {
         )
     }
 
+    /// A limit refused a request that may succeed later.
+    pub(super) fn limited(cause: &str) -> Self {
+        Self::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "limit_reached",
+            cause,
+            "try again later, or raise the limit",
+        )
+    }
+
     pub(super) fn stopped() -> Self {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use tanda_engine::{
-    ConnId, Event, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, ReplyTo,
-    Request, SettleBatch, SettleItem, SettleResult,
+    ConnId, Event, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, Reasons,
+    ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
 };
 
 /// The connection ID for pieces, which no real connection has.
@@ -42,6 +42,7 @@ struct PendingReply {
     /// One per piece; `None` until its reply arrives.
     parts: Vec<Option<Part>>,
     answered: usize,
+    reasons: Reasons,
     /// Whether the last piece has been cut.
     is_complete: bool,
 }
@@ -77,6 +78,7 @@ impl Pieces {
             reply,
             parts: Vec::new(),
             answered: 0,
+            reasons: Reasons::default(),
             is_complete: false,
         };
         self.owed.insert(owed, answer);
@@ -108,24 +110,33 @@ impl Pieces {
         }
         for (conn, event) in std::mem::take(released) {
             if conn == PIECES {
-                released.extend(self.on_answer(event));
+                released.extend(
+                    self.on_answer(event)
+                        .into_iter()
+                        .flat_map(PendingReply::events),
+                );
             } else {
                 released.push((conn, event));
             }
         }
     }
 
-    fn on_answer(&mut self, event: Event) -> Option<(ConnId, Event)> {
+    /// Returns the reply that this event completes.
+    fn on_answer(&mut self, event: Event) -> Option<PendingReply> {
         let (token, part) = match event {
             Event::Queue(token, QueueEvent::Published(results)) => {
                 (token, Part::Published(results))
             }
             Event::Queue(token, QueueEvent::Settled(results)) => (token, Part::Settled(results)),
             Event::StorageFailed { token } => (token, Part::Failed),
+            Event::Queue(token, QueueEvent::Reasons(reasons)) => {
+                let owed = self.owed.get_mut(&self.out.get(&token)?.0)?;
+                owed.reasons.add_limits_of(reasons);
+                return None;
+            }
             Event::Queue(
                 _,
                 QueueEvent::Subscribed(_)
-                | QueueEvent::ScriptErrors(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_)
@@ -134,6 +145,7 @@ impl Pieces {
             )
             | Event::Kv { .. }
             | Event::Watch(..)
+            | Event::Blocked(_)
             | Event::Admin { .. } => return None,
         };
         let (id, index) = self.out.remove(&token)?;
@@ -143,8 +155,7 @@ impl Pieces {
         if !owed.is_complete || owed.answered < owed.parts.len() {
             return None;
         }
-        let owed = self.owed.remove(&id)?;
-        Some((owed.reply.conn, owed.answer()))
+        self.owed.remove(&id)
     }
 }
 
@@ -196,6 +207,14 @@ impl Split {
 }
 
 impl PendingReply {
+    fn events(mut self) -> impl Iterator<Item = (ConnId, Event)> {
+        let ReplyTo { conn, token } = self.reply;
+        let reasons = Some(std::mem::take(&mut self.reasons)).filter(|it| !it.is_empty());
+        let reasons = reasons.map(|it| Event::Queue(token, QueueEvent::Reasons(it)));
+        let events = reasons.into_iter().chain([self.answer()]);
+        events.map(move |event| (conn, event))
+    }
+
     /// Combines the parts. A log failure in any part fails the whole batch, since the outcome of
     /// the others is then equally unknown.
     fn answer(self) -> Event {

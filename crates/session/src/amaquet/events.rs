@@ -56,8 +56,8 @@ impl Link {
                     self.on_answer(token, entry, event);
                 }
             }
-            Event::Queue(token, QueueEvent::ScriptErrors(errors)) => {
-                self.script_errors.set(token, errors);
+            Event::Queue(token, QueueEvent::Reasons(errors)) => {
+                self.reasons.set(token, errors);
             }
             // Amaquet never sends the requests that cause these.
             Event::Queue(
@@ -67,7 +67,8 @@ impl Link {
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_),
-            ) => {}
+            )
+            | Event::Blocked(_) => {}
         }
         if self.active.is_empty() {
             self.return_granted_late();
@@ -88,11 +89,11 @@ impl Link {
                 self.reply_keys(&entry, token, vhost, spec, result);
             }
             (Call::Push(queue), Event::Queue(_, QueueEvent::Published(results))) => {
-                let errors = self.script_errors.take(token);
+                let errors = self.reasons.take(token);
                 self.reply_pushed(&entry, queue, &results, &errors);
             }
             (Call::Publish, Event::Queue(_, QueueEvent::Published(results))) => {
-                let errors = self.script_errors.take(token);
+                let errors = self.reasons.take(token);
                 self.reply_published(&entry, &results, &errors);
             }
             (Call::Pop(spec), Event::Queue(_, QueueEvent::Got(result))) => {
@@ -197,7 +198,7 @@ fn memory_bytes(event: &Event) -> usize {
             QueueEvent::Published(_)
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
-            | QueueEvent::ScriptErrors(_)
+            | QueueEvent::Reasons(_)
             | QueueEvent::Subscribed(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Delivery(_)
@@ -205,6 +206,7 @@ fn memory_bytes(event: &Event) -> usize {
         )
         | Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::Admin { .. }
+        | Event::Blocked(_)
         | Event::StorageFailed { .. } => 0,
     };
     size_of::<Event>().saturating_add(held)

@@ -20,8 +20,8 @@ use super::outbound::{Asked, Outbound};
 use super::subs::Subs;
 use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
+use crate::reasons::PendingReasons;
 use crate::requests::Requests;
-use crate::script_errors::PendingScriptErrors;
 
 const DEFAULT_VHOST: &str = "/";
 
@@ -48,7 +48,7 @@ pub(super) struct Link {
     pub(super) deferred_bytes: usize,
     /// List items and locks that were granted after the connection began to close, oldest first.
     pub(super) granted_late: Vec<Lot>,
-    pub(super) script_errors: PendingScriptErrors,
+    pub(super) reasons: PendingReasons,
     /// The connection is, or is about to be, registered with the engine.
     pub(super) is_connected: bool,
     /// The value of `is_connected` when the connection closed.

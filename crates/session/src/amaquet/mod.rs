@@ -85,8 +85,8 @@ use outbound::Outbound;
 
 use subs::Subs;
 
+use crate::reasons::PendingReasons;
 use crate::requests::Requests;
-use crate::script_errors::PendingScriptErrors;
 
 /// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
@@ -131,7 +131,7 @@ impl AmaquetSession {
             deferred: VecDeque::new(),
             deferred_bytes: 0,
             granted_late: Vec::new(),
-            script_errors: PendingScriptErrors::default(),
+            reasons: PendingReasons::default(),
             is_connected: false,
             was_connected: false,
         };

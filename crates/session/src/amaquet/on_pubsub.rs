@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueRequest, Request, ScriptErrors,
+    PublishTarget, QueueRequest, Reasons, Request,
 };
 use tanda_wire::amaquet::command::{PubsubChannels, PubsubPublish, TextFields};
 use tanda_wire::amaquet::envelope::Failure;
@@ -28,7 +28,7 @@ impl Link {
         if publish.payload.len() as u64 > self.config.limits.max_message_bytes {
             let too_large = PublishResult::Refused(PublishError::TooLarge);
             return self
-                .push_failure(too_large, &ScriptErrors::default(), 0)
+                .push_failure(too_large, &Reasons::default(), 0)
                 .map_or(Ok(()), Err);
         }
         let address = Address {
@@ -74,7 +74,7 @@ impl Link {
         &mut self,
         entry: &Entry,
         results: &[PublishResult],
-        errors: &ScriptErrors,
+        errors: &Reasons,
     ) {
         let asked = Asked::command(entry.request_id);
         let result = results.first().copied();

@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, PublishError,
-    PublishResult, QueueCounts, QueueNotFound, QueueRequest, RedriveError, Request, ScriptErrors,
+    PublishResult, QueueCounts, QueueNotFound, QueueRequest, Reasons, RedriveError, Request,
     SettleError, SettleResult, Take, TopologyCode, TopologyError,
 };
 use tanda_wire::amaquet::ErrorCode;
@@ -28,7 +28,7 @@ impl Link {
         entry: &Entry,
         queue: &str,
         results: &[PublishResult],
-        errors: &ScriptErrors,
+        errors: &Reasons,
     ) {
         let asked = Asked::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
@@ -68,7 +68,7 @@ impl Link {
     pub(super) fn push_failure(
         &self,
         result: PublishResult,
-        errors: &ScriptErrors,
+        errors: &Reasons,
         at: usize,
     ) -> Option<Failure> {
         let error = match result {
@@ -128,6 +128,7 @@ impl Link {
             PublishError::TooManyExchanges => {
                 return Some(self.overloaded("the exchange limit is reached"));
             }
+            PublishError::Limited(limit) => return Some(self.overloaded(errors.of_limit(limit))),
             PublishError::Storage => return Some(self.shortage_failure()),
         };
         Some(Failure::new(code, text.to_owned()))
@@ -187,7 +188,7 @@ impl Link {
             (Call::PushNothing(queue), AdminReply::Inspected(Ok(details))) => {
                 let refused = PublishResult::Refused(PublishError::ReservedQueueName);
                 let results = details.parent.is_some().then_some(refused);
-                let errors = &ScriptErrors::default();
+                let errors = &Reasons::default();
                 return self.reply_pushed(&entry, queue, results.as_slice(), errors);
             }
             (Call::SettleNothing(_), AdminReply::Inspected(Ok(_))) => {

@@ -8,11 +8,10 @@ use super::open::Open;
 impl Open {
     /// Notifies a publisher once when an alarm starts and once when it clears.
     pub(super) fn report_alarm(&mut self, link: &mut Link) {
-        match &link.alarm {
-            Some(reason) if self.is_publisher && !self.sent_blocked => {
+        match link.pause_reason() {
+            Some(text) if self.is_publisher && !self.sent_blocked => {
                 self.sent_blocked = true;
                 if link.protocol.capabilities.connection_blocked {
-                    let text = format!("low on {reason}");
                     let reason = ShortStr::clip(&text);
                     link.outbound.method(0, connection::Blocked { reason });
                 }

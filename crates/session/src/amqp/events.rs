@@ -43,8 +43,7 @@ impl Open {
             Event::Queue(token, QueueEvent::Got(result)) => {
                 return self.on_got(link, token, result);
             }
-            // `basic.nack` has no text.
-            Event::Queue(_, QueueEvent::ScriptErrors(_)) => {}
+            Event::Queue(token, QueueEvent::Reasons(reasons)) => self.reasons.set(token, reasons),
             Event::Queue(token, QueueEvent::Committed(published, settled)) => {
                 if let Some((number, call)) = self.answered(link, token)
                     && let Call::Commit {
@@ -55,11 +54,14 @@ impl Open {
                     let results = CommitResults {
                         stored: &published,
                         done: &settled,
+                        reasons: &self.reasons.take(token),
                     };
                     self.on_committed(link, number, &sent, held, results);
                 }
             }
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
+            // The lifecycle handles this.
+            Event::Blocked(_) => {}
             // These belong to Amaquet.
             Event::Kv { .. } | Event::Watch(..) => {}
         }

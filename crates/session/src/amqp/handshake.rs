@@ -230,7 +230,9 @@ impl HandshakeState<Amqp> for Handshake {
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
             }
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => return Turn::Continue,
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
+                return Turn::Continue;
+            }
         };
         if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
             return Turn::Continue;

@@ -16,6 +16,7 @@ use super::publish::{NO_BODY, NO_HEADER, unexpected};
 use super::repeat::Repeat;
 use super::sasl;
 use crate::pending::NO_ANSWER;
+use crate::reasons::PendingReasons;
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +63,7 @@ pub(crate) struct Open {
     pub(super) freed: Vec<(u32, u32)>,
     /// Consumer messages settled in the current read, per channel.
     pub(super) pool_freed: Vec<(u16, i64)>,
+    pub(super) reasons: PendingReasons,
     pub(super) is_publisher: bool,
     /// The peer was notified of the current alarm.
     pub(super) sent_blocked: bool,
@@ -293,7 +295,7 @@ impl Open {
     /// Whether the frame must wait: its channel is blocked, or it is a publish during an alarm.
     #[inline]
     pub(super) fn must_wait(&self, link: &Link, frame: &Frame<'_>) -> bool {
-        if link.alarm.is_some() && is_publish(frame) {
+        if link.is_paused() && is_publish(frame) {
             return true;
         }
         frame.channel != 0 && self.is_busy(frame.channel)

@@ -264,7 +264,7 @@ impl Open {
         }
         let batch = core::mem::take(&mut self.batch);
         self.repeat.expect(&batch);
-        let (published, batch) = batch.into_request(link.vhost);
+        let (published, batch) = batch.into_request(link.vhost, Some(link.conn));
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
         link.requests

@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_engine::{PublishError, PublishResult};
+use tanda_engine::{PublishError, PublishResult, Reasons};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
 use super::channel::{ChannelState, Mode, Published, Segment};
@@ -16,11 +16,12 @@ impl Open {
         let Some(Waiting::Publish(published)) = link.pending.remove(token) else {
             return;
         };
+        let reasons = self.reasons.take(token);
         let mut rest = results;
         for segment in &published.segments {
             let (mine, others) = rest.split_at_checked(segment.count).unwrap_or((rest, &[]));
             rest = others;
-            self.on_segment(link, &published, segment, mine);
+            self.on_segment(link, &published, segment, mine, &reasons);
         }
     }
 
@@ -31,6 +32,7 @@ impl Open {
         published: &Published,
         segment: &Segment,
         results: &[PublishResult],
+        reasons: &Reasons,
     ) {
         let (number, epoch) = segment.kind;
         let Some(channel) = self.channels.find(number) else {
@@ -50,7 +52,7 @@ impl Open {
             let envelope = published.envelopes(segment).nth(at)?;
             let is_confirmed = segment.first_tag.is_some();
             publish_fault(link, *error, &envelope)
-                .or_else(|| silent_fault(*error, is_confirmed, link.alarm.as_deref()))
+                .or_else(|| silent_fault(*error, is_confirmed, link.alarm.as_deref(), reasons))
         });
         if let Some(fault) = fault {
             return self.fail_channel(link, number, &fault.by(basic::Publish::ID));
@@ -103,10 +105,16 @@ impl Open {
 
 /// The channel error for a rejected message without confirms. An uninformed publisher would keep
 /// losing messages.
-fn silent_fault(error: PublishError, is_confirmed: bool, alarm: Option<&str>) -> Option<Fault> {
+fn silent_fault(
+    error: PublishError,
+    is_confirmed: bool,
+    alarm: Option<&str>,
+    reasons: &Reasons,
+) -> Option<Fault> {
     let reason = match error {
         _ if is_confirmed => return None,
         PublishError::Storage => &crate::shortage::cause(alarm),
+        PublishError::Limited(limit) => reasons.of_limit(limit),
         PublishError::Overloaded => "too many messages are waiting for its queue's script",
         PublishError::TooLarge => "with its keys it is too large for this many queues",
         PublishError::RouteTooCostly => crate::batch::ROUTE_TOO_COSTLY,
@@ -152,6 +160,7 @@ fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> O
         | PublishError::ScriptFailed
         | PublishError::ScriptTimedOut
         | PublishError::Overloaded
+        | PublishError::Limited(_)
         | PublishError::Storage => None,
     }
 }

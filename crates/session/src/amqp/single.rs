@@ -68,7 +68,7 @@ impl SingleMessage<'_> {
         channel.partial.mandatory = true;
         channel.partial.set_properties(found, properties_at);
         finish(&mut channel, &mut batch, 0, Some(1));
-        Ok(batch.into_request(vhost).1)
+        Ok(batch.into_request(vhost, None).1)
     }
 }
 

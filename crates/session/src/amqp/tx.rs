@@ -1,7 +1,8 @@
 //! `tx`: atomic publishes and settlements on a channel.
 
 use tanda_engine::{
-    PublishError, PublishResult, QueueRequest, Request, SettleBatch, SettleResult, Settlement,
+    PublishError, PublishResult, QueueRequest, Reasons, Request, SettleBatch, SettleResult,
+    Settlement,
 };
 use tanda_wire::amqp::{Arguments, tx};
 
@@ -30,6 +31,7 @@ impl Channel {
 /// The engine's results for the publishes and the settlements of a transaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CommitResults<'a> {
+    pub(super) reasons: &'a Reasons,
     pub(super) stored: &'a [PublishResult],
     pub(super) done: &'a [SettleResult],
 }
@@ -70,7 +72,7 @@ impl Open {
             confirm: true,
             ..batch
         };
-        let (published, publish) = batch.into_request(link.vhost);
+        let (published, publish) = batch.into_request(link.vhost, Some(link.conn));
         let items = settled.iter().map(|(_, message, it)| message.settled(*it));
         let settle = SettleBatch {
             vhost: link.vhost,
@@ -112,7 +114,11 @@ impl Open {
         settled: Vec<Settled>,
         results: CommitResults<'_>,
     ) {
-        let CommitResults { stored, done } = results;
+        let CommitResults {
+            stored,
+            done,
+            reasons,
+        } = results;
         let refused = stored.iter().find_map(|result| match result {
             PublishResult::Refused(error) => Some(*error),
             PublishResult::Stored(_)
@@ -121,7 +127,7 @@ impl Open {
             | PublishResult::Unroutable => None,
         });
         if let Some(error) = refused {
-            return self.on_commit_failed(link, number, settled, partial_commit(error));
+            return self.on_commit_failed(link, number, settled, partial_commit(error, reasons));
         }
         // As in RabbitMQ, a late ack of a message that was redelivered elsewhere does not fail the
         // commit.
@@ -156,7 +162,10 @@ impl Open {
     }
 }
 
-fn partial_commit(error: PublishError) -> Fault {
+fn partial_commit(error: PublishError, reasons: &Reasons) -> Fault {
+    if let PublishError::Limited(limit) = error {
+        return Fault::precondition(reasons.of_limit(limit));
+    }
     if error == PublishError::TooLarge {
         let text = "the transaction is too large for the queues it goes to: commit less at a time";
         return Fault::precondition(text);

@@ -20,7 +20,9 @@ pub(super) const fn publish(error: PublishError) -> ErrorCode {
         PublishError::TooLarge | PublishError::RouteTooCostly => ErrorCode::InvalidFrame,
         // The only code that tells a producer to retry. `Overloaded` is answered for the whole
         // batch.
-        PublishError::QueueFull | PublishError::Overloaded => ErrorCode::ChannelFull,
+        PublishError::QueueFull | PublishError::Overloaded | PublishError::Limited(_) => {
+            ErrorCode::ChannelFull
+        }
         PublishError::ScriptFailed => ErrorCode::ScriptError,
         PublishError::ScriptTimedOut => ErrorCode::ScriptTimeout,
         PublishError::Storage => ErrorCode::StorageError,

@@ -47,10 +47,11 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
         // Fila never sends the requests that cause these.
         Event::Queue(
             _,
-            QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::ScriptErrors(_),
+            QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::Reasons(_),
         )
         | Event::Kv { .. }
-        | Event::Watch(..) => {}
+        | Event::Watch(..)
+        | Event::Blocked(_) => {}
     }
 }
 

@@ -26,8 +26,8 @@ impl Open {
             Event::Queue(token, QueueEvent::Published(results)) => {
                 self.on_published(link, token, &results)
             }
-            Event::Queue(token, QueueEvent::ScriptErrors(errors)) => {
-                self.script_errors.set(token, errors);
+            Event::Queue(token, QueueEvent::Reasons(errors)) => {
+                self.reasons.set(token, errors);
             }
             Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
             Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
@@ -42,6 +42,8 @@ impl Open {
             // FireMQ has no transactions.
             Event::Queue(_, QueueEvent::Committed(..)) => {}
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
+            // The lifecycle handles this.
+            Event::Blocked(_) => {}
             // These belong to Amaquet.
             Event::Kv { .. } | Event::Watch(..) => {}
         }

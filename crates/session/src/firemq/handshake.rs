@@ -149,7 +149,9 @@ impl HandshakeState<Fire> for Handshake {
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
             }
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => return Turn::Continue,
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
+                return Turn::Continue;
+            }
         };
         let AdminReply::Vhost(vhost) = *reply else {
             return Turn::Continue;

@@ -13,7 +13,7 @@ use super::link::Link;
 use super::pending::Batch;
 use super::subscribe::Subs;
 use crate::permits::WritableExchange;
-use crate::script_errors::PendingScriptErrors;
+use crate::reasons::PendingReasons;
 use crate::unacked::Unacked;
 
 /// A frame's effect on the connection.
@@ -36,7 +36,7 @@ pub(crate) struct Open {
     /// Messages from the current read.
     pub(super) batch: Batch,
     pub(super) confirms: Confirms,
-    pub(super) script_errors: PendingScriptErrors,
+    pub(super) reasons: PendingReasons,
     /// Settlements from the current read.
     pub(super) settled: Vec<SettleItem>,
     /// Subscription messages settled in the current read.

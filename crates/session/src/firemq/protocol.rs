@@ -136,7 +136,7 @@ impl OpenState<Fire> for Open {
 
     /// Notifies the peer of each change, since it may start publishing at any time.
     fn on_alarm(&mut self, link: &mut Link) {
-        let pause = link.alarm.is_some();
+        let pause = link.is_paused();
         if self.is_paused != pause {
             self.is_paused = pause;
             link.outbound.frame(&Flow { pause });

@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_engine::{PublishError, PublishResult};
+use tanda_engine::{PublishError, PublishResult, Reasons};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::frame::{Framing, write_head};
 use tanda_wire::firemq::publish::Returned;
@@ -19,7 +19,7 @@ impl Open {
         let Some(Waiting::Publish(published)) = link.pending.remove(token) else {
             return;
         };
-        let errors = self.script_errors.take(token);
+        let reasons = self.reasons.take(token);
         let mut rest = results;
         for segment in &published.segments {
             let start = results.len() - rest.len();
@@ -33,9 +33,9 @@ impl Open {
                 Some(first) => {
                     let faults = published.envelopes(segment).zip(mine).enumerate();
                     let faults = faults.map(|(at, (envelope, result))| {
-                        let mut fault = refusal(link, &envelope, *result)?;
+                        let mut fault = refusal(link, &envelope, *result, &reasons)?;
                         if *result == PublishResult::Refused(PublishError::ScriptFailed) {
-                            fault.text = errors.append_to(&fault.text, start + at);
+                            fault.text = reasons.append_to(&fault.text, start + at);
                         }
                         Some(fault)
                     });
@@ -52,7 +52,7 @@ impl Open {
                         );
                     }
                 }
-                None => send_rejections(link, &published, segment, mine),
+                None => send_rejections(link, &published, segment, mine, &reasons),
             }
         }
         self.confirms.say(&mut link.outbound);
@@ -109,6 +109,7 @@ fn send_rejections(
     published: &Published,
     segment: &Segment,
     results: &[PublishResult],
+    reasons: &Reasons,
 ) {
     for (envelope, result) in published.envelopes(segment).zip(results) {
         let PublishResult::Refused(error) = *result else {
@@ -129,16 +130,22 @@ fn send_rejections(
             | PublishError::ExchangeInternal
             | PublishError::ExchangeNotTopic
             | PublishError::TooManyExchanges
+            | PublishError::Limited(_)
             | PublishError::Storage => false,
         };
-        if !is_silent && let Some(fault) = refusal(link, &envelope, *result) {
+        if !is_silent && let Some(fault) = refusal(link, &envelope, *result, reasons) {
             link.outbound.error(&fault);
         }
     }
 }
 
 /// The fault for a rejected message; `None` if it was accepted.
-fn refusal(link: &Link, envelope: &Envelope<'_>, result: PublishResult) -> Option<Fault> {
+fn refusal(
+    link: &Link,
+    envelope: &Envelope<'_>,
+    result: PublishResult,
+    reasons: &Reasons,
+) -> Option<Fault> {
     let PublishResult::Refused(error) = result else {
         return None;
     };
@@ -194,6 +201,7 @@ fn refusal(link: &Link, envelope: &Envelope<'_>, result: PublishResult) -> Optio
             ReplyCode::ResourceError,
             "too many messages are waiting for the queue's script".to_owned(),
         ),
+        PublishError::Limited(limit) => (ReplyCode::ResourceError, reasons.of_limit(limit).into()),
         PublishError::Storage => (
             ReplyCode::ResourceError,
             crate::shortage::cause(link.alarm.as_deref()),

@@ -78,14 +78,15 @@ impl Closing {
                 QueueEvent::Published(_)
                 | QueueEvent::Settled(_)
                 | QueueEvent::Subscribed(_)
-                | QueueEvent::ScriptErrors(_)
+                | QueueEvent::Reasons(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::SubscriptionEnded(_)
                 | QueueEvent::Committed(..)
                 | QueueEvent::Got(_),
             )
             | Event::Kv { .. }
-            | Event::Watch(..) => return,
+            | Event::Watch(..)
+            | Event::Blocked(_) => return,
         };
         if link
             .pending

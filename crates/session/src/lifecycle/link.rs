@@ -43,6 +43,8 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) now: Millis,
     /// The active resource alarm.
     pub(crate) alarm: Option<String>,
+    /// Why the engine has blocked this connection.
+    pub(super) blocked: Option<String>,
     pub(crate) pending: Pending<P::Waiting>,
     pub(crate) requests: Requests,
     pub(crate) outbound: P::Outbound,
@@ -81,6 +83,7 @@ impl<P: Protocol> Link<P> {
             limits,
             now,
             alarm: None,
+            blocked: None,
             pending: Pending::default(),
             requests: Requests::new(conn),
             outbound: P::Outbound::default(),
@@ -165,6 +168,17 @@ impl<P: Protocol> Link<P> {
     /// The deadline of a close that starts now.
     pub(super) fn close_deadline(&self) -> Millis {
         self.now.after_ms(self.limits.close_timeout_ms)
+    }
+
+    /// Whether publishes must wait.
+    pub(crate) const fn is_paused(&self) -> bool {
+        self.alarm.is_some() || self.blocked.is_some()
+    }
+
+    /// Why publishes must wait.
+    pub(crate) fn pause_reason(&self) -> Option<String> {
+        let alarm = self.alarm.as_ref().map(|it| format!("low on {it}"));
+        alarm.or_else(|| self.blocked.clone())
     }
 
     /// Whether another frame may be decoded.

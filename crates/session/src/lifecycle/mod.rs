@@ -81,6 +81,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_event(&mut self, now: Millis, event: Event) {
         self.tell(now);
+        if let Event::Blocked(reason) = event {
+            self.link.blocked = reason;
+            return self.on_pause_changed();
+        }
         match &mut self.state {
             State::Preamble | State::Gone => {}
             State::Handshake(handshake) => {
@@ -146,7 +150,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
                     && match self.stall {
                         Stall::None | Stall::Capacity => true,
                         Stall::Engine(blocker) => !open.is_blocked_by(blocker),
-                        Stall::Alarm => self.link.alarm.is_none(),
+                        Stall::Alarm => !self.link.is_paused(),
                     }
             }
             State::Gone => false,
@@ -284,14 +288,11 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_alarm(&mut self, now: Millis, reason: Option<&str>) {
         self.tell(now);
         self.link.alarm = reason.map(str::to_owned);
-        if let State::Open(open) = &mut self.state {
-            open.on_alarm(&mut self.link);
-        }
-        self.after_input();
+        self.on_pause_changed();
     }
 
     fn is_blocked(&self) -> bool {
-        self.state.is_open() && self.stall == Stall::Alarm && self.link.alarm.is_some()
+        self.state.is_open() && self.stall == Stall::Alarm && self.link.is_paused()
     }
 
     fn probe(&mut self) {
@@ -322,6 +323,13 @@ impl<P: Protocol> Lifecycle<P> {
 
     fn tell(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
+    }
+
+    fn on_pause_changed(&mut self) {
+        if let State::Open(open) = &mut self.state {
+            open.on_alarm(&mut self.link);
+        }
+        self.after_input();
     }
 
     /// Takes whole frames off the front of `input` while that is possible.

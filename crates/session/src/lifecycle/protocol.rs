@@ -115,7 +115,7 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
     /// Permissions have changed; what was found out by the old ones is asked again.
     fn forget_permissions(&mut self);
 
-    /// Called when the connection opens and whenever [`Link::alarm`] is set or cleared.
+    /// Called when the connection opens and whenever [`Link::is_paused`] may have changed.
     fn on_alarm(&mut self, link: &mut Link<P>);
 
     fn is_blocked_by(&self, blocker: P::Blocker) -> bool;
@@ -175,7 +175,7 @@ pub(crate) enum Stall<B> {
     None,
     /// The engine's response to an earlier request.
     Engine(B),
-    /// The end of an alarm.
+    /// The end of an alarm, or of the limit that blocks the connection.
     Alarm,
     /// Request or output capacity.
     Capacity,

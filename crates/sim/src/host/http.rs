@@ -49,7 +49,8 @@ impl Host {
             Event::StorageFailed { .. }
             | Event::Queue(..)
             | Event::Kv { .. }
-            | Event::Watch(..) => Some(Answer::Unknown),
+            | Event::Watch(..)
+            | Event::Blocked(_) => Some(Answer::Unknown),
         };
     }
 

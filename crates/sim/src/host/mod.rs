@@ -414,7 +414,7 @@ impl Host {
 const fn name_of(event: &Event) -> &'static str {
     match event {
         Event::Queue(_, QueueEvent::Published(_)) => "published",
-        Event::Queue(_, QueueEvent::ScriptErrors(_)) => "script errors",
+        Event::Queue(_, QueueEvent::Reasons(_)) => "reasons",
         Event::Queue(_, QueueEvent::Settled(_)) => "settled",
         Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
         Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "subscribe failed",
@@ -427,6 +427,7 @@ const fn name_of(event: &Event) -> &'static str {
         Event::Watch(_, WatchEvent::Message(_)) => "watched",
         Event::Watch(_, WatchEvent::Ended) => "watch ended",
         Event::Admin { .. } => "admin",
+        Event::Blocked(_) => "blocked",
         Event::StorageFailed { .. } => "storage failed",
     }
 }

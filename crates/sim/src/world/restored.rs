@@ -192,12 +192,13 @@ impl Drain<'_> {
                     | QueueEvent::Subscribed(_)
                     | QueueEvent::Committed(..)
                     | QueueEvent::Got(_)
-                    | QueueEvent::ScriptErrors(_)
+                    | QueueEvent::Reasons(_)
                     | QueueEvent::SubscribeFailed(_)
                     | QueueEvent::SubscriptionEnded(_),
                 )
                 | Event::Kv { .. }
                 | Event::Watch(..)
+                | Event::Blocked(_)
                 | Event::StorageFailed { .. } => {}
             }
         }

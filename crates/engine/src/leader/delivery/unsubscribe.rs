@@ -29,6 +29,7 @@ impl Engine {
 
     pub(crate) fn on_disconnect(&mut self, cx: &mut Cx<'_>, conn: ConnId) {
         self.state.keyspaces.forget_conn(conn);
+        self.blocked.on_disconnect(conn);
         self.watches.on_disconnect(&mut self.consumers, conn);
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;

@@ -1,7 +1,9 @@
 //! Handles publish requests.
 
+pub(crate) mod blocked;
 pub(crate) mod incoming;
 pub(crate) mod key_hash;
+pub(crate) mod limits;
 pub(crate) mod message_ids;
 pub(crate) mod routed;
 pub(crate) mod store;
@@ -101,6 +103,7 @@ impl Engine {
             };
             if matches!(result, PublishResult::Refused(_)) {
                 after = after.max(self.catalog_lsn);
+                self.add_reason(&mut answer.reasons, result);
             }
             results.push(result);
         }

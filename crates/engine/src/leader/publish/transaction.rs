@@ -14,13 +14,14 @@ use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::routing::LastRoute;
+use crate::leader::script::replies::emit_reasons;
 use crate::leader::watch::index::WatchMatch;
 use crate::record::POSITIONS_MAX;
 use crate::state::topology::budget::COPY_STEPS;
 use crate::{
     Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueEvent, ReplyTo, SettleBatch, SettleError, SettleItem,
-    SettleQueue, SettleResult, Settlement,
+    PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
+    SettleItem, SettleQueue, SettleResult, Settlement,
 };
 
 /// The result of valid messages in a transaction that failed for another reason.
@@ -71,7 +72,7 @@ impl Engine {
         };
         let settled = self.check_settlements(settle);
         let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
-        let (published, settled, after) = if is_refused {
+        let (published, settled, after): (Vec<_>, _, _) = if is_refused {
             let published = checked.into_iter().map(|result| match result {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
@@ -86,6 +87,11 @@ impl Engine {
             (published, settled, cx.journal.end())
         };
         let after = if publish.confirm { after } else { Lsn::ZERO };
+        let mut reasons = Reasons::default();
+        for result in &published {
+            self.add_reason(&mut reasons, *result);
+        }
+        emit_reasons(cx, reply, after, reasons);
         let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
     }

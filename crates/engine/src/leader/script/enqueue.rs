@@ -17,8 +17,8 @@ use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
 use crate::{
     CallContent, Classification, DeadLetterReason, Engine, EnqueueCall, Form, MessageId,
-    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure,
-    ScriptFault, ScriptJob, ScriptTask, Span,
+    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueId, Reasons,
+    ScriptFailure, ScriptFault, ScriptJob, ScriptTask, Span,
 };
 
 /// Memory overhead per waiting message.
@@ -192,9 +192,11 @@ impl Engine {
         self.dead_letter_unclassified(cx, index);
         let after = cx.journal.end();
         for (pending_item, result) in decided {
-            self.scripts
-                .deferred_replies
-                .decide_publish(cx, pending_item, result, after);
+            let mut reasons = Reasons::default();
+            self.add_reason(&mut reasons, result);
+            let replies = &mut self.scripts.deferred_replies;
+            replies.note_limits(pending_item, reasons);
+            replies.decide_publish(cx, pending_item, result, after);
         }
         self.touch(index);
     }

@@ -1,9 +1,7 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
 use crate::leader::Cx;
-use crate::{
-    Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, ScriptErrors, SettleResult,
-};
+use crate::{Event, Lsn, PublishError, PublishResult, QueueEvent, Reasons, ReplyTo, SettleResult};
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +23,7 @@ struct DeferredReply {
     reply: ReplyTo,
     results: Results,
     sent: Vec<Sent>,
-    script_errors: ScriptErrors,
+    reasons: Reasons,
     /// Undecided items.
     left: u32,
     after: Lsn,
@@ -47,6 +45,7 @@ pub(crate) struct ReplyBuilder {
     answer: Option<u32>,
     /// For the latest multi-queue message, the queues that stored it or passed it to a script.
     pub(crate) stored_in: u32,
+    pub(crate) reasons: Reasons,
     sent: Vec<Sent>,
 }
 
@@ -58,11 +57,12 @@ struct Sent {
 }
 
 impl ReplyBuilder {
-    pub(crate) const fn new(reply: ReplyTo) -> Self {
+    pub(crate) fn new(reply: ReplyTo) -> Self {
         Self {
             reply,
             answer: None,
             stored_in: 0,
+            reasons: Reasons::default(),
             sent: Vec::new(),
         }
     }
@@ -81,7 +81,7 @@ impl DeferredReplies {
                 reply: new.reply,
                 results: Results::Published(Vec::new()),
                 sent: Vec::new(),
-                script_errors: ScriptErrors::default(),
+                reasons: Reasons::default(),
                 left: 0,
                 after: Lsn::ZERO,
             };
@@ -160,16 +160,19 @@ impl DeferredReplies {
             reply,
             answer,
             sent,
+            reasons,
             ..
         } = new;
         let Some(answer) = answer else {
             let token = reply.token;
+            emit_reasons(cx, reply, after, reasons);
             let event = Event::Queue(token, QueueEvent::Published(results));
             return cx.emit(reply.conn, after, event);
         };
         if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
             it.results = Results::Published(results);
             it.sent = sent;
+            it.reasons = reasons;
             it.after = after;
         }
         self.emit_decided(cx, answer);
@@ -199,7 +202,14 @@ impl DeferredReplies {
     /// Keeps the script's error for the sender of a rejected item.
     pub(crate) fn note_script_error(&mut self, pending_item: PendingItem, error: String) {
         if let Some(it) = self.at_mut(pending_item) {
-            it.script_errors.push(pending_item.item, error);
+            it.reasons.add_script_error(pending_item.item, error);
+        }
+    }
+
+    /// Keeps the texts of the limits that refused a deferred item.
+    pub(crate) fn note_limits(&mut self, pending_item: PendingItem, reasons: Reasons) {
+        if let Some(it) = self.at_mut(pending_item) {
+            it.reasons.add_limits_of(reasons);
         }
     }
 
@@ -248,10 +258,7 @@ impl DeferredReplies {
             return;
         };
         let token = it.reply.token;
-        if !it.script_errors.is_empty() {
-            let event = Event::Queue(token, QueueEvent::ScriptErrors(it.script_errors));
-            cx.emit(it.reply.conn, it.after, event);
-        }
+        emit_reasons(cx, it.reply, it.after, it.reasons);
         let event = match it.results {
             Results::Published(mut results) => {
                 for Sent { item, receivers } in it.sent {
@@ -266,5 +273,13 @@ impl DeferredReplies {
             Results::Settled(results) => Event::Queue(token, QueueEvent::Settled(results)),
         };
         cx.emit(it.reply.conn, it.after, event);
+    }
+}
+
+/// Sends the texts, if there are any, that precede a reply.
+pub(crate) fn emit_reasons(cx: &mut Cx<'_>, reply: ReplyTo, after: Lsn, reasons: Reasons) {
+    if !reasons.is_empty() {
+        let event = Event::Queue(reply.token, QueueEvent::Reasons(reasons));
+        cx.emit(reply.conn, after, event);
     }
 }

@@ -48,7 +48,9 @@ impl Connection {
         match event.map_err(|_elapsed| AdminError::Stopped)? {
             Event::Queue(_, event) => Ok(event),
             Event::StorageFailed { .. } => Err(AdminError::StorageFailed),
-            Event::Admin { .. } | Event::Kv { .. } | Event::Watch(..) => Err(AdminError::Stopped),
+            Event::Admin { .. } | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
+                Err(AdminError::Stopped)
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use axum::{
 use tanda_api::routing::{Publish, Published};
 use tanda_engine::{
     ConnId, ConnLimits, ConnRequest, Event, PublishBatch, PublishError, PublishResult, QueueEvent,
-    QueueRequest, ReplyTo, Request,
+    QueueRequest, Reasons, ReplyTo, Request,
 };
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
@@ -77,10 +77,11 @@ async fn publish(
         MessageRefused::Forbidden(text) => scope.forbidden(text),
         MessageRefused::Invalid(text) => bad(text),
     })?;
-    let routed = match Connection::open(&state.shard).publish(batch).await? {
+    let (result, reasons) = Connection::open(&state.shard).publish(batch).await?;
+    let routed = match result {
         PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => true,
         PublishResult::Unroutable => false,
-        PublishResult::Refused(error) => return Err(publish_problem(error, &name)),
+        PublishResult::Refused(error) => return Err(publish_problem(error, &name, &reasons)),
     };
     scope.audit_success();
     Ok(Json(Published { routed }))
@@ -113,9 +114,10 @@ fn too_large() -> Problem {
     )
 }
 
-pub(super) fn publish_problem(error: PublishError, exchange: &str) -> Problem {
+pub(super) fn publish_problem(error: PublishError, exchange: &str, reasons: &Reasons) -> Problem {
     bad(match error {
         PublishError::Storage => return Problem::storage_full(),
+        PublishError::Limited(limit) => return Problem::limited(reasons.of_limit(limit)),
         PublishError::Overloaded => return Problem::busy(),
         PublishError::ExchangeNotFound | PublishError::QueueNotFound => {
             return no_exchange(exchange);
@@ -163,7 +165,7 @@ impl<'a> Connection<'a> {
     }
 
     /// Returns once the node has confirmed the message.
-    async fn publish(self, batch: PublishBatch) -> Result<PublishResult, Problem> {
+    async fn publish(self, batch: PublishBatch) -> Result<(PublishResult, Reasons), Problem> {
         let reply = ReplyTo {
             conn: self.id,
             token: 0,
@@ -173,18 +175,25 @@ impl<'a> Connection<'a> {
         if !requests.is_empty() {
             return Err(Problem::busy());
         }
-        let mut events = Vec::new();
-        while events.is_empty() {
+        let (mut events, mut reasons) = (Vec::new(), Reasons::default());
+        loop {
             let arrived = timeout(CONFIRM_TIMEOUT, self.mailbox.arrived()).await;
             arrived.ok().ok_or_else(unconfirmed)?;
             self.mailbox.take(&mut events);
-        }
-        match events.first() {
-            Some(Event::Queue(_, QueueEvent::Published(results))) => {
-                results.first().copied().ok_or_else(unconfirmed)
+            for event in events.drain(..) {
+                match event {
+                    Event::Queue(_, QueueEvent::Reasons(texts)) => reasons = texts,
+                    Event::Queue(_, QueueEvent::Published(results)) => {
+                        return Ok((*results.first().ok_or_else(unconfirmed)?, reasons));
+                    }
+                    Event::StorageFailed { .. } => return Err(Problem::storage_failed()),
+                    Event::Queue(..)
+                    | Event::Kv { .. }
+                    | Event::Watch(..)
+                    | Event::Admin { .. }
+                    | Event::Blocked(_) => return Err(unconfirmed()),
+                }
             }
-            Some(Event::StorageFailed { .. }) => Err(Problem::storage_failed()),
-            _ => Err(unconfirmed()),
         }
     }
 }

@@ -67,7 +67,7 @@ async fn test(
         .admin
         .ask(manage::routing::TestRoute { batch })
         .await?;
-    let mut trace = trace.map_err(|error| publish_problem(error, &name))?;
+    let mut trace = trace.map_err(|error| publish_problem(error, &name, &Default::default()))?;
     render(move || {
         trace.queues.sort_unstable();
         let mut truncated = false;
