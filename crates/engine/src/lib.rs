@@ -62,6 +62,7 @@ pub use api::ids::{
 pub use api::kv::{KeyScan, KvOp, KvRequest};
 pub use api::limit::Limit;
 pub use api::manage;
+pub use api::memory::{MemoryUser, QueueMemory, Restriction, Size};
 pub use api::meter::{Meter, Reading};
 pub use api::output::{
     DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,

@@ -237,6 +237,12 @@ impl Keyspaces {
         self.spaces.values().map(Keyspace::memory_bytes).sum()
     }
 
+    /// Approximate memory usage of one virtual host.
+    #[must_use]
+    pub fn memory_bytes_of(&self, vhost: VhostId) -> usize {
+        self.spaces.get(&vhost).map_or(0, Keyspace::memory_bytes)
+    }
+
     /// Number of keys in a virtual host, including expired ones not yet removed.
     #[must_use]
     pub fn count(&self, vhost: VhostId) -> usize {

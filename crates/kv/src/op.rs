@@ -445,6 +445,11 @@ pub enum KvError {
         /// The limit.
         max: u32,
     },
+    /// The virtual host uses too much memory; only commands that free space are accepted.
+    LowMemory {
+        /// Its use, and the limit.
+        problem: String,
+    },
     /// Disk or memory is full; only commands that free space are accepted.
     Storage,
 }

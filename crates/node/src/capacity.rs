@@ -1,5 +1,6 @@
 //! Whether the node has capacity for new messages, and the reason if it does not.
 
+use tanda_engine::{Millis, Restriction};
 use tanda_wal::{Disk, DiskError};
 
 use crate::Node;
@@ -42,6 +43,38 @@ impl<D: Disk> Node<D> {
     pub fn note_disk_low(&mut self, is_low: bool) {
         self.is_disk_low = is_low;
         self.snapshots.is_disk_short = is_low || self.storage_full();
+    }
+
+    /// See [`tanda_engine::Engine::restrictions`].
+    pub fn restrictions(&self) -> impl Iterator<Item = &Restriction> {
+        self.engine.restrictions()
+    }
+
+    /// See [`tanda_engine::Engine::restriction_changes`].
+    #[must_use]
+    pub const fn restriction_changes(&self) -> u64 {
+        self.engine.restriction_changes()
+    }
+
+    /// Tells the engine how much of the memory in use belongs to no virtual host.
+    pub(crate) fn update_restrictions(&mut self, used_bytes: u64) {
+        let known = self.engine.tenant_memory_bytes() + self.log.stats().cached_bytes as u64;
+        let caches = self.log.cache_bytes_max() as u64;
+        let shared = self
+            .memory
+            .shared_bytes(caches, used_bytes.saturating_sub(known));
+        let now = self.now;
+        self.with_engine(|engine, journal, out| {
+            engine.on_memory_measured(now, journal, shared, out)
+        });
+    }
+
+    /// When an idle node measures memory again, so that an alarm or a restriction can end.
+    pub(crate) fn memory_deadline(&self) -> Option<Millis> {
+        match self.restrictions().next() {
+            Some(_) => self.memory.next_idle_measurement(),
+            None => self.memory.next_deadline(),
+        }
     }
 
     pub(crate) fn note_room(&mut self) {

@@ -267,6 +267,7 @@ impl<D: Disk> Node<D> {
         if self.memory.is_full != was_full {
             self.note_refusal();
         }
+        self.update_restrictions(used);
     }
 
     /// Reports the memory used by the script host, which counts toward the node's limit.

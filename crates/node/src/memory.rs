@@ -13,6 +13,9 @@ const LOW_PERCENT: u64 = 95;
 /// publishers are blocked before any must be rejected.
 const SHORT_PERCENT: u64 = 90;
 const EASED_PERCENT: u64 = 85;
+/// The most that the caches and all other shared memory take from the virtual hosts' shares.
+const CACHES_PERCENT_MAX: u64 = 50;
+const BUFFERS_PERCENT_MAX: u64 = 25;
 
 /// Tracks memory use against the limit.
 #[derive(Debug)]
@@ -62,14 +65,26 @@ impl MemoryWatch {
         };
     }
 
+    /// The memory that virtual hosts cannot have. The caches count as full, so that a restart does
+    /// not change the answer. Buffers count only up to a point, so that no virtual host is
+    /// restricted for memory that is not its own.
+    pub(crate) fn shared_bytes(&self, cache_bytes_max: u64, buffer_bytes: u64) -> u64 {
+        cache_bytes_max.min(self.share(CACHES_PERCENT_MAX))
+            + buffer_bytes.min(self.share(BUFFERS_PERCENT_MAX))
+    }
+
     const fn share(&self, percent: u64) -> u64 {
         self.limit_bytes / 100 * percent
     }
 
     /// When an idle node that is short of memory measures it again.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let at = self.at.filter(|_| self.is_short || self.is_full);
-        at.map(|at| at.after_ms(IDLE_INTERVAL_MS))
+        self.next_idle_measurement()
+            .filter(|_| self.is_short || self.is_full)
+    }
+
+    pub(crate) fn next_idle_measurement(&self) -> Option<Millis> {
+        self.at.map(|at| at.after_ms(IDLE_INTERVAL_MS))
     }
 }
 

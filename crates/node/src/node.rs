@@ -302,7 +302,7 @@ impl<D: Disk> Node<D> {
             self.reclaim_deadline(),
             self.snapshot_deadline(),
             self.backup.next_deadline(),
-            self.memory.next_deadline(),
+            self.memory_deadline(),
             unreadable,
         ]
         .into_iter()

@@ -70,6 +70,8 @@ pub struct NodeStats {
     pub memory_limit_bytes: u64,
     /// Whether the memory limit is reached.
     pub memory_full: bool,
+    /// The queues and virtual hosts that are restricted for their memory use.
+    pub restrictions: Vec<tanda_engine::Restriction>,
     /// Whether the log cannot create a file. Publishes are rejected, but settling continues.
     pub storage_full: bool,
     /// The reason for `storage_full`.
@@ -118,6 +120,7 @@ impl<D: Disk> Node<D> {
             script_bytes: self.memory.script_bytes,
             memory_limit_bytes: self.memory.limit_bytes,
             memory_full: self.memory.is_full,
+            restrictions: self.restrictions().cloned().collect(),
             log: self.log.stats(),
             durable: self.durable(),
             end: end_of(&self.log),

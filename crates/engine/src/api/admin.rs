@@ -459,6 +459,11 @@ pub enum CreateQueueError {
         /// The limit.
         max: u32,
     },
+    /// The virtual host uses too much memory.
+    LowMemory {
+        /// Its use, and the limit.
+        problem: String,
+    },
     /// The disk is full.
     Storage,
 }

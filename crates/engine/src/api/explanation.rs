@@ -4,7 +4,7 @@ use crate::manage::consumers::ConsumerInfo;
 use crate::manage::routing::UnroutableAt;
 use crate::{
     AppliedPolicy, BucketStats, DeadLetterCause, DeadLetterProblem, DeadLetterReason, KeyPart,
-    MessageId, Millis, Overflow, QueueCounts, ThrottleSummary,
+    MessageId, Millis, Overflow, QueueCounts, QueueMemory, Restriction, ThrottleSummary,
 };
 
 /// Why a queue is or is not delivering.
@@ -146,6 +146,10 @@ pub struct ExplanationDetails {
     pub buckets: Vec<(String, BucketStats)>,
     /// The length limit, if the queue has reached it.
     pub reached_limit: Option<ReachedLimit>,
+    /// What uses the queue's memory.
+    pub memory: QueueMemory,
+    /// The memory restriction on the queue or its virtual host.
+    pub restriction: Option<Restriction>,
     /// New messages that wait for `on_enqueue`.
     pub script_backlog: u64,
     /// A page of the backlog cannot be read, and is tried again at this time.

@@ -5,8 +5,10 @@ use crate::{QueueId, VhostId};
 /// A limit that is reached, and what it applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Limit {
-    /// Memory is short, and this queue is among its largest users.
+    /// The share of memory of a queue, together with its dead-letter queue.
     QueueMemory(QueueId),
-    /// Memory is short, and this virtual host is among its largest users.
+    /// The share of memory of a virtual host's key-value data.
+    KeyspaceMemory(VhostId),
+    /// The share of memory of a virtual host.
     VhostMemory(VhostId),
 }

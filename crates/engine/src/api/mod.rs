@@ -15,6 +15,7 @@ pub(crate) mod ids;
 pub(crate) mod kv;
 pub(crate) mod limit;
 pub mod manage;
+pub(crate) mod memory;
 pub(crate) mod meter;
 pub(crate) mod output;
 pub(crate) mod parameter;

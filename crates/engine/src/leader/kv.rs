@@ -18,7 +18,20 @@ impl Engine {
             emit_replies(cx, [not_found]);
             return;
         }
-        self.with_kv(cx, |kv, context| kv.execute(context, reply, request));
+        let Some(limit) = self.pressure.on_keyspace(request.vhost) else {
+            return self.with_kv(cx, |kv, context| kv.execute(context, reply, request));
+        };
+        let problem = self.pressure.describe(limit);
+        self.with_kv(cx, |kv, context| {
+            context.may_add = false;
+            kv.execute(context, reply, request).map(move |mut reply| {
+                if matches!(reply.result, Err(KvError::Storage)) {
+                    let problem = problem.clone();
+                    reply.result = Err(KvError::LowMemory { problem });
+                }
+                reply
+            })
+        });
     }
 
     /// Cancels a blocked command and replies `Cancelled`. Returns false if there is none.

@@ -15,6 +15,7 @@ pub(crate) mod manage;
 pub(crate) mod monitor;
 pub(crate) mod paging;
 pub(crate) mod policy;
+pub(crate) mod pressure;
 pub(crate) mod publish;
 pub(crate) mod queue;
 pub(crate) mod relocate;
@@ -40,6 +41,7 @@ use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
 use self::policy::Policies;
+use self::pressure::Pressure;
 use self::publish::blocked::Blocked;
 use self::publish::message_ids::MessageIds;
 use self::publish::store::StoreScratch;
@@ -71,6 +73,7 @@ pub struct Engine {
     agenda: Agenda,
     consumers: Consumers,
     blocked: Blocked,
+    pressure: Pressure,
     watches: Watches,
     monitor: Monitor,
     throttles: Throttles,
@@ -221,6 +224,7 @@ impl Engine {
         self.run_scripts(cx);
         self.apply_pending_policies(cx);
         self.write_pages(cx, WRITES_MAX);
+        self.follow_pressure(cx);
     }
 
     /// Runs one bounded pass: due timers, slices of long operations, then deliveries. Returns true
@@ -246,6 +250,7 @@ impl Engine {
         self.deliver(cx);
         self.apply_pending_policies(cx);
         self.write_pages(cx, WRITES_MAX);
+        self.follow_pressure(cx);
         self.agenda.has_work(now)
             || self.throttles.has_work(now)
             || self.state.keyspaces.has_work(now)
@@ -384,6 +389,7 @@ impl Engine {
         let memory = queue.memory_bytes();
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
+        self.pressure.usage.recount(index, queue, before);
         if queue.can_deliver() && !queue.runnable {
             queue.runnable = true;
             self.agenda.runnable.push_back(index);
@@ -451,6 +457,7 @@ impl Engine {
             .chain(self.deleted_queues.queues())
             .map(|it| it.memory_counted);
         assert_eq!(counted.sum::<usize>(), self.queue_bytes, "memory of queues");
+        self.pressure.usage.assert_invariants(&self.state.queues);
         let left = (self.pass.positions.len(), self.pass.untimed.len());
         assert_eq!(left, (0, 0), "unwritten leases remain after a turn");
     }

@@ -8,6 +8,8 @@ use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
 use super::monitor::Monitor;
 use super::policy::Policies;
+use super::pressure::Pressure;
+use super::publish::blocked::Blocked;
 use super::publish::message_ids::MessageIds;
 use super::publish::store::StoreScratch;
 use super::queue::Queue;
@@ -45,7 +47,8 @@ impl Engine {
             storage: replica.storage,
             agenda: Agenda::default(),
             consumers: Consumers::new(&replica.config.hasher()),
-            blocked: Default::default(),
+            blocked: Blocked::default(),
+            pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),
             throttles: replica.throttles.finish(now, end),
             scripts: Scripts::default(),

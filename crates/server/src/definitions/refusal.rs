@@ -59,6 +59,7 @@ impl From<CreateQueueError> for Refusal {
                 "a name that ends in .dlq is reserved for dead-letter queues".to_owned()
             }
             CreateQueueError::InvalidSetting { problem, .. }
+            | CreateQueueError::LowMemory { problem }
             | CreateQueueError::ScriptRefused { problem } => problem,
             CreateQueueError::ScriptsUnsupported => "this broker runs no scripts".to_owned(),
             CreateQueueError::TooManyQueues { max } => {

@@ -130,6 +130,7 @@ impl Link {
             KvError::TooManyKeys { max } => {
                 return self.overloaded(format!("the limit of {max} keys is reached"));
             }
+            KvError::LowMemory { problem } => return self.overloaded(problem),
             KvError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)

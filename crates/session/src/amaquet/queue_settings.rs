@@ -133,6 +133,7 @@ impl Link {
                 let text = format!("the virtual host {:?} was deleted", self.config.vhost);
                 (ErrorCode::NotFound, text)
             }
+            CreateQueueError::LowMemory { problem } => return self.overloaded(problem),
             CreateQueueError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)

@@ -85,7 +85,9 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
             ErrorCode::LuaCompilationError
         }
         // Fila's virtual host always exists.
-        CreateQueueError::VhostNotFound | CreateQueueError::Storage => ErrorCode::StorageError,
+        CreateQueueError::VhostNotFound
+        | CreateQueueError::LowMemory { .. }
+        | CreateQueueError::Storage => ErrorCode::StorageError,
     }
 }
 

@@ -370,6 +370,14 @@ impl<D: Disk> Log<D> {
         self.config.segment_bytes
     }
 
+    /// The configured size of the write and read caches together.
+    #[must_use]
+    pub const fn cache_bytes_max(&self) -> usize {
+        self.config
+            .cache_bytes
+            .saturating_add(self.config.read_cache_bytes)
+    }
+
     /// Frees the read cache if one large batch keeps it above its limit.
     pub fn trim_read_cache(&mut self) {
         self.read_cache.trim();

@@ -6,6 +6,7 @@ use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
 use crate::api::args;
 use crate::api::binding::{Binding, Target};
 use crate::leader::Space;
+use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
 use crate::record::topology::TopologyRecord;
 use crate::state::queues::Queues;
@@ -24,6 +25,7 @@ pub(super) struct BindingAdmin<'a> {
     pub(super) queues: &'a Queues<Queue>,
     pub(super) limits: &'a Limits,
     pub(super) space: Space,
+    pub(super) pressure: &'a Pressure,
 }
 
 impl BindingAdmin<'_> {
@@ -95,6 +97,9 @@ impl BindingAdmin<'_> {
         }
         if self.space.is_full {
             return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        }
+        if let Err(problem) = self.pressure.check_topology(self.topology, spec.vhost) {
+            return refused(TopologyCode::Storage, problem);
         }
         let max = self.limits.bindings_max;
         if self.topology.binding_count() >= max as usize {

@@ -253,6 +253,7 @@ impl Engine {
         ExchangeAdmin {
             topology: &self.state.topology,
             watches: &self.watches,
+            pressure: &self.pressure,
             limits: &self.config.limits,
             space: self.space,
         }
@@ -262,6 +263,7 @@ impl Engine {
         BindingAdmin {
             topology: &self.state.topology,
             queues: &self.state.queues,
+            pressure: &self.pressure,
             limits: &self.config.limits,
             space: self.space,
         }

@@ -6,6 +6,7 @@ use super::catalog::Decision;
 use crate::api::args;
 use crate::api::ids::ExchangeId;
 use crate::leader::Space;
+use crate::leader::pressure::Pressure;
 use crate::leader::watch::Watches;
 use crate::leader::watch::index::WatchIndex;
 use crate::record::topology::{Declaration, TopologyRecord};
@@ -24,6 +25,7 @@ pub(super) struct ExchangeAdmin<'a> {
     pub(super) watches: &'a Watches,
     pub(super) limits: &'a Limits,
     pub(super) space: Space,
+    pub(super) pressure: &'a Pressure,
 }
 
 impl ExchangeAdmin<'_> {
@@ -80,6 +82,9 @@ impl ExchangeAdmin<'_> {
         check_vhost(self.topology, spec.vhost)?;
         if self.space.is_full {
             return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        }
+        if let Err(problem) = self.pressure.check_topology(self.topology, spec.vhost) {
+            return refused(TopologyCode::Storage, problem);
         }
         let max = self.limits.exchanges_max;
         if self.topology.exchange_count() >= max as usize {

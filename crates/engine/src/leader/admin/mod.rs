@@ -221,7 +221,10 @@ impl Engine {
         if self.state.queues.sources() >= max {
             return Err(CreateQueueError::TooManyQueues { max });
         }
-        Ok(())
+        let allowed = self
+            .pressure
+            .check_topology(&self.state.topology, spec.vhost);
+        allowed.map_err(|problem| CreateQueueError::LowMemory { problem })
     }
 
     pub(crate) fn create(
@@ -242,6 +245,10 @@ impl Engine {
         };
         let index = self.put_queue(cx, record);
         self.set_scripts(index);
+        let both = [Some(index), self.state.queues.dead_letters_of(index)];
+        for index in both.into_iter().flatten() {
+            self.touch(index);
+        }
         Ok(id.to_string())
     }
 

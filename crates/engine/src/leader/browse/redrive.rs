@@ -259,11 +259,15 @@ impl Redriving {
             }
         }
         let queue = engine.state.queues.at(index);
+        // A queue and its dead-letter queue are one user of memory.
+        let queues = &engine.state.queues;
+        let may_move =
+            queues.dedup_owner(self.from) == index || engine.pressure.allows_move(queues, index);
         let reason = if !is_permitted {
             Skip::Forbidden
         } else if index == self.from || queue.is_dead_letter() {
             Skip::Refused
-        } else if !queue.has_room_for(added) {
+        } else if !queue.has_room_for(added) || !may_move {
             Skip::Full
         } else {
             return Ok(());

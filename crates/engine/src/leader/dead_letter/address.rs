@@ -95,6 +95,13 @@ impl Engine {
             found.clear();
             dropped = Some(DeadLetterProblem::Storage);
         }
+        // A message that returns to a queue of its history adds nothing to that queue's cycle.
+        let queues = &self.state.queues;
+        let is_return = |it| letter.history.has(&queues.at(it).identity().name);
+        let may_move = |it: &QueueIndex| self.pressure.allows_move(queues, *it) || is_return(*it);
+        if !found.iter().all(may_move) {
+            return Err(DeadLetterProblem::Storage);
+        }
         if !found.is_empty() && !cx.journal.has_room_for(letter.content.len()) {
             return Err(DeadLetterProblem::Storage);
         }

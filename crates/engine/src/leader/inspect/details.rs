@@ -43,6 +43,8 @@ impl Inspector<'_> {
             is_dead_letter_queue: queue.is_dead_letter(),
             awaits_handover: queue.awaits_handover,
             reached_limit: queue.reached_limit(),
+            memory: self.memory(index),
+            restriction: self.restriction(index),
             script_backlog: queue.hooks.as_ref().map_or(0, |it| it.held.messages as u64),
             unreadable_page_retry_at: queue.stalled.front().map(|(at, _)| *at),
             dead_letter_queue: dead_letters

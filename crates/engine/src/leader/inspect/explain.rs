@@ -9,7 +9,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation};
+use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
 
 /// Upper bound when counting the messages ahead of another.
 pub(crate) const AHEAD_MAX: u64 = 10_000;
@@ -52,6 +52,33 @@ impl Inspector<'_> {
             details: Box::new(self.details(cx, index, message.as_ref())),
             message,
         }
+    }
+
+    /// Divides a queue's memory by the number of messages in each state.
+    pub(super) fn memory(&self, index: QueueIndex) -> QueueMemory {
+        let queue = self.queues.at(index);
+        let dedup_keys = queue.dedup.memory_bytes() as u64;
+        let rest = (queue.memory_counted as u64).saturating_sub(dedup_keys);
+        let in_memory = u64::from(queue.entries.len());
+        let each = rest / in_memory.max(1);
+        let leased = queue.in_flight().min(in_memory);
+        let throttled = queue.counts().throttled.min(in_memory - leased);
+        let dead_letters = self
+            .queues
+            .dead_letters_of(index)
+            .map(|it| self.queues.at(it));
+        QueueMemory {
+            messages: rest - each * (leased + throttled),
+            dedup_keys,
+            throttled: each * throttled,
+            unacknowledged: each * leased,
+            dead_letters: dead_letters.map_or(0, |it| it.memory_counted as u64),
+        }
+    }
+
+    pub(super) fn restriction(&self, index: QueueIndex) -> Option<Restriction> {
+        let limit = self.pressure.on_queue(self.queues, index).next()?;
+        self.pressure.restriction(limit).cloned()
     }
 
     /// Describes a message's state.

@@ -10,6 +10,7 @@ pub(crate) mod throttles;
 use super::Agenda;
 use super::cleanup::DeletedQueues;
 use super::delivery::consumers::Consumers;
+use super::pressure::Pressure;
 use super::queue::Queue;
 use super::routing::traffic::Traffic;
 use crate::state::queues::Queues;
@@ -25,6 +26,7 @@ pub(crate) struct Inspector<'a> {
     topology: &'a Topology,
     traffic: &'a Traffic,
     agenda: &'a Agenda,
+    pressure: &'a Pressure,
     deleted_queues: &'a DeletedQueues,
 }
 
@@ -38,6 +40,7 @@ impl Engine {
             topology: &self.state.topology,
             traffic: &self.routes.traffic,
             agenda: &self.agenda,
+            pressure: &self.pressure,
             deleted_queues: &self.deleted_queues,
         }
     }

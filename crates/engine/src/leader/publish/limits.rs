@@ -1,8 +1,45 @@
-//! The texts of the limits that refuse a message.
+//! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
-use crate::{Engine, Limit, PublishError, PublishResult, Reasons};
+use crate::api::ids::QueueIndex;
+use crate::leader::Cx;
+use crate::{Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
 
 impl Engine {
+    /// Checks the memory restrictions of a message's queues. A publisher that can be blocked is
+    /// blocked, and its messages in flight are accepted.
+    #[inline]
+    pub(crate) fn check_pressure(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        targets: &[QueueIndex],
+    ) -> Result<(), PublishError> {
+        if self.pressure.is_active() {
+            self.apply_restrictions(cx, batch, targets)?;
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn apply_restrictions(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        targets: &[QueueIndex],
+    ) -> Result<(), PublishError> {
+        let (pressure, queues) = (&self.pressure, &self.state.queues);
+        for limit in targets.iter().flat_map(|it| pressure.on_queue(queues, *it)) {
+            if let Some(conn) = batch.blockable {
+                self.blocked
+                    .block(cx, conn, limit, || pressure.describe(limit));
+            }
+            if batch.blockable.is_none() || pressure.is_refusing(limit) {
+                return Err(PublishError::Limited(limit));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds the text for a message that a limit refused.
     #[inline]
     pub(crate) fn add_reason(&self, reasons: &mut Reasons, result: PublishResult) {
@@ -12,9 +49,11 @@ impl Engine {
     }
 
     /// Names the limit, its value and the current use, for a client of the limit's virtual host.
-    pub(crate) fn describe_limit(&self, limit: Limit) -> String {
+    fn describe_limit(&self, limit: Limit) -> String {
         match limit {
-            Limit::QueueMemory(_) | Limit::VhostMemory(_) => "low on memory".to_owned(),
+            Limit::QueueMemory(_) | Limit::KeyspaceMemory(_) | Limit::VhostMemory(_) => {
+                self.pressure.describe(limit)
+            }
         }
     }
 }

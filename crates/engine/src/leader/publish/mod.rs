@@ -206,6 +206,7 @@ impl Engine {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
+        self.check_pressure(cx, batch, &[index])?;
         let incoming = Incoming::new(item, &batch.data);
         if !self.state.queues.at(index).holds_publishes() {
             return self.store_one(cx, index, &incoming);

@@ -117,6 +117,7 @@ impl Engine {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
+        self.check_pressure(cx, batch, queues)?;
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.atomic_budget();
         room.take_message(&incoming, &self.state.queues, queues.iter().copied())?;

@@ -134,6 +134,7 @@ impl Engine {
         room: &mut AtomicBudget,
     ) -> Checked {
         let indexes = self.transaction_targets(item, batch, last, route)?;
+        self.check_pressure(cx, batch, &indexes)?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());

@@ -119,6 +119,8 @@ pub(crate) struct Queue {
     pub(crate) stalled: VecDeque<(Millis, u32)>,
     /// The value of [`Queue::memory_bytes`] included in the engine's total.
     pub(crate) memory_counted: usize,
+    /// Whether `memory_counted` is included in the occupied memory of the virtual host.
+    pub(crate) is_counted_occupied: bool,
     lane_hot: u32,
     /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
@@ -168,6 +170,7 @@ impl QueueRole for Queue {
             throttled: Throttled::default(),
             stalled: VecDeque::new(),
             memory_counted: 0,
+            is_counted_occupied: false,
             lane_hot: engine.lane_hot.max(1),
             armed: None,
             body_lens: BodyLens::default(),

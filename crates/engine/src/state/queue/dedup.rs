@@ -229,6 +229,11 @@ impl Dedup {
             + self.left.memory_bytes()
     }
 
+    /// The part of [`Self::memory_bytes`] that expired keys have left for new ones.
+    pub(crate) fn spare_bytes(&self) -> usize {
+        self.memory_bytes() / self.keys.len().max(1) * self.free.len()
+    }
+
     pub(crate) fn assert_invariants(&self) {
         let (mut live, mut here) = (0, 0);
         for it in self.keys.iter().filter(|it| it.state != State::Free) {

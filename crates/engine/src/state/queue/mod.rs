@@ -175,6 +175,12 @@ impl QueueState {
         }
     }
 
+    /// Allocated memory that holds no message or key at the moment.
+    pub(crate) fn spare_bytes(&self) -> usize {
+        let used = self.entries.len() as usize * size_of::<entries::Entry>();
+        self.entries.bytes().saturating_sub(used) + self.dedup.spare_bytes()
+    }
+
     /// Approximate memory outside of the struct itself, with the bodies of transient messages.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.config.amqp.as_ref().map_or(0, |it| it.args.len())

@@ -51,6 +51,7 @@ impl Topology {
                 }
             }
         }
+        assert_eq!(bytes, self.vhost_bytes.values().sum::<usize>(), "memory");
         bytes += self
             .vhosts
             .values()

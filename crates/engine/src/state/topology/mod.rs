@@ -62,6 +62,8 @@ pub(crate) struct Topology {
     bindings: usize,
     /// Approximate memory usage.
     bytes: usize,
+    /// The part of `bytes` for the exchanges and bindings of each virtual host.
+    vhost_bytes: BTreeMap<VhostId, usize>,
 }
 
 impl Topology {
@@ -77,6 +79,7 @@ impl Topology {
             sources: HashMap::with_hasher(hasher.clone()),
             bindings: 0,
             bytes: 0,
+            vhost_bytes: BTreeMap::new(),
         };
         topology.add_vhost(VhostId::DEFAULT, DEFAULT_VHOST.into());
         topology
@@ -206,6 +209,7 @@ impl Topology {
         self.bytes = self.bytes.saturating_sub(256 + name.len());
         let exchanges = self.exchanges_in(vhost).map(|it| it.declaration.id);
         self.remove_exchanges(&exchanges.collect::<Vec<_>>());
+        self.vhost_bytes.remove(&vhost);
         Some(name)
     }
 
@@ -247,7 +251,7 @@ impl Topology {
             Some(other) => self.remove_exchange(other),
             None => {}
         }
-        self.bytes += memory_of(&it);
+        self.add_bytes(it.vhost, memory_of(&it));
         self.by_name.insert(name_of(&it), id);
         self.ids.insert(id);
         let exchange = Exchange::new(it, &self.hasher);
@@ -265,13 +269,14 @@ impl Topology {
         };
 
         self.ids.remove(&id);
-        self.bytes = self.bytes.saturating_sub(memory_of(&gone.declaration));
+        let vhost = gone.declaration.vhost;
+        self.remove_bytes(vhost, memory_of(&gone.declaration));
         let name = name_of(&gone.declaration);
         if self.by_name.get(&name) == Some(&id) {
             self.by_name.remove(&name);
         }
         for (binding, _) in gone.bindings() {
-            self.uncount(id, binding);
+            self.uncount(vhost, id, binding);
         }
     }
 
@@ -311,6 +316,7 @@ impl Topology {
             return;
         };
         let (target, bytes) = (binding.target, binding.memory_bytes());
+        let vhost = exchange.declaration.vhost;
         if exchange.bind(binding, durable) == Ok(true) {
             *self
                 .sources
@@ -319,20 +325,22 @@ impl Topology {
                 .entry(source)
                 .or_default() += 1;
             self.bindings += 1;
-            self.bytes += bytes;
+            self.add_bytes(vhost, bytes);
         }
     }
 
     fn remove_binding(&mut self, source: ExchangeId, binding: &Binding) {
-        let exchange = self.exchanges.get_mut(&source);
-        if exchange.is_some_and(|exchange| exchange.unbind(binding)) {
-            self.uncount(source, binding);
+        if let Some(exchange) = self.exchanges.get_mut(&source)
+            && exchange.unbind(binding)
+        {
+            let vhost = exchange.declaration.vhost;
+            self.uncount(vhost, source, binding);
         }
     }
 
-    fn uncount(&mut self, source: ExchangeId, binding: &Binding) {
+    fn uncount(&mut self, vhost: VhostId, source: ExchangeId, binding: &Binding) {
         self.bindings -= 1;
-        self.bytes = self.bytes.saturating_sub(binding.memory_bytes());
+        self.remove_bytes(vhost, binding.memory_bytes());
         let Some(sources) = self.sources.get_mut(&binding.target) else {
             return;
         };
@@ -428,6 +436,22 @@ impl Topology {
     /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(crate) fn memory_bytes_of(&self, vhost: VhostId) -> usize {
+        self.vhost_bytes.get(&vhost).copied().unwrap_or(0)
+    }
+
+    fn add_bytes(&mut self, vhost: VhostId, bytes: usize) {
+        self.bytes += bytes;
+        *self.vhost_bytes.entry(vhost).or_default() += bytes;
+    }
+
+    fn remove_bytes(&mut self, vhost: VhostId, bytes: usize) {
+        self.bytes = self.bytes.saturating_sub(bytes);
+        if let Some(own) = self.vhost_bytes.get_mut(&vhost) {
+            *own = own.saturating_sub(bytes);
+        }
     }
 }
 

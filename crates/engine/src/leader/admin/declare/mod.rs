@@ -183,6 +183,10 @@ impl Engine {
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_queue_capacity(&text)?;
+        let allowed = self
+            .pressure
+            .check_topology(&self.state.topology, declare.vhost);
+        allowed.map_err(|problem| TopologyError::new(TopologyCode::Storage, problem))?;
         let id = self.state.queues.next_id();
         let record = QueueRecord {
             id,

@@ -107,6 +107,7 @@ impl Engine {
                 self.agenda.runnable.retain(|other| *other != index);
             }
             self.monitor.on_deleted();
+            self.pressure.usage.on_deleted(index, &queue);
             self.deleted_queues.add(index, queue);
         }
         after

@@ -1,0 +1,279 @@
+//! Restricts the queues and virtual hosts that use the most memory, so that the others keep working.
+
+mod share;
+mod usage;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use self::share::{Share, User};
+use self::usage::Usage;
+use super::Cx;
+use super::queue::Queue;
+use crate::api::ids::QueueIndex;
+use crate::state::State;
+use crate::state::queues::Queues;
+use crate::state::topology::Topology;
+use crate::{Engine, Journal, Limit, MemoryUser, Millis, Output, Restriction, Size, VhostId};
+
+/// The restrictions are updated whenever queues have changed by this fraction of the limit.
+const STEP_FRACTION: usize = 256;
+
+/// The users of memory that are over their share.
+#[derive(Debug)]
+pub(crate) struct Pressure {
+    pub(crate) usage: Usage,
+    /// 0 = no limit.
+    limit_bytes: usize,
+    /// Memory that belongs to no virtual host, as the node reported it.
+    shared_bytes: usize,
+    /// The memory of queues at the last update.
+    queue_bytes: usize,
+    /// The change of that memory which makes an update due.
+    step_bytes: usize,
+    share: Share,
+    restricted: BTreeMap<Limit, Restricted>,
+    /// Counts the restrictions that began or ended.
+    changes: u64,
+}
+
+#[derive(Debug)]
+struct Restricted {
+    restriction: Restriction,
+    /// The user's memory when the restriction began, or its lowest since.
+    start_bytes: usize,
+    /// The user has grown so much since then that messages in flight are refused too.
+    is_refusing: bool,
+}
+
+impl Engine {
+    /// Reports the memory to set aside for everything but [`Self::tenant_memory_bytes`], and
+    /// updates the restrictions. Call it periodically.
+    pub fn on_memory_measured(
+        &mut self,
+        now: Millis,
+        journal: &mut dyn Journal,
+        shared_bytes: u64,
+        out: &mut Vec<Output>,
+    ) {
+        self.pressure.shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
+        self.update_pressure(&mut Cx { now, journal, out });
+    }
+
+    /// The part of [`Self::memory_bytes`] that belongs to virtual hosts.
+    #[must_use]
+    pub fn tenant_memory_bytes(&self) -> u64 {
+        tenant_bytes(&self.state, self.queue_bytes) as u64
+    }
+
+    /// The users of memory that are restricted now.
+    pub fn restrictions(&self) -> impl Iterator<Item = &Restriction> {
+        self.pressure.restricted.values().map(|it| &it.restriction)
+    }
+
+    /// A number that changes whenever a restriction begins or ends.
+    #[must_use]
+    pub const fn restriction_changes(&self) -> u64 {
+        self.pressure.changes
+    }
+
+    /// Updates the restrictions if queues have grown or shrunk much since the last update.
+    #[inline]
+    pub(crate) fn follow_pressure(&mut self, cx: &mut Cx<'_>) {
+        if self.queue_bytes.abs_diff(self.pressure.queue_bytes) > self.pressure.step_bytes {
+            self.update_pressure(cx);
+        }
+    }
+
+    fn update_pressure(&mut self, cx: &mut Cx<'_>) {
+        let ended = self.pressure.update(&self.state, self.queue_bytes);
+        if !ended.is_empty() {
+            self.blocked.release(cx, |limit| ended.contains(&limit));
+        }
+    }
+}
+
+impl Pressure {
+    pub(crate) fn new(limit_bytes: u64) -> Self {
+        let limit_bytes = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
+        Self {
+            usage: Usage::new(Share::large_bytes(limit_bytes)),
+            limit_bytes,
+            shared_bytes: 0,
+            queue_bytes: 0,
+            step_bytes: match limit_bytes {
+                0 => usize::MAX,
+                bytes => bytes / STEP_FRACTION,
+            },
+            share: Share::new(limit_bytes, 0),
+            restricted: BTreeMap::new(),
+            changes: 0,
+        }
+    }
+
+    /// Whether any user is restricted.
+    #[inline]
+    pub(crate) fn is_active(&self) -> bool {
+        !self.restricted.is_empty()
+    }
+
+    /// The restrictions that apply to a queue: its own, then its virtual host's.
+    pub(crate) fn on_queue(
+        &self,
+        queues: &Queues<Queue>,
+        index: QueueIndex,
+    ) -> impl Iterator<Item = Limit> {
+        let identity = queues.at(queues.dedup_owner(index)).identity();
+        let limits = [
+            Limit::QueueMemory(identity.id),
+            Limit::VhostMemory(identity.vhost),
+        ];
+        limits
+            .into_iter()
+            .filter(|it| self.restricted.contains_key(it))
+    }
+
+    /// The restriction that applies to the key-value data of a virtual host.
+    pub(crate) fn on_keyspace(&self, vhost: VhostId) -> Option<Limit> {
+        let limits = [Limit::KeyspaceMemory(vhost), Limit::VhostMemory(vhost)];
+        limits
+            .into_iter()
+            .find(|it| self.restricted.contains_key(it))
+    }
+
+    /// Whether a restriction refuses even the messages that are already in flight.
+    pub(crate) fn is_refusing(&self, limit: Limit) -> bool {
+        self.restricted.get(&limit).is_some_and(|it| it.is_refusing)
+    }
+
+    /// Whether a message may move between queues now. A queue that refuses messages takes none
+    /// while its consumers have work or its deduplication keys will expire, so the wait always ends.
+    pub(crate) fn allows_move(&self, queues: &Queues<Queue>, to: QueueIndex) -> bool {
+        if !self.is_active() || !self.on_queue(queues, to).any(|it| self.is_refusing(it)) {
+            return true;
+        }
+        let queue = queues.at(to);
+        match queue.messages() {
+            0 => queue.dedup.len() == 0,
+            messages => messages == queue.pending_dead_letters.len() as u64,
+        }
+    }
+
+    pub(crate) fn restriction(&self, limit: Limit) -> Option<&Restriction> {
+        self.restricted.get(&limit).map(|it| &it.restriction)
+    }
+
+    /// The text for a client of the restricted virtual host.
+    pub(crate) fn describe(&self, limit: Limit) -> String {
+        match self.restriction(limit) {
+            Some(restriction) => format!("low on memory: {restriction}"),
+            None => "low on memory".to_owned(),
+        }
+    }
+
+    /// Checks that a virtual host may have another queue, exchange or binding.
+    ///
+    /// # Errors
+    /// The text for the client.
+    pub(crate) fn check_topology(&self, topology: &Topology, vhost: VhostId) -> Result<(), String> {
+        if self.restricted.contains_key(&Limit::VhostMemory(vhost)) {
+            return Err(self.describe(Limit::VhostMemory(vhost)));
+        }
+        let bytes = self.usage.of(vhost).empty_bytes + topology.memory_bytes_of(vhost);
+        if self.limit_bytes == 0 || bytes <= self.share.topology_bytes() {
+            return Ok(());
+        }
+        let name = topology.vhost_name(vhost).map_or("", |it| it);
+        let (used, limit) = (Size(bytes as u64), Size(self.limit_bytes as u64));
+        Err(format!(
+            "low on memory: the empty queues, exchanges and bindings of vhost '{name}' use {used} \
+             of memory.limit ({limit}); delete some, or raise the limit"
+        ))
+    }
+
+    /// Returns the restrictions that have ended.
+    fn update(&mut self, state: &State<Queue>, queue_bytes: usize) -> Vec<Limit> {
+        let tenants = tenant_bytes(state, queue_bytes);
+        self.queue_bytes = queue_bytes;
+        self.share = Share::new(self.limit_bytes, tenants.saturating_add(self.shared_bytes));
+        if self.limit_bytes == 0 || (tenants <= self.share.bytes() && !self.is_active()) {
+            return Vec::new();
+        }
+        let users = self.select(state);
+        let mut before = core::mem::take(&mut self.restricted);
+        for (limit, restriction) in users {
+            let bytes = usize::try_from(restriction.bytes).unwrap_or(usize::MAX);
+            let earlier = before.remove(&limit).map(|it| it.start_bytes);
+            self.changes += u64::from(earlier.is_none());
+            let start_bytes = earlier.unwrap_or(usize::MAX).min(bytes);
+            let restricted = Restricted {
+                restriction,
+                start_bytes,
+                is_refusing: bytes - start_bytes > self.share.grace_bytes(),
+            };
+            self.restricted.insert(limit, restricted);
+        }
+        self.changes += before.len() as u64;
+        before.into_keys().collect()
+    }
+
+    /// The users that are over their share. Visits the virtual hosts and the large queues.
+    fn select(&self, state: &State<Queue>) -> Vec<(Limit, Restriction)> {
+        let user = |limit, part, bytes| User {
+            limit,
+            part,
+            bytes,
+            is_restricted: self.restricted.contains_key(&limit),
+        };
+        let queues = &state.queues;
+        let mut large = BTreeMap::<VhostId, Vec<QueueIndex>>::new();
+        for index in self.usage.large.iter().map(|it| queues.dedup_owner(*it)) {
+            let owners = large.entry(queues.at(index).identity().vhost).or_default();
+            if !owners.contains(&index) {
+                owners.push(index);
+            }
+        }
+        let mut selected = Vec::new();
+        for (&vhost, name) in state.topology.vhosts() {
+            let keys = state.keyspaces.memory_bytes_of(vhost);
+            let mut bytes = self.usage.of(vhost).occupied_bytes + keys;
+            if bytes <= self.share.bytes() / 2 {
+                continue;
+            }
+            let mut parts = vec![user(
+                Limit::KeyspaceMemory(vhost),
+                MemoryUser::Keyspace,
+                keys,
+            )];
+            for index in large.remove(&vhost).unwrap_or_default() {
+                let both = [Some(index), queues.dead_letters_of(index)];
+                let both = both.into_iter().flatten().map(|it| queues.at(it));
+                let mut used = 0;
+                for queue in both.filter(|it| it.is_counted_occupied) {
+                    // The queue fills its free slots first, and only new messages can do that.
+                    let spare = queue.state.spare_bytes().min(queue.memory_counted);
+                    used += queue.memory_counted - spare;
+                    bytes -= spare;
+                }
+                let identity = queues.at(index).identity();
+                let part = MemoryUser::Queue(Arc::clone(&identity.name));
+                parts.push(user(Limit::QueueMemory(identity.id), part, used));
+            }
+            let whole = user(Limit::VhostMemory(vhost), MemoryUser::Vhost, bytes);
+            selected.extend(self.share.select(whole, parts).into_iter().map(|it| {
+                let restriction = Restriction {
+                    vhost: Arc::clone(name),
+                    user: it.part,
+                    bytes: it.bytes as u64,
+                    limit_bytes: self.limit_bytes as u64,
+                };
+                (it.limit, restriction)
+            }));
+        }
+        selected
+    }
+}
+
+fn tenant_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
+    queue_bytes + state.keyspaces.memory_bytes() + state.topology.memory_bytes()
+}
