@@ -196,6 +196,13 @@ pub struct QueueConfig {
 }
 
 impl QueueConfig {
+    /// Approximate memory of a configuration in an `Arc`, without its scripts.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let amqp = self.amqp.as_ref();
+        let amqp = amqp.map_or(0, |it| size_of::<AmqpPolicy>() + it.args.len());
+        2 * size_of::<usize>() + size_of::<Self>() + amqp
+    }
+
     /// Whether the deduplication key depends on the result of `on_enqueue`.
     #[must_use]
     pub fn dedup_needs_script(&self) -> bool {

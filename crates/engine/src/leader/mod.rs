@@ -9,6 +9,7 @@ pub(crate) mod browse;
 pub(crate) mod cleanup;
 pub(crate) mod dead_letter;
 pub(crate) mod delivery;
+mod emptied;
 pub(crate) mod inspect;
 pub(crate) mod kv;
 pub(crate) mod manage;
@@ -37,6 +38,7 @@ use self::dead_letter::pending::DeadLettering;
 use self::delivery::PassScratch;
 use self::delivery::consumers::Consumers;
 use self::delivery::returns::Return;
+use self::emptied::Emptied;
 use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
@@ -117,13 +119,17 @@ pub(crate) struct Agenda {
     to_page: Vec<QueueIndex>,
     jobs: VecDeque<Job>,
     returns: VecDeque<Return>,
+    emptied: Emptied,
 }
 
 impl Agenda {
     fn next_timer(&self) -> Option<Millis> {
         let queue = self.timers.first().map(|(at, _)| *at);
         let ack_timer = self.ack_timers.first().map(|(at, _)| *at);
-        [queue, ack_timer].into_iter().flatten().min()
+        [queue, ack_timer, self.emptied.next_time()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn has_work(&self, now: Millis) -> bool {
@@ -386,6 +392,9 @@ impl Engine {
         }
         let queue = self.state.queues.at_mut(index);
         Activity::on_change(queue, self.monitor.now);
+        if queue.messages() == 0 {
+            self.agenda.emptied.on_empty(index, queue, self.monitor.now);
+        }
         let memory = queue.memory_bytes();
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;

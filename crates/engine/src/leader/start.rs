@@ -14,12 +14,12 @@ use super::publish::message_ids::MessageIds;
 use super::publish::store::StoreScratch;
 use super::queue::Queue;
 use super::queue::leases::Lease;
-use super::queue::limits::BodyLens;
 use super::routing::RouteScratch;
 use super::script::Scripts;
 use super::watch::Watches;
 use super::{Agenda, Cx, Space};
 use crate::api::ids::QueueIndex;
+use crate::state::lazy::Lazy;
 use crate::state::queue::entries::Slot;
 use crate::{DeliveryDurability, Engine, Journal, Millis, ReplayError, Replica};
 
@@ -135,7 +135,7 @@ impl Engine {
 /// their turns in the order of their first messages.
 fn schedule_all(queue: &mut Queue, now: Millis) {
     queue.used_at = now;
-    queue.body_lens = BodyLens::default();
+    queue.body_lens = Lazy::default();
     let mut pages = Vec::new();
     for (lane, page) in queue.state.keys.pages() {
         queue.lanes.open(lane, queue.state.keys.at(lane));

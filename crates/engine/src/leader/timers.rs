@@ -25,6 +25,15 @@ impl Engine {
             self.run_queue_timers(cx, index);
         }
         self.pass.due = due;
+        for _ in 0..TIMER_STEPS {
+            let Some(index) = self.agenda.emptied.pop_due(cx.now) else {
+                break;
+            };
+            if let Some(queue) = self.state.queues.get_mut(index) {
+                queue.awaits_trim = false;
+                self.touch(index);
+            }
+        }
     }
 
     fn run_queue_timers(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {

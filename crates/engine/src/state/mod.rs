@@ -9,6 +9,7 @@
 //! policy.
 
 pub(crate) mod api_keys;
+pub(crate) mod lazy;
 pub(crate) mod messages;
 pub(crate) mod parameters;
 pub(crate) mod queue;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::{Equivalent, HashMap};
 
+use super::lazy::Seed;
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
@@ -225,7 +226,7 @@ impl<Q: QueueRole> Queues<Q> {
                 },
             };
             let config = QueueSpec::default().resolve(&self.config.defaults);
-            self.insert(identity, config, 1)
+            self.insert(identity, Arc::new(config), 1)
         })
     }
 
@@ -248,8 +249,9 @@ impl<Q: QueueRole> Queues<Q> {
             .partner()
             .map(|it| (it, record.dead_letters_next_position));
         let source = (record.identity(), record.next_position);
+        let shared = Arc::new(record.config.clone());
         for (identity, next_position) in partner.into_iter().chain([source]) {
-            let config = record.config.clone();
+            let config = Arc::clone(&shared);
             match self.index_of(identity.id) {
                 Some(index) => {
                     self.unlist(index);
@@ -292,13 +294,13 @@ impl<Q: QueueRole> Queues<Q> {
         }
     }
 
-    fn insert(&mut self, identity: Identity, config: QueueConfig, next: u64) -> QueueIndex {
+    fn insert(&mut self, identity: Identity, config: Arc<QueueConfig>, next: u64) -> QueueIndex {
         let id = identity.id;
         let state = QueueState::new(
             identity,
             config,
             next,
-            self.config.hasher(),
+            Seed::of(&self.config.hasher()),
             &self.generation,
         );
         let index = self.free.pop().unwrap_or_else(|| {

@@ -17,6 +17,7 @@ mod declared;
 mod deduplication;
 mod delays;
 mod durability;
+mod empty_queues;
 mod expiry;
 mod fairness;
 mod keys;

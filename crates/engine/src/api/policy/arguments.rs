@@ -86,7 +86,8 @@ impl Declared {
             durable: spec.durable && !spec.exclusive,
             exclusive: spec.exclusive,
             auto_delete: spec.auto_delete,
-            args: spec.args.clone(),
+            // A copy, so that the queue does not retain the connection's read buffer.
+            args: bytes::Bytes::copy_from_slice(&spec.args),
             kind,
             expires_ms: args.checked("x-expires", positive)?,
             message_ttl_ms: args.checked("x-message-ttl", not_negative)?,

@@ -108,6 +108,12 @@ impl PendingDeadLetters {
         self.line.len() + self.waiting.len()
     }
 
+    /// Whether there is no work, and nothing to report.
+    pub(crate) fn is_unused(&self) -> bool {
+        let has_work = self.len() > 0 || self.listed || self.waiting.next_deadline().is_some();
+        !has_work && self.dropped == 0 && self.last_reason.is_none()
+    }
+
     pub(crate) fn memory_bytes(&self) -> usize {
         self.line.capacity() * size_of::<(Slot, Reason)>() + self.waiting.memory_bytes()
     }

@@ -197,7 +197,7 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in &self.state.queues.at(index).cancelled {
+        for consumer in self.state.queues.at(index).cancelled.iter() {
             if let Some(it) = self.consumers.at(*consumer)
                 && it.state == ConsumerState::Getter
                 && it.sub.conn == reply.conn

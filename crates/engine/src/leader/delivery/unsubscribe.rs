@@ -181,7 +181,7 @@ impl Engine {
             return;
         }
         let mut best: Option<(i32, u32)> = None;
-        for consumer in &queue.consumers {
+        for consumer in queue.consumers.iter() {
             let priority = self
                 .consumers
                 .at(*consumer)
@@ -200,10 +200,10 @@ impl Engine {
     pub(crate) fn end_subscriptions(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let after = self.catalog_lsn;
         let queue = self.state.queues.at_mut(index);
-        let consumers = core::mem::take(&mut queue.consumers);
+        let consumers = core::mem::take(&mut *queue.consumers);
         for consumer in consumers
             .into_iter()
-            .chain(core::mem::take(&mut queue.cancelled))
+            .chain(core::mem::take(&mut *queue.cancelled))
         {
             let Some(it) = self.consumers.remove(consumer) else {
                 continue;

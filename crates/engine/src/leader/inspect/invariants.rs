@@ -55,7 +55,7 @@ impl Inspector<'_> {
             );
         }
         let held = held_by_number(queue);
-        for consumer in queue.consumers.iter().chain(&queue.cancelled) {
+        for consumer in queue.consumers.iter().chain(queue.cancelled.iter()) {
             let is_kept = queue.cancelled.contains(consumer);
             let it = self.consumers.at(*consumer);
             assert!(it.is_some(), "{name} refers to a removed consumer");

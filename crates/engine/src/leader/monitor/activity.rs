@@ -6,35 +6,51 @@ use super::served_keys::ServedKeys;
 use super::trend::{Level, Trend};
 use crate::leader::queue::Queue;
 use crate::manage::monitor::{Counter, Readings, Served};
-use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis};
+use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis, Reading};
 
-/// A meter for every [`Counter`].
+/// A meter for each [`Counter`] that has had an event. Most queues use three of them.
 #[derive(Debug, Default)]
 pub(super) struct Meters {
-    counters: [Meter; Counter::COUNT],
-    by_reason: [u64; DeadLetterReason::ALL.len()],
+    counters: Vec<(Counter, Meter)>,
+    by_reason: Option<Box<[u64; DeadLetterReason::ALL.len()]>>,
 }
 
 impl Meters {
     #[inline]
     pub(super) fn add(&mut self, now: Millis, counter: Counter, count: usize) {
-        if let Some(meter) = self.counters.get_mut(counter as usize) {
-            meter.add(now, count as u64);
+        match self.counters.iter_mut().find(|it| it.0 == counter) {
+            Some((_, meter)) => meter.add(now, count as u64),
+            None => self.add_first(now, counter, count),
         }
+    }
+
+    #[cold]
+    fn add_first(&mut self, now: Millis, counter: Counter, count: usize) {
+        let mut meter = Meter::default();
+        meter.add(now, count as u64);
+        self.counters.reserve_exact(1);
+        self.counters.push((counter, meter));
     }
 
     pub(super) fn add_dead_letters(&mut self, now: Millis, why: DeadLetterReason, count: usize) {
         self.add(now, Counter::DeadLetter, count);
-        let mut totals = DeadLetterReason::ALL.iter().zip(&mut self.by_reason);
+        let by_reason = self.by_reason.get_or_insert_default();
+        let mut totals = DeadLetterReason::ALL.iter().zip(by_reason.iter_mut());
         if let Some((_, total)) = totals.find(|(reason, _)| **reason == why) {
             *total += count as u64;
         }
     }
 
     pub(super) fn read(&self, now: Millis) -> Readings {
+        let mut counters = [Reading::ZERO; Counter::COUNT];
+        for (counter, meter) in &self.counters {
+            if let Some(reading) = counters.get_mut(*counter as usize) {
+                *reading = meter.read(now);
+            }
+        }
         Readings {
-            counters: self.counters.each_ref().map(|it| it.read(now)),
-            by_reason: self.by_reason,
+            counters,
+            by_reason: self.by_reason.as_deref().copied().unwrap_or_default(),
         }
     }
 }
@@ -107,6 +123,7 @@ impl Activity {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.keys.as_ref().map_or(0, |it| it.memory_bytes())
+        let meters = size_of_val(self.meters.counters.as_slice());
+        size_of::<Self>() + meters + self.keys.as_ref().map_or(0, |it| it.memory_bytes())
     }
 }

@@ -44,7 +44,7 @@ impl Queue {
     }
 
     /// Messages that are deliverable now.
-    pub(crate) const fn ready(&self) -> u64 {
+    pub(crate) fn ready(&self) -> u64 {
         self.lanes.ready() + self.throttled.in_wait_lists - self.throttled()
     }
 
@@ -73,7 +73,7 @@ impl Queue {
     }
 
     /// Messages waiting for a throttle, in blocked lanes or individually.
-    const fn throttled(&self) -> u64 {
+    fn throttled(&self) -> u64 {
         let in_lanes = if self.throttled.closed > 0 {
             self.lanes.ready()
         } else {
@@ -84,7 +84,9 @@ impl Queue {
 
     /// Drops stale lease entries and refreshes the oldest expiry time.
     pub(crate) fn sweep(&mut self) {
-        self.leases.sweep(&self.state.entries);
+        if let Some(leases) = self.leases.allocated_mut() {
+            leases.sweep(&self.state.entries);
+        }
         self.refresh_oldest_expiry();
     }
 

@@ -68,6 +68,10 @@ impl Delayed {
         self.by_due.range((from, Unbounded)).copied()
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        self.by_due.is_empty() && self.by_position.is_none()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let indexed = self.by_position.as_ref().map_or(0, BTreeMap::len);
         self.by_due.len() * ELEMENT_BYTES + indexed * (ELEMENT_BYTES + size_of::<u64>())

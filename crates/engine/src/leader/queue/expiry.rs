@@ -123,6 +123,10 @@ impl Expiry {
         [listed, self.oldest].into_iter().flatten().min()
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        self.ttl_ms.is_none() && self.indexing.is_none() && self.index.is_empty()
+    }
+
     /// Approximate memory usage.
     pub(super) fn memory_bytes(&self) -> usize {
         let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;

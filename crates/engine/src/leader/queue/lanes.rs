@@ -13,6 +13,7 @@ use super::returned::Returned;
 use super::rings::Ring;
 use super::size_classes::SizeClasses;
 use crate::EngineConfig;
+use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entries, NIL};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 
@@ -107,37 +108,73 @@ pub(crate) struct Lanes {
     pub(super) oldest: Oldest,
 }
 
-impl Lanes {
-    pub(crate) fn new(config: &EngineConfig) -> Self {
+/// The settings from which [`Lanes`] is created.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LaneRules {
+    quantum: u32,
+    weight_max: u32,
+    page_messages: u32,
+    lane_hot: u32,
+    queue_hot: u32,
+    oldest: [Option<Subset>; 2],
+}
+
+impl LaneRules {
+    pub(super) fn of(config: &EngineConfig) -> Self {
         Self {
-            lanes: Chunks::new(),
-            rings: Vec::new(),
-            size_classes: SizeClasses::default(),
-            ready: 0,
-            quantum: i64::from(config.quantum.max(1)),
+            quantum: config.quantum.max(1),
             weight_max: config.limits.weight_max,
-            active: 0,
-            on_rings: 0,
-            blocked_ready: 0,
             page_messages: config.page_messages.max(1),
             lane_hot: u32::MAX,
-            queue_hot: config.queue_hot,
-            full: Vec::new(),
-            paged: 0,
-            oldest: Oldest::default(),
+            queue_hot: u32::try_from(config.queue_hot).unwrap_or(u32::MAX),
+            oldest: [None; 2],
         }
     }
+}
 
+impl Lazy<Lanes> {
     /// Sets the paging threshold and which oldest-message indexes to maintain.
     pub(super) fn set_rules(
         &mut self,
         entries: &Entries,
         lane_hot: u32,
-        oldest: impl IntoIterator<Item = Subset>,
+        oldest: [Option<Subset>; 2],
     ) {
-        self.lane_hot = lane_hot;
+        (self.args.lane_hot, self.args.oldest) = (lane_hot, oldest);
+        let rules = self.args;
+        if let Some(lanes) = self.allocated_mut() {
+            lanes.follow(entries, rules);
+        }
+    }
+}
+
+impl Lanes {
+    pub(super) fn new(rules: LaneRules) -> Self {
+        let mut lanes = Self {
+            lanes: Chunks::new(),
+            rings: Vec::new(),
+            size_classes: SizeClasses::default(),
+            ready: 0,
+            quantum: i64::from(rules.quantum),
+            weight_max: rules.weight_max,
+            active: 0,
+            on_rings: 0,
+            blocked_ready: 0,
+            page_messages: rules.page_messages,
+            lane_hot: u32::MAX,
+            queue_hot: rules.queue_hot.into(),
+            full: Vec::new(),
+            paged: 0,
+            oldest: Oldest::default(),
+        };
+        lanes.follow(&Entries::default(), rules);
+        lanes
+    }
+
+    fn follow(&mut self, entries: &Entries, rules: LaneRules) {
+        self.lane_hot = rules.lane_hot;
         self.oldest = Oldest::default();
-        for subset in oldest {
+        for subset in rules.oldest.into_iter().flatten() {
             self.note_all(entries, subset);
         }
     }

@@ -31,6 +31,10 @@ impl BodyLens {
         }
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        self.pending == 0 && self.limited_from == 0 && self.measured.is_empty()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         self.measured.len() * 24
     }
@@ -66,7 +70,7 @@ impl Queue {
 
     /// Call when the byte limit begins or ends.
     pub(crate) fn forget_body_lens(&mut self) {
-        self.body_lens = BodyLens {
+        *self.body_lens = BodyLens {
             limited_from: self.next_position(),
             ..BodyLens::default()
         };
@@ -84,14 +88,14 @@ impl Queue {
 
     pub(super) fn add_pending(&mut self, slot: Slot) {
         self.lanes
-            .add_pending(self.entries.at(slot).lane, &self.state.keys);
+            .add_pending(self.state.entries.at(slot).lane, &self.state.keys);
         if self.max_bytes().is_some() {
             self.body_lens.pending += self.body_bytes(slot);
         }
     }
 
     pub(super) fn remove_pending(&mut self, slot: Slot) {
-        self.lanes.remove_pending(self.entries.at(slot).lane);
+        self.lanes.remove_pending(self.state.entries.at(slot).lane);
         if self.max_bytes().is_some() {
             let bytes = self.body_bytes(slot);
             self.body_lens.pending = self.body_lens.pending.saturating_sub(bytes);

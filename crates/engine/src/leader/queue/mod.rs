@@ -15,6 +15,7 @@ pub(crate) mod lanes;
 pub(crate) mod leases;
 pub(crate) mod limits;
 pub(crate) mod long_lane;
+pub(crate) mod memory;
 pub(crate) mod oldest;
 pub(crate) mod paging;
 pub(crate) mod parking;
@@ -36,7 +37,7 @@ use std::sync::Arc;
 use delayed::Delayed;
 use expiry::{Expiry, ExpiryLocation};
 use groups::Groups;
-use lanes::Lanes;
+use lanes::{LaneRules, Lanes};
 use leases::{Lease, Leases};
 use limits::BodyLens;
 use oldest::Subset;
@@ -52,6 +53,7 @@ use super::monitor::activity::Activity;
 use super::policy::queue::QueuePolicy;
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
+use crate::state::lazy::{Lazy, Seed};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;
@@ -65,40 +67,40 @@ pub(crate) struct Queue {
     pub(crate) last_lsn: Lsn,
     /// The end of the newest record that stores a message in this queue.
     pub(crate) stored_lsn: Lsn,
-    pub(crate) lanes: Lanes,
-    pub(crate) groups: Groups,
-    pub(crate) leases: Leases,
-    pub(crate) expiry: Expiry,
+    pub(crate) lanes: Lazy<Lanes>,
+    pub(crate) groups: Lazy<Groups>,
+    pub(crate) leases: Lazy<Leases>,
+    pub(crate) expiry: Lazy<Expiry>,
     /// Messages expired since startup.
     pub(crate) expired: u64,
     /// The dead-letter exchange settings, if any.
     pub(crate) dead_letters: Option<Arc<DeadLetterRules>>,
     /// Messages being sent to the dead-letter exchange.
-    pub(crate) pending_dead_letters: PendingDeadLetters,
+    pub(crate) pending_dead_letters: Lazy<PendingDeadLetters>,
     /// Messages sent to the dead-letter exchange since startup.
     pub(crate) dead_lettered: u64,
-    pub(crate) delayed: Delayed,
+    pub(crate) delayed: Lazy<Delayed>,
     /// Unclassified messages and those stopped behind them.
-    pub(crate) parking: Parking,
+    pub(crate) parking: Lazy<Parking>,
     /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
-    pub(crate) deciding: IncrementalMap<Slot, Option<Millis>>,
+    pub(crate) deciding: Lazy<IncrementalMap<Slot, Option<Millis>>>,
     /// Messages held by a redrive.
     pub(super) held_for_redrive: u32,
     /// The next messages of the peeks and redrives in progress.
-    pub(crate) windows: Windows,
+    pub(crate) windows: Lazy<Windows>,
     /// The queue's scripts and their pending work.
     pub(crate) hooks: Option<Box<Hooks>>,
     /// Messages dropped since startup because late classification made them duplicates.
     pub(crate) late_duplicates: u64,
     /// Not-before times of messages that are behind a group head, parked, stopped or held by a
     /// redrive.
-    pub(crate) behind_due: IncrementalMap<Slot, Millis>,
+    pub(crate) behind_due: Lazy<IncrementalMap<Slot, Millis>>,
     /// Active consumers, in subscription order.
-    pub(crate) consumers: Vec<u32>,
+    pub(crate) consumers: Lazy<Vec<u32>>,
     /// Consumers able to take a message, in scheduling order.
-    pub(crate) turns: Turns,
+    pub(crate) turns: Lazy<Turns>,
     /// Cancelled consumers with unacknowledged messages.
-    pub(crate) cancelled: Vec<u32>,
+    pub(crate) cancelled: Lazy<Vec<u32>>,
     /// The exclusive consumer.
     pub(crate) exclusive: Option<u32>,
     /// The single active consumer; it remains active until its messages are settled.
@@ -113,10 +115,12 @@ pub(crate) struct Queue {
     pub(crate) runnable: bool,
     /// Whether the queue is scheduled for paging.
     pub(crate) fills_pages: bool,
+    /// Whether the queue is in the list of emptied queues.
+    pub(crate) awaits_trim: bool,
     /// Messages and lanes waiting for throttles.
-    pub(crate) throttled: Throttled,
+    pub(crate) throttled: Lazy<Throttled>,
     /// Lanes with an unreadable first page, with their retry times.
-    pub(crate) stalled: VecDeque<(Millis, u32)>,
+    pub(crate) stalled: Lazy<VecDeque<(Millis, u32)>>,
     /// The value of [`Queue::memory_bytes`] included in the engine's total.
     pub(crate) memory_counted: usize,
     /// Whether `memory_counted` is included in the occupied memory of the virtual host.
@@ -124,7 +128,7 @@ pub(crate) struct Queue {
     lane_hot: u32,
     /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
-    pub(super) body_lens: BodyLens,
+    pub(super) body_lens: Lazy<BodyLens>,
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
     pub(crate) returning: u32,
@@ -135,31 +139,31 @@ pub(crate) struct Queue {
 
 impl QueueRole for Queue {
     fn new(state: QueueState, engine: &EngineConfig) -> Self {
-        let hasher = engine.hasher();
+        let seed = Seed::of(&engine.hasher());
         let mut queue = Self {
             state,
             policy: QueuePolicy::default(),
             last_lsn: Lsn::ZERO,
             stored_lsn: Lsn::ZERO,
-            lanes: Lanes::new(engine),
-            groups: Groups::new(hasher.clone()),
-            leases: Leases::new(hasher.clone()),
-            expiry: Expiry::new(),
+            lanes: Lazy::new(LaneRules::of(engine)),
+            groups: Lazy::new(seed),
+            leases: Lazy::new(seed),
+            expiry: Lazy::default(),
             expired: 0,
             dead_letters: None,
-            pending_dead_letters: PendingDeadLetters::default(),
+            pending_dead_letters: Lazy::default(),
             dead_lettered: 0,
-            delayed: Delayed::default(),
-            parking: Parking::default(),
-            deciding: IncrementalMap::new(hasher.clone()),
+            delayed: Lazy::default(),
+            parking: Lazy::default(),
+            deciding: Lazy::new(seed),
             held_for_redrive: 0,
-            windows: Windows::default(),
+            windows: Lazy::default(),
             hooks: None,
             late_duplicates: 0,
-            behind_due: IncrementalMap::new(hasher),
-            consumers: Vec::new(),
-            turns: Turns::default(),
-            cancelled: Vec::new(),
+            behind_due: Lazy::new(seed),
+            consumers: Lazy::default(),
+            turns: Lazy::default(),
+            cancelled: Lazy::default(),
             exclusive: None,
             active: None,
             awaits_handover: false,
@@ -167,13 +171,14 @@ impl QueueRole for Queue {
             used_at: Millis(0),
             runnable: false,
             fills_pages: false,
-            throttled: Throttled::default(),
-            stalled: VecDeque::new(),
+            awaits_trim: false,
+            throttled: Lazy::default(),
+            stalled: Lazy::default(),
             memory_counted: 0,
             is_counted_occupied: false,
             lane_hot: engine.lane_hot.max(1),
             armed: None,
-            body_lens: BodyLens::default(),
+            body_lens: Lazy::default(),
             returning: 0,
             activity: None,
             active_at: Millis(0),
@@ -269,7 +274,7 @@ impl Queue {
             return;
         }
         self.state.entries.set_location(slot, Location::Leased);
-        self.leases.insert(self.entries.at(slot).id, lease);
+        self.leases.insert(self.state.entries.at(slot).id, lease);
     }
 
     /// After a restart: all messages in position order.
@@ -297,8 +302,7 @@ impl Queue {
         // Pages do not store body lengths, which a byte limit needs.
         let is_paged = self.config().ordering == Ordering::None && !self.limits_bytes();
         let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
-        self.lanes
-            .set_rules(&self.state.entries, lane_hot, oldest.into_iter().flatten());
+        self.lanes.set_rules(&self.state.entries, lane_hot, oldest);
     }
 
     /// Requeues a leased message at its original position.

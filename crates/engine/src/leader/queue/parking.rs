@@ -221,6 +221,10 @@ impl Parking {
         barrier.is_none_or(|at| *first < at).then_some(*first)
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        self.parked.is_empty() && self.stopped.is_empty() && self.retry.is_none()
+    }
+
     /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.parked.len() * PARKED_BYTES + self.stopped.len() * STOPPED_BYTES
@@ -312,7 +316,7 @@ impl Queue {
         self.list_expiry(slot, ExpiryLocation::Known);
         self.parking
             .stopped
-            .insert(self.entries.at(slot).position, slot);
+            .insert(self.state.entries.at(slot).position, slot);
     }
 
     pub(super) fn keep_due(&mut self, slot: Slot, due: Option<Millis>) {
@@ -365,7 +369,7 @@ impl Queue {
     /// the decision.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
         self.state.entries.set_location(slot, Location::Deciding);
-        let lease = self.leases.remove(self.entries.at(slot).id);
+        let lease = self.leases.remove(self.state.entries.at(slot).id);
         let recorded = lease.filter(|lease| !lease.reclaim);
         let end = recorded.map(|lease| lease.expires_at);
         self.deciding.insert(slot, end);

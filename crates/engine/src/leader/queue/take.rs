@@ -39,7 +39,7 @@ impl Queue {
     pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
         self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(
-            self.entries.at(slot).id,
+            self.state.entries.at(slot).id,
             Lease {
                 slot,
                 consumer,

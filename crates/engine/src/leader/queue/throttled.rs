@@ -263,6 +263,10 @@ impl Throttled {
         self.active.is_empty()
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        !self.is_any() && self.closed == 0 && self.held.is_empty() && self.woken.is_empty()
+    }
+
     pub(crate) fn memory_bytes(&self) -> usize {
         let waits = self.active.iter().map(|it| it.waits.len()).sum::<usize>();
         self.wait_lists.capacity() * (size_of::<WaitList>() + size_of::<u32>())

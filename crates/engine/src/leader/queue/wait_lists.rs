@@ -251,8 +251,9 @@ impl Queue {
                 out.push((bucket, priority));
             }
         }
-        self.throttled.woken.retain(|_, hold| {
-            let mut active = self.throttled.active.iter();
+        let throttled = &mut *self.throttled;
+        throttled.woken.retain(|_, hold| {
+            let mut active = throttled.active.iter();
             active.any(|it| it.throttle == hold.throttle)
         });
         true

@@ -43,6 +43,10 @@ pub(crate) struct Found {
 }
 
 impl Windows {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn open(&mut self, owner: ReplyTo, positions: Range<u64>, capacity: usize) {
         let window = Window {
             positions,

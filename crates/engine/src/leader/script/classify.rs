@@ -170,7 +170,7 @@ impl Engine {
         let queue = self.state.queues.at_mut(index);
         queue
             .lanes
-            .add_pending(queue.entries.at(slot).lane, &queue.state.keys);
+            .add_pending(queue.state.entries.at(slot).lane, &queue.state.keys);
         self.add_classified(cx, index, slot, entry, out);
     }
 

@@ -64,6 +64,10 @@ impl<T: Copy> Column<T> {
         }
     }
 
+    pub(super) const fn is_empty(&self) -> bool {
+        self.allocated == 0
+    }
+
     pub(super) const fn memory_bytes(&self) -> usize {
         self.allocated * size_of::<Chunk<T>>() + self.chunks.len() * size_of::<usize>()
     }

@@ -5,6 +5,7 @@
 //! line; the replicated state only uses them to track free slots.
 
 pub(crate) use crate::api::ids::NIL;
+use crate::state::lazy::{Lazy, part};
 use crate::storage::page::PagedMessage;
 use crate::{Form, Lsn, MessageId};
 
@@ -140,6 +141,8 @@ impl Flags {
     }
 }
 
+part!(Vec<u32>);
+
 const CHUNK: usize = 1024;
 
 /// Initial size of the first chunk; a broker may have very many nearly empty queues.
@@ -155,9 +158,9 @@ pub(crate) struct Entries {
     /// Each has `CHUNK` entries, except the first while it is the only one.
     chunks: Vec<Chunk>,
     /// Chunks that had free slots when added; deallocated ones are skipped.
-    open: Vec<u32>,
+    open: Lazy<Vec<u32>>,
     /// Deallocated chunks.
-    bare: Vec<u32>,
+    bare: Lazy<Vec<u32>>,
     /// High-water mark: all live slots are below it.
     used: u32,
     len: u32,
@@ -212,7 +215,7 @@ impl Entries {
     fn reuse(&mut self) -> Option<Slot> {
         loop {
             let Some(number) = self.open.last().copied() else {
-                let number = self.bare.pop()?;
+                let number = self.bare.allocated_mut()?.pop()?;
                 self.fill(number);
                 self.open.push(number);
                 continue;
@@ -339,8 +342,8 @@ impl Entries {
             (only.free, only.live, only.listed) = (NIL, 0, false);
             self.capacity = only.entries.len();
         }
-        self.open = Vec::new();
-        self.bare = Vec::new();
+        self.open = Lazy::default();
+        self.bare = Lazy::default();
         self.used = 0;
     }
 

@@ -11,8 +11,8 @@ pub(crate) mod transient;
 pub(crate) mod unclassified;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use ahash::RandomState;
 use tanda_base::collections::IncrementalMap;
 
 use self::column::Column;
@@ -22,31 +22,46 @@ use self::keys::FairnessKeys;
 use self::snapshot::{Generation, Images};
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
+use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::queue::{Identity, Role};
 use crate::{Millis, QueueConfig, ReplayError};
 
+/// A queue's average share of the tables by index, id and name, and the header of its name.
+const CATALOG_BYTES: usize = 104;
+
+part!(FairnessKeys, FairnessKeys::new);
+part!(Dedup, Seed, |seed| Dedup::new(&seed.hasher()));
+part!(IncrementalMap<Slot, Unclassified>, IncrementalMap::new);
+part!(TransientBodies);
+part!(Images);
+part!(Column<Timing>, (), |()| Column::new());
+part!(Column<[u8; 16]>, (), |()| Column::new());
+part!(Column<Millis>, (), |()| Column::new());
+part!(Column<u32>, (), |()| Column::new());
+
 #[derive(Debug)]
 pub(crate) struct QueueState {
     identity: Identity,
-    config: QueueConfig,
+    /// Shared with the dead-letter queue.
+    config: Arc<QueueConfig>,
     next_position: u64,
     pub(crate) entries: Entries,
-    pub(crate) keys: FairnessKeys,
+    pub(crate) keys: Lazy<FairnessKeys>,
     /// Covers the dead-letter queue too.
-    pub(crate) dedup: Dedup,
-    pub(crate) transient: TransientBodies,
-    timings: Column<Timing>,
+    pub(crate) dedup: Lazy<Dedup>,
+    pub(crate) transient: Lazy<TransientBodies>,
+    timings: Lazy<Column<Timing>>,
     /// Hashes of ordering keys, as bytes: a `u128` would double the column by its alignment.
-    groups: Column<[u8; 16]>,
-    expiries: Column<Millis>,
-    body_lens: Column<u32>,
+    groups: Lazy<Column<[u8; 16]>>,
+    expiries: Lazy<Column<Millis>>,
+    body_lens: Lazy<Column<u32>>,
     /// A dead letter has an entry only while it is being redriven.
-    unclassified: IncrementalMap<Slot, Unclassified>,
+    unclassified: Lazy<IncrementalMap<Slot, Unclassified>>,
     /// The content bytes of all messages.
     bytes: u64,
     generation: Generation,
-    images: Images,
+    images: Lazy<Images>,
 }
 
 /// The last time that the log recorded for a message. It stays after it has passed.
@@ -59,9 +74,9 @@ pub(crate) enum Timing {
 impl QueueState {
     pub(super) fn new(
         identity: Identity,
-        config: QueueConfig,
+        config: Arc<QueueConfig>,
         next_position: u64,
-        hasher: RandomState,
+        seed: Seed,
         generation: &Generation,
     ) -> Self {
         Self {
@@ -69,17 +84,17 @@ impl QueueState {
             config,
             next_position,
             entries: Entries::default(),
-            keys: FairnessKeys::new(hasher.clone()),
-            dedup: Dedup::new(&hasher),
-            transient: TransientBodies::default(),
-            timings: Column::new(),
-            groups: Column::new(),
-            expiries: Column::new(),
-            body_lens: Column::new(),
-            unclassified: IncrementalMap::new(hasher),
+            keys: Lazy::new(seed),
+            dedup: Lazy::new(seed),
+            transient: Lazy::default(),
+            timings: Lazy::default(),
+            groups: Lazy::default(),
+            expiries: Lazy::default(),
+            body_lens: Lazy::default(),
+            unclassified: Lazy::new(seed),
             bytes: 0,
             generation: generation.clone(),
-            images: Images::default(),
+            images: Lazy::default(),
         }
     }
 
@@ -87,7 +102,7 @@ impl QueueState {
         &self.identity
     }
 
-    pub(crate) const fn config(&self) -> &QueueConfig {
+    pub(crate) fn config(&self) -> &QueueConfig {
         &self.config
     }
 
@@ -183,16 +198,39 @@ impl QueueState {
 
     /// Approximate memory outside of the struct itself, with the bodies of transient messages.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.config.amqp.as_ref().map_or(0, |it| it.args.len())
+        let config = if self.is_dead_letter() {
+            0
+        } else {
+            self.config.memory_bytes()
+        };
+        config
+            + CATALOG_BYTES
+            + self.identity.name.len()
             + self.entries.bytes()
-            + self.keys.memory_bytes()
-            + self.dedup.memory_bytes()
-            + self.transient.memory_bytes()
-            + self.timings.memory_bytes()
-            + self.groups.memory_bytes()
-            + self.expiries.memory_bytes()
-            + self.body_lens.memory_bytes()
-            + self.unclassified.memory_bytes()
+            + self.keys.bytes_with(FairnessKeys::memory_bytes)
+            + self.dedup.bytes_with(Dedup::memory_bytes)
+            + self.transient.bytes_with(TransientBodies::memory_bytes)
+            + self.timings.bytes_with(Column::memory_bytes)
+            + self.groups.bytes_with(Column::memory_bytes)
+            + self.expiries.bytes_with(Column::memory_bytes)
+            + self.body_lens.bytes_with(Column::memory_bytes)
+            + self.unclassified.bytes_with(IncrementalMap::memory_bytes)
+    }
+
+    /// Frees the unused parts of a queue that has no messages.
+    pub(crate) fn trim(&mut self) {
+        if self.entries.len() == 0 {
+            self.entries = Entries::default();
+        }
+        self.keys.free_if(|it| it.len() == 0);
+        self.dedup.free_if(|it| it.len() == 0);
+        self.transient.free_if(|it| it.len() == 0);
+        self.timings.free_if(Column::is_empty);
+        self.groups.free_if(Column::is_empty);
+        self.expiries.free_if(Column::is_empty);
+        self.body_lens.free_if(Column::is_empty);
+        self.unclassified.free_if(IncrementalMap::is_empty);
+        self.images.free_if(Images::is_empty);
     }
 
     #[cfg(test)]
@@ -200,7 +238,7 @@ impl QueueState {
         self.identity.role = role;
     }
 
-    pub(super) fn describe(&mut self, identity: Identity, config: QueueConfig, next: u64) {
+    pub(super) fn describe(&mut self, identity: Identity, config: Arc<QueueConfig>, next: u64) {
         self.identity = identity;
         self.config = config;
         self.next_position = self.next_position.max(next);
@@ -221,9 +259,11 @@ impl QueueState {
         drop(pairs);
         if self.is_dead_letter() {
             // A crash interrupted a redrive.
-            self.unclassified.clear();
+            self.unclassified.free_if(|_| true);
         }
-        self.dedup.sort_left();
+        if let Some(dedup) = self.dedup.allocated_mut() {
+            dedup.sort_left();
+        }
         Ok(())
     }
 

@@ -60,6 +60,10 @@ pub(crate) struct Images {
 }
 
 impl Images {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.open.is_empty() && self.full.is_empty()
+    }
+
     fn close(&mut self) {
         finish_counted(&mut self.open, self.count);
         self.full.push(core::mem::take(&mut self.open));

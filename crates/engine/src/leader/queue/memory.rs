@@ -1,0 +1,87 @@
+//! The memory of a queue: the parts that are allocated on first use, their size, and their release.
+
+use std::collections::VecDeque;
+
+use tanda_base::collections::IncrementalMap;
+
+use super::Queue;
+use super::delayed::Delayed;
+use super::expiry::Expiry;
+use super::groups::Groups;
+use super::lanes::{LaneRules, Lanes};
+use super::leases::{Lease, Leases};
+use super::limits::BodyLens;
+use super::parking::Parking;
+use super::throttled::Throttled;
+use super::turns::Turns;
+use super::windows::Windows;
+use crate::Millis;
+use crate::leader::dead_letter::pending::PendingDeadLetters;
+use crate::state::lazy::part;
+use crate::state::queue::entries::Slot;
+
+/// Approximate per-element overhead of a tree or hash table.
+const NODE_BYTES: usize = 16;
+/// The allocator rounds sizes between 512 and 1,024 bytes up to a multiple of 128.
+const QUEUE_BYTES: usize = size_of::<Queue>().next_multiple_of(128);
+
+part!(Lanes, LaneRules, |rules| Lanes::new(rules));
+part!(Groups, Groups::new);
+part!(Leases, Leases::new);
+part!(IncrementalMap<Slot, Option<Millis>>, IncrementalMap::new);
+part!(IncrementalMap<Slot, Millis>, IncrementalMap::new);
+part!(Expiry, (), |()| Expiry::new());
+part!(PendingDeadLetters);
+part!(Delayed);
+part!(Parking);
+part!(Windows);
+part!(Turns);
+part!(Throttled);
+part!(VecDeque<(Millis, u32)>);
+part!(BodyLens);
+
+impl Queue {
+    /// Approximate memory of the queue, with the contents of transient messages.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let lease_bytes = size_of::<Lease>() + 4 * NODE_BYTES;
+        QUEUE_BYTES
+            + self.state.memory_bytes()
+            + self.lanes.bytes_with(|_| Lanes::memory_bytes(&self.keys))
+            + self.delayed.bytes_with(Delayed::memory_bytes)
+            + self.leases.bytes_with(|it| it.len() * lease_bytes)
+            + self.groups.bytes_with(Groups::memory_bytes)
+            + self.behind_due.bytes_with(IncrementalMap::memory_bytes)
+            + self.parking.bytes_with(Parking::memory_bytes)
+            + self.hooks.as_ref().map_or(0, |hooks| hooks.memory_bytes())
+            + self.activity.as_ref().map_or(0, |it| it.memory_bytes())
+            + self.deciding.bytes_with(IncrementalMap::memory_bytes)
+            + self.throttled.bytes_with(Throttled::memory_bytes)
+            + self.expiry.bytes_with(Expiry::memory_bytes)
+            + self.body_lens.bytes_with(BodyLens::memory_bytes)
+            + self.policy.memory_bytes()
+            + (self.pending_dead_letters).bytes_with(PendingDeadLetters::memory_bytes)
+    }
+
+    /// Frees the unused parts of a queue that has no messages.
+    pub(crate) fn trim(&mut self) {
+        self.state.trim();
+        self.lanes.free_if(|it| it.lanes.is_empty());
+        self.groups.free_if(|it| it.live_from(0).next().is_none());
+        self.leases.free_if(|it| it.len() == 0);
+        self.deciding.free_if(IncrementalMap::is_empty);
+        self.behind_due.free_if(IncrementalMap::is_empty);
+        self.expiry.free_if(Expiry::is_unused);
+        (self.pending_dead_letters).free_if(PendingDeadLetters::is_unused);
+        self.delayed.free_if(Delayed::is_unused);
+        self.parking.free_if(Parking::is_unused);
+        self.windows.free_if(Windows::is_empty);
+        self.throttled.free_if(Throttled::is_unused);
+        self.stalled.free_if(VecDeque::is_empty);
+        self.body_lens.free_if(BodyLens::is_unused);
+        self.consumers.free_if(Vec::is_empty);
+        self.cancelled.free_if(Vec::is_empty);
+        if self.consumers.is_empty() {
+            self.turns.free_if(|it| it.front(|_| true).is_none());
+        }
+    }
+}
