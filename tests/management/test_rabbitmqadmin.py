@@ -115,8 +115,15 @@ class Commands(unittest.TestCase):
         self.assertIn("Not found", self.fails("delete", "parameter", *shovel))
         self.assertEqual(self.json("list", "vhost_limits"), [])
         limit = [f"vhost={self.vhost}", "name=max-queues"]
-        self.assertIn("limit", self.fails("declare", "vhost_limit", *limit, "value=1"))
+        self.ok("declare", "vhost_limit", *limit, "value=1")
+        expected = [{"vhost": self.vhost, "value": {"max-queues": 1}}]
+        self.assertEqual(self.json("list", "vhost_limits"), expected)
+        self.assertEqual(self.names("parameters"), ["limits"])
+        self.ok("declare", "queue", "name=first")
+        self.assertIn("(1) is reached", self.fails("declare", "queue", "name=second"))
         self.ok("delete", "vhost_limit", *limit)
+        self.ok("declare", "queue", "name=second")
+        self.assertEqual(self.json("list", "vhost_limits"), [])
 
     def test_connections(self):
         connection = connect(virtual_host=self.vhost)

@@ -153,6 +153,16 @@ test("a policy is checked, saved and shown on its queue", async () => {
   await page.getByText("policy fair").waitFor();
 });
 
+test("the quota of a virtual host is set and cleared", async () => {
+  await ui.link("Virtual hosts").click();
+  await ui.link("/").click();
+  await ui.act("Set limits", { Queues: "1000", "Stored bytes": "1073741824" }, "Save");
+  await ui.region("Quota").getByText("1.0 GiB").waitFor();
+  await ui.act("Set limits", { "Stored bytes": "" }, "Save");
+  const expected = [{ vhost: "/", value: { "max-queues": 1000 } }];
+  assert.deepEqual(await broker.api("GET", "/api/vhost-limits"), expected);
+});
+
 test("a consumer's connection is opened from its queue and closed", async () => {
   const consumer = broker.spawn("consume", "many-100", "--ack");
   try {

@@ -42,7 +42,7 @@ pub struct Export {
     pub topic_permissions: Option<Vec<TopicPermission>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub global_parameters: Option<Vec<GlobalParameter>>,
-    /// The operator policies.
+    /// The operator policies, and the limits of virtual hosts.
     pub parameters: Vec<Parameter>,
     pub policies: Vec<Policy>,
     pub exchanges: Vec<Exchange>,
@@ -63,6 +63,8 @@ pub struct User {
     pub password_hash: String,
     pub hashing_algorithm: String,
     pub tags: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, i64>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -53,6 +53,7 @@ pub mod node;
 pub mod overview;
 pub mod policy;
 pub mod queue;
+pub mod quota;
 pub mod rabbit_queue;
 pub mod rates;
 pub mod redrive;

@@ -24,7 +24,7 @@ pub struct User {
     /// An imported RabbitMQ hash; `hidden` for an argon2id hash; empty without a password.
     pub password_hash: String,
     pub hashing_algorithm: String,
-    /// Always empty.
+    /// The limits of the user's quota, by name.
     pub limits: BTreeMap<String, i64>,
 }
 
@@ -42,9 +42,9 @@ pub struct PutUser {
     pub hashing_algorithm: Field<String>,
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub tags: Field<Tags>,
-    /// Must be empty.
+    /// An object of limits to set. The others stay.
     #[serde(skip_serializing_if = "Field::is_absent")]
-    pub limits: Field<BTreeMap<String, i64>>,
+    pub limits: Field<serde_json::Value>,
 }
 
 /// The request of `POST /api/users/bulk-delete`.

@@ -33,6 +33,7 @@ mod permission;
 mod policy;
 mod progress;
 mod queue;
+mod quota;
 mod redrive;
 mod repair;
 mod send;
@@ -140,6 +141,9 @@ enum Command {
     /// Create, update, list and delete virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
+    /// Limit the connections, queues, stored bytes and publish rate of a tenant.
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
     /// Import and export virtual hosts, users, policies, exchanges, queues and bindings.
     #[command(subcommand)]
     Definitions(definitions::DefinitionsCommand),
@@ -194,6 +198,7 @@ fn main() -> ExitCode {
         Command::Permission(command) => block_on(permission::run(command, cli.target)),
         Command::TopicPermission(command) => block_on(permission::run_topic(command, cli.target)),
         Command::Policy(command) => block_on(policy::run(command, cli.target)),
+        Command::Quota(command) => block_on(quota::run(command, cli.target)),
         Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
         Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
         Command::Top(args) => block_on(top::run(args, cli.target)),

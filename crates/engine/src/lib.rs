@@ -54,7 +54,8 @@ pub use api::dead_letter::{
 };
 pub use api::dead_letter_cause::{DeadLetterCause, DeadLetterReason};
 pub use api::explanation::{
-    ExplanationDetails, HeldGroup, MessageStatus, OldestLease, QueueExplanation, ReachedLimit,
+    ExplanationDetails, FullKey, HeldGroup, MessageStatus, OldestLease, QueueExplanation,
+    ReachedLimit,
 };
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
@@ -77,6 +78,7 @@ pub use api::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
     Overflow, QueueChanges, QueueConfig, QueueSpec, RetryPolicy, ScriptFailure,
 };
+pub use api::quota::{Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
 pub use api::request::{
     ConnLimits, ConnRequest, KvInput, QueueRequest, Request, SubRequest, WatchRequest,
 };

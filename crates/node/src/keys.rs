@@ -1,11 +1,11 @@
-//! Publishes changes to the API key and user tables once they are durable.
+//! Publishes changes to the tables of API keys, users and quotas once they are durable.
 //!
 //! Otherwise a crash could remove a key that was already used, or restore a revoked one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, Engine, Lsn, UserTable};
+use tanda_engine::{ApiKeyTable, Engine, Lsn, QuotaTable, UserTable};
 use tanda_wal::Disk;
 
 use crate::Node;
@@ -44,14 +44,19 @@ impl<T> Published<T> {
 pub(crate) struct PublishedTables {
     keys: Published<ApiKeyTable>,
     users: Published<UserTable>,
+    quotas: Published<QuotaTable>,
 }
 
 impl PublishedTables {
     /// Takes the engine's changed tables, which take effect once the log is durable up to `end`.
     pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
         let (keys, users) = (engine.take_api_keys(), engine.take_users());
-        if keys.is_none() && users.is_none() {
+        let quotas = engine.take_quotas();
+        if keys.is_none() && users.is_none() && quotas.is_none() {
             return;
+        }
+        if let Some(table) = quotas {
+            self.quotas.push(end, table);
         }
         if let Some(table) = keys {
             self.keys.push(end, table);
@@ -65,6 +70,7 @@ impl PublishedTables {
     pub(crate) fn on_durable(&mut self, durable: Lsn) {
         self.keys.on_durable(durable);
         self.users.on_durable(durable);
+        self.quotas.on_durable(durable);
     }
 }
 
@@ -87,5 +93,11 @@ impl<D: Disk> Node<D> {
     #[must_use]
     pub const fn users(&self) -> &Arc<UserTable> {
         &self.tables.users.current
+    }
+
+    /// The durable quotas; see [`Node::keys`].
+    #[must_use]
+    pub const fn quotas(&self) -> &Arc<QuotaTable> {
+        &self.tables.quotas.current
     }
 }

@@ -26,6 +26,7 @@ mod outflow;
 mod own_settlements;
 mod pending;
 mod permits;
+pub mod quota;
 mod reasons;
 mod republish;
 mod requests;

@@ -5,6 +5,8 @@
 
 use core::fmt;
 
+use tanda_engine::Subject;
+
 /// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Authentication {
@@ -147,6 +149,11 @@ pub struct TopicAccess<'a> {
 pub trait Identity: fmt::Debug + Send + Sync {
     /// The user's name, at most 255 bytes.
     fn name(&self) -> &str;
+
+    /// The user or API key whose quota applies.
+    fn subject(&self) -> Option<Subject> {
+        None
+    }
 
     /// Whether every permission check below succeeds, so that callers can skip them.
     fn is_unrestricted(&self) -> bool {

@@ -18,6 +18,7 @@ use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
+use crate::quota::Ledger;
 use crate::status::{Status, Summary};
 
 /// How long a forced close waits for the peer's confirmation, or for requests in flight.
@@ -93,6 +94,9 @@ pub trait Session {
 
     /// Handles a closed socket. Requests already received still reach the engine.
     fn close(&mut self);
+
+    /// Makes the connection count against the quotas. Call it before the first input.
+    fn use_quotas(&mut self, ledger: &Arc<Ledger>);
 
     /// Updates the API key table. Protocols without API keys ignore it.
     fn on_keys(&mut self, _now: Millis, _keys: &Arc<ApiKeyTable>) {}

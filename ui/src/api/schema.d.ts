@@ -735,6 +735,9 @@ export interface paths {
                         }[] | null;
                         users?: {
                             hashing_algorithm: string;
+                            limits?: {
+                                [key: string]: number;
+                            };
                             name: string;
                             password_hash: string;
                             tags: string[];
@@ -1003,6 +1006,9 @@ export interface paths {
                         }[] | null;
                         users?: {
                             hashing_algorithm: string;
+                            limits?: {
+                                [key: string]: number;
+                            };
                             name: string;
                             password_hash: string;
                             tags: string[];
@@ -1362,6 +1368,82 @@ export interface paths {
             };
         };
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/key-limits/{key}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    key: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        value?: number;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    key: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
         options?: never;
         head?: never;
         patch?: never;
@@ -2470,6 +2552,9 @@ export interface paths {
                         }[] | null;
                         users?: {
                             hashing_algorithm: string;
+                            limits?: {
+                                [key: string]: number;
+                            };
                             name: string;
                             password_hash: string;
                             tags: string[];
@@ -2710,6 +2795,9 @@ export interface paths {
                         }[] | null;
                         users?: {
                             hashing_algorithm: string;
+                            limits?: {
+                                [key: string]: number;
+                            };
                             name: string;
                             password_hash: string;
                             tags: string[];
@@ -3037,6 +3125,51 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Metrics"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/quotas/{kind}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Quota"];
                     };
                 };
                 default: {
@@ -3938,9 +4071,7 @@ export interface paths {
                 content: {
                     "application/json": {
                         hashing_algorithm?: string;
-                        limits?: {
-                            [key: string]: number;
-                        };
+                        limits?: unknown;
                         password?: string;
                         password_hash?: string;
                         tags?: string[] | string;
@@ -4660,6 +4791,12 @@ export interface components {
             waiting_bytes: number;
             waiting_max: number;
         };
+        LimitUse: {
+            limit: number | null;
+            name: string;
+            refusals: number;
+            used: number | null;
+        };
         List: {
             redrives: components["schemas"]["Job"][];
         };
@@ -5069,6 +5206,11 @@ export interface components {
             messages_unacknowledged: number;
             messages_unacknowledged_details: components["schemas"]["Rate"];
         };
+        Quota: {
+            kind: components["schemas"]["SubjectKind"];
+            limits: components["schemas"]["LimitUse"][];
+            name: string;
+        };
         RabbitError: {
             error: string;
             reason: string;
@@ -5189,6 +5331,7 @@ export interface components {
             length: number;
             too_large: boolean;
         };
+        SubjectKind: ("vhost" | "user" | "key") | string;
         Throttle: {
             declaring_subscribers: number;
             key: components["schemas"]["KeyPart"][];
@@ -5235,6 +5378,9 @@ export interface components {
         };
         User: {
             hashing_algorithm: string;
+            limits?: {
+                [key: string]: number;
+            };
             name: string;
             password_hash: string;
             tags: string[];

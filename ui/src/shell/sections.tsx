@@ -8,6 +8,7 @@ import { Empty } from "../components/status";
 import { ApiKeys } from "../pages/admin/ApiKeys";
 import { Definitions } from "../pages/admin/Definitions";
 import { Policies } from "../pages/admin/Policies";
+import { QuotaPage } from "../pages/admin/Quota";
 import { User } from "../pages/admin/User";
 import { Users } from "../pages/admin/Users";
 import { Vhosts } from "../pages/admin/Vhosts";
@@ -84,8 +85,26 @@ const SECTIONS: Section[] = [
     ...ADMIN,
     page: (name) => (name ? <User name={name} /> : <Users />),
   },
-  { path: "vhosts", label: "Virtual hosts", icon: "vhost", ...ADMIN, page: () => <Vhosts /> },
-  { path: "api-keys", label: "API keys", icon: "key", ...ADMIN, page: () => <ApiKeys /> },
+  {
+    path: "vhosts",
+    label: "Virtual hosts",
+    icon: "vhost",
+    ...ADMIN,
+    page: (name) =>
+      name ? (
+        <QuotaPage kind="vhost" name={name} parent={["Virtual hosts", "vhosts"]} />
+      ) : (
+        <Vhosts />
+      ),
+  },
+  {
+    path: "api-keys",
+    label: "API keys",
+    icon: "key",
+    ...ADMIN,
+    page: (name) =>
+      name ? <QuotaPage kind="key" name={name} parent={["API keys", "api-keys"]} /> : <ApiKeys />,
+  },
   {
     path: "definitions",
     label: "Definitions",

@@ -39,6 +39,9 @@ pub(super) struct DefinitionArgs {
     /// Maximum number of waiting messages
     #[arg(long, value_name = "N")]
     max_length: Option<u64>,
+    /// Maximum number of messages of each fairness key; further ones are rejected
+    #[arg(long, value_name = "N")]
+    max_length_per_key: Option<u64>,
     /// What a full queue does
     #[arg(long, value_parser = ["drop-head", "reject-publish", "reject-publish-dlx"])]
     overflow: Option<String>,
@@ -67,6 +70,7 @@ impl DefinitionArgs {
             ("retry-max-ms", json!(self.backoff_max)),
             ("message-ttl", json!(self.message_ttl)),
             ("max-length", json!(self.max_length)),
+            ("max-length-per-key", json!(self.max_length_per_key)),
             ("overflow", json!(self.overflow)),
             ("dead-letter-exchange", json!(self.dead_letter_exchange)),
             ("delivery-limit", json!(self.delivery_limit)),

@@ -26,6 +26,7 @@ mod pages;
 mod policies;
 mod prometheus;
 mod queues;
+mod quotas;
 mod redrive;
 mod repair;
 mod scripts;

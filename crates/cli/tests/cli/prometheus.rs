@@ -70,6 +70,7 @@ fn scrape() -> String {
     }
     let get = json!({"count": 4, "ackmode": "reject_requeue_false", "encoding": "auto"});
     http(&broker, "POST /api/queues/%2F/a%22%5Cb/get", &get);
+    broker.ok("quota set vhost / --max-queues 3 --max-channels 9 --max-stored-bytes 1GiB");
     http(&broker, "GET /metrics", &json!({}))
 }
 
@@ -106,6 +107,11 @@ fn a_scrape_is_valid_bounded_and_has_every_metric_that_is_used() {
         ("rabbitmq_queues", "3"),
         ("tanda_metrics_omitted_queues", "1"),
         ("tanda_metrics_omitted_fairness_keys", "1"),
+        ("tanda_metrics_omitted_quota_limits", "1"),
+        (
+            r#"tanda_quota_used{kind="vhost",name="/",limit="max-queues"}"#,
+            "3",
+        ),
     ] {
         assert_eq!(value(series), expected, "{series}");
     }

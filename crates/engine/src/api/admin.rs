@@ -464,6 +464,8 @@ pub enum CreateQueueError {
         /// Its use, and the limit.
         problem: String,
     },
+    /// The virtual host or the creator has its maximum number of queues.
+    OverQuota(crate::QuotaExceeded),
     /// The disk is full.
     Storage,
 }

@@ -150,6 +150,10 @@ pub struct ExplanationDetails {
     pub memory: QueueMemory,
     /// The memory restriction on the queue or its virtual host.
     pub restriction: Option<Restriction>,
+    /// The quotas on stored bytes that have no room for another message.
+    pub exhausted_quotas: Vec<crate::QuotaExceeded>,
+    /// The fairness key that was last refused, if it is still at its limit.
+    pub full_key: Option<FullKey>,
     /// New messages that wait for `on_enqueue`.
     pub script_backlog: u64,
     /// A page of the backlog cannot be read, and is tried again at this time.
@@ -169,6 +173,17 @@ pub struct ExplanationDetails {
     pub policy: AppliedPolicy,
     /// Exchanges that are bound to the queue and have had unroutable messages.
     pub unroutable: Vec<UnroutableAt>,
+}
+
+/// A fairness key at the queue's `max-length-per-key`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FullKey {
+    /// The key, or the start of a long one.
+    pub key: String,
+    /// Its messages in the queue.
+    pub messages: u64,
+    /// The limit.
+    pub max: u64,
 }
 
 /// The oldest lease of a queue.

@@ -11,4 +11,10 @@ pub enum Limit {
     KeyspaceMemory(VhostId),
     /// The share of memory of a virtual host.
     VhostMemory(VhostId),
+    /// The `max-stored-bytes` of the quota with this number in the engine.
+    StoredBytes(u32),
+    /// A `max-publish-rate`. The session refuses the message, and knows the text.
+    PublishRate,
+    /// The `max-length-per-key` of a queue, for the fairness key of this lane.
+    KeyLength(QueueId, u32),
 }

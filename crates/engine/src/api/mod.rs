@@ -22,6 +22,7 @@ pub(crate) mod parameter;
 pub(crate) mod policy;
 pub(crate) mod publish;
 pub(crate) mod queue_config;
+pub(crate) mod quota;
 pub(crate) mod request;
 pub(crate) mod script;
 pub(crate) mod settle;

@@ -41,6 +41,8 @@ pub struct QueueSpec {
     pub reclaim_grace_ms: u64,
     /// The length limit.
     pub max_length: Option<MaxLength>,
+    /// The user or API key whose quota the queue counts against.
+    pub creator: Option<crate::Subject>,
 }
 
 impl QueueSpec {

@@ -117,6 +117,8 @@ pub struct DeclareQueue {
     pub passive: bool,
     /// An AMQP field table without its length prefix.
     pub args: Bytes,
+    /// The user or API key whose quota a new queue counts against.
+    pub creator: Option<crate::Subject>,
 }
 
 /// The reply to a queue declaration.

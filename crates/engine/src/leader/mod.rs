@@ -19,6 +19,7 @@ pub(crate) mod policy;
 pub(crate) mod pressure;
 pub(crate) mod publish;
 pub(crate) mod queue;
+pub(crate) mod quota;
 pub(crate) mod relocate;
 pub(crate) mod routing;
 pub(crate) mod script;
@@ -45,9 +46,11 @@ use self::paging::WRITES_MAX;
 use self::policy::Policies;
 use self::pressure::Pressure;
 use self::publish::blocked::Blocked;
+use self::publish::key_limits::KeyLimits;
 use self::publish::message_ids::MessageIds;
 use self::publish::store::StoreScratch;
 use self::queue::Queue;
+use self::quota::Quotas;
 use self::routing::RouteScratch;
 use self::script::Scripts;
 use self::watch::Watches;
@@ -80,6 +83,8 @@ pub struct Engine {
     monitor: Monitor,
     throttles: Throttles,
     policies: Policies,
+    quotas: Quotas,
+    key_limits: KeyLimits,
     scripts: Scripts,
     dead_lettering: DeadLettering,
     deleted_queues: DeletedQueues,
@@ -395,6 +400,7 @@ impl Engine {
         if queue.messages() == 0 {
             self.agenda.emptied.on_empty(index, queue, self.monitor.now);
         }
+        self.quotas.count_bytes(queue);
         let memory = queue.memory_bytes();
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
@@ -421,6 +427,7 @@ impl Engine {
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
+        self.quotas.assert_invariants(&self.state);
         self.watches.assert_invariants(&self.state.topology);
         self.routes.traffic.assert_invariants(&self.state.topology);
         let mut needed = self

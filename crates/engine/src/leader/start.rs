@@ -10,10 +10,12 @@ use super::monitor::Monitor;
 use super::policy::Policies;
 use super::pressure::Pressure;
 use super::publish::blocked::Blocked;
+use super::publish::key_limits::KeyLimits;
 use super::publish::message_ids::MessageIds;
 use super::publish::store::StoreScratch;
 use super::queue::Queue;
 use super::queue::leases::Lease;
+use super::quota::Quotas;
 use super::routing::RouteScratch;
 use super::script::Scripts;
 use super::watch::Watches;
@@ -43,6 +45,8 @@ impl Engine {
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
         let mut engine = Self {
             policies: Policies::compile(&replica.state.parameters),
+            quotas: Quotas::new(replica.state.quotas()),
+            key_limits: KeyLimits::default(),
             state: replica.state.into_role(),
             storage: replica.storage,
             agenda: Agenda::default(),
@@ -81,7 +85,8 @@ impl Engine {
         };
         engine.match_exchanges();
         for index in 0..engine.state.queues.end() {
-            if engine.state.queues.get(index).is_some() {
+            if let Some(queue) = engine.state.queues.get_mut(index) {
+                engine.quotas.add_queue(queue, &engine.state.topology);
                 engine.match_queue(cx, index);
                 schedule_all(engine.state.queues.at_mut(index), now);
                 engine.set_scripts(index);

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use super::reader::Reader;
 use super::{Kind, begin, put_long, put_short};
 use crate::{
-    ApplyTo, Millis, ParameterKey, Policy, QueueId, QueueKind, ReplayError, VhostId, VhostMetadata,
+    ApplyTo, Millis, ParameterKey, Policy, QueueId, QueueKind, Quota, ReplayError, Resource,
+    VhostId, VhostMetadata,
 };
 
 const HAS_VHOST: u8 = 1;
@@ -47,6 +48,9 @@ impl ParameterRecord {
         };
         let value = (flags & HAS_VALUE != 0).then(|| reader.long_bytes());
         let value = value.transpose()?.map(Bytes::copy_from_slice);
+        if key.is_quota() && value.as_ref().is_some_and(|it| decode_quota(it).is_none()) {
+            return Err(reader.problem("a quota is malformed or has an unknown limit"));
+        }
         Ok(Self { key, value })
     }
 }
@@ -100,4 +104,22 @@ pub(crate) fn decode_metadata(value: &[u8]) -> Option<VhostMetadata> {
         tags: tags.collect::<Option<_>>()?,
         default_queue_type,
     })
+}
+
+pub(crate) fn encode_quota(quota: &Quota) -> Bytes {
+    let mut out = Vec::new();
+    for (resource, value) in &quota.0 {
+        out.push(*resource as u8);
+        out.extend_from_slice(&value.to_be_bytes());
+    }
+    out.into()
+}
+
+pub(crate) fn decode_quota(value: &[u8]) -> Option<Quota> {
+    let (mut reader, mut quota) = (Reader::new(value), Quota::default());
+    while reader.has_more() {
+        let resource = Resource::ALL.get(usize::from(reader.u8().ok()?))?;
+        quota.0.insert(*resource, reader.u64().ok()?.cast_signed());
+    }
+    Some(quota)
 }

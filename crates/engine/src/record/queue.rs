@@ -6,8 +6,9 @@ use super::policy::{decode_policy, encode_policy};
 use super::reader::Reader;
 use crate::record::{Kind, begin, put_len, put_long, put_short};
 use crate::{
-    Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, Millis, MissingOrderingKey, Ordering,
-    Overflow, QueueConfig, QueueId, ReplayError, RetryPolicy, ScriptFailure, VhostId,
+    ApiKeyId, Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, Millis, MissingOrderingKey,
+    Ordering, Overflow, QueueConfig, QueueId, ReplayError, RetryPolicy, ScriptFailure, Subject,
+    VhostId,
 };
 
 /// A queue and its dead-letter queue, if any, as written to the log.
@@ -21,6 +22,7 @@ pub(crate) struct QueueRecord {
     pub(crate) next_position: u64,
     pub(crate) dead_letters_next_position: u64,
     pub(crate) config: QueueConfig,
+    pub(crate) creator: Option<Arc<Subject>>,
 }
 
 impl QueueRecord {
@@ -31,7 +33,7 @@ impl QueueRecord {
         out.extend_from_slice(&self.next_position.to_be_bytes());
         out.extend_from_slice(&self.dead_letters_next_position.to_be_bytes());
         encode_config(out, &self.config);
-        if self.vhost == VhostId::DEFAULT && self.config.amqp.is_none() {
+        if self.vhost == VhostId::DEFAULT && self.config.amqp.is_none() && self.creator.is_none() {
             encode_scripts_if_any(out, &self.config);
             return;
         }
@@ -40,6 +42,17 @@ impl QueueRecord {
         out.push(u8::from(self.config.amqp.is_some()));
         if let Some(policy) = &self.config.amqp {
             encode_policy(out, policy);
+        }
+        match self.creator.as_deref() {
+            None | Some(Subject::Vhost(_)) => {}
+            Some(Subject::User(name)) => {
+                out.push(1);
+                put_short(out, name.as_bytes());
+            }
+            Some(Subject::Key(id)) => {
+                out.push(2);
+                put_u64(out, id.0);
+            }
         }
     }
 
@@ -53,6 +66,7 @@ impl QueueRecord {
             next_position: reader.u64()?,
             dead_letters_next_position: reader.u64()?,
             config: decode_config(reader)?,
+            creator: None,
         };
         // The record ends here if the queue has no scripts and nothing else follows.
         if reader.has_more() {
@@ -66,6 +80,13 @@ impl QueueRecord {
                 1 => Some(Box::new(decode_policy(reader)?)),
                 n => return Err(unknown(reader, "presence byte", n)),
             };
+        }
+        if reader.has_more() {
+            record.creator = Some(Arc::new(match reader.u8()? {
+                1 => Subject::User(reader.short()?.into()),
+                2 => Subject::Key(ApiKeyId(reader.u64()?)),
+                n => return Err(unknown(reader, "kind of creator", n)),
+            }));
         }
         Ok(record)
     }
@@ -87,6 +108,7 @@ impl QueueRecord {
             vhost: self.vhost,
             name: format!("{}{DEAD_LETTER_SUFFIX}", self.name).into(),
             role: Role::DeadLetter { source: self.id },
+            creator: self.creator.clone(),
         })
     }
 
@@ -96,6 +118,7 @@ impl QueueRecord {
             vhost: self.vhost,
             name: self.name.as_str().into(),
             role: self.role(),
+            creator: self.creator.clone(),
         }
     }
 }
@@ -312,6 +335,8 @@ pub(crate) struct Identity {
     pub(crate) vhost: VhostId,
     pub(crate) name: Arc<str>,
     pub(crate) role: Role,
+    /// The user or API key whose quota the queue counts against.
+    pub(crate) creator: Option<Arc<Subject>>,
 }
 
 pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";

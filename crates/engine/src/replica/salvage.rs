@@ -133,6 +133,7 @@ impl Replica {
                 next_position: 1,
                 dead_letters_next_position: 1,
                 config: QueueSpec::default().resolve(&self.config.defaults),
+                creator: None,
             })));
             names.push(name);
         }

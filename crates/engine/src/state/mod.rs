@@ -19,6 +19,8 @@ pub(crate) mod snapshot;
 pub(crate) mod topology;
 pub(crate) mod users;
 
+use std::sync::Arc;
+
 use tanda_kv::Keyspaces;
 
 use self::api_keys::ApiKeys;
@@ -30,10 +32,13 @@ use self::settings::Settings;
 use self::topology::Topology;
 use self::users::Users;
 use crate::api::ids::QueueIndex;
+use crate::api::parameter::USER_QUOTA_COMPONENT;
+use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
+use crate::record::users::UserRecord;
 use crate::storage::segments::SegmentRefs;
-use crate::{EngineConfig, Lsn, ReplayError};
+use crate::{ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject};
 
 /// The replicated state. `Q` is a queue together with what the node's role keeps for it.
 #[derive(Debug)]
@@ -96,15 +101,25 @@ impl<Q: QueueRole> State<Q> {
                 }
                 self.topology.remove_exchanges(&exchanges);
             }
-            CatalogRecord::ApiKey(record) => self.api_keys.apply(record),
-            CatalogRecord::User(record) => self.users.apply(record),
+            CatalogRecord::ApiKey(record) => {
+                if let ApiKeyRecord::Revoked(id) = record {
+                    self.parameters.remove(&ParameterKey::of_key_quota(id));
+                }
+                self.api_keys.apply(record);
+            }
+            CatalogRecord::User(record) => {
+                if let UserRecord::Deleted(name) = &record {
+                    self.parameters.remove(&ParameterKey::of_user_quota(name));
+                }
+                self.users.apply(record);
+            }
             CatalogRecord::Topology(record) => {
                 if let TopologyRecord::VhostDeleted(vhost) = record {
                     self.keyspaces.apply_vhost_deleted(vhost);
                 }
                 if let Some(deleted_vhost) = self.topology.apply(record) {
                     self.users.forget_vhost(&deleted_vhost);
-                    self.forget_lost_parameters();
+                    self.forget_parameters(|state, key| !state.has_vhost_of(key));
                 }
             }
             CatalogRecord::Parameter(record) => self.parameters.apply(record),
@@ -120,9 +135,49 @@ impl<Q: QueueRole> State<Q> {
         }
     }
 
-    fn forget_lost_parameters(&mut self) {
-        self.parameters
-            .retain_vhosts(|vhost| self.topology.vhost_name(vhost).is_some());
+    /// The parameter that holds a subject's quota; `None` if the subject does not exist.
+    pub(crate) fn quota_key(&self, subject: &Subject) -> Option<ParameterKey> {
+        Some(match subject {
+            Subject::Vhost(name) => ParameterKey::of_vhost_quota(self.topology.find_vhost(name)?),
+            Subject::User(name) => {
+                ParameterKey::of_user_quota(&self.users.table().find(name)?.name)
+            }
+            Subject::Key(id) => ParameterKey::of_key_quota(self.api_keys.table().find(*id)?.id),
+        })
+    }
+
+    pub(crate) fn quotas(&self) -> QuotaTable {
+        let all = self.parameters.quotas();
+        all.filter_map(|(key, quota)| Some((self.subject_of(key)?, quota)))
+            .collect()
+    }
+
+    /// The inverse of [`Self::quota_key`].
+    fn subject_of(&self, key: &ParameterKey) -> Option<Subject> {
+        let subject = match key.vhost {
+            Some(vhost) => Subject::Vhost(Arc::clone(self.topology.vhost_name(vhost)?)),
+            None if key.component == USER_QUOTA_COMPONENT => {
+                Subject::User(key.name.as_str().into())
+            }
+            None => Subject::Key(ApiKeyId::parse(&key.name)?),
+        };
+        (self.quota_key(&subject)? == *key).then_some(subject)
+    }
+
+    fn has_vhost_of(&self, key: &ParameterKey) -> bool {
+        (key.vhost).is_none_or(|vhost| self.topology.vhost_name(vhost).is_some())
+    }
+
+    /// Whether a parameter's virtual host, user or API key is gone.
+    fn is_orphaned(&self, key: &ParameterKey) -> bool {
+        !self.has_vhost_of(key) || key.is_quota() && self.subject_of(key).is_none()
+    }
+
+    fn forget_parameters(&mut self, is_lost: fn(&Self, &ParameterKey) -> bool) {
+        let lost = self.parameters.keys().filter(|key| is_lost(self, key));
+        for key in lost.cloned().collect::<Vec<_>>() {
+            self.parameters.remove(&key);
+        }
     }
 
     /// Checks the state that replay produced, and repairs references to records that a salvaged
@@ -138,7 +193,7 @@ impl<Q: QueueRole> State<Q> {
         }
         self.topology
             .forget_lost(|id, vhost| self.queues.can_be_bound(id, vhost));
-        self.forget_lost_parameters();
+        self.forget_parameters(Self::is_orphaned);
         self.keyspaces.start(end)
     }
 
@@ -168,8 +223,9 @@ impl<Q: QueueRole> State<Q> {
     pub(crate) fn assert_invariants(&self) {
         self.api_keys.assert_invariants();
         self.users.assert_invariants();
-        self.parameters
-            .assert_invariants(|vhost| self.topology.vhost_name(vhost).is_some());
+        self.parameters.assert_invariants();
+        let orphan = self.parameters.keys().find(|key| self.is_orphaned(key));
+        assert_eq!(orphan, None, "a parameter outlives its owner");
         self.keyspaces.assert_invariants();
         self.topology
             .assert_invariants(|id, vhost| self.queues.can_be_bound(id, vhost));

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy};
-use crate::{ParameterKey, Policy, PolicyKind, VhostId, VhostMetadata};
+use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy, decode_quota};
+use crate::{ParameterKey, Policy, PolicyKind, Quota, VhostId, VhostMetadata};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 160;
@@ -15,11 +15,13 @@ const ENTRY_BYTES: usize = 160;
 pub(crate) struct Parameters {
     values: BTreeMap<ParameterKey, Bytes>,
     bytes: usize,
+    quotas: usize,
 }
 
 impl Parameters {
+    /// The number of parameters other than quotas, of which each subject has at most one.
     pub(crate) fn len(&self) -> usize {
-        self.values.len()
+        self.values.len() - self.quotas
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
@@ -50,28 +52,34 @@ impl Parameters {
         })
     }
 
+    pub(super) fn quotas(&self) -> impl Iterator<Item = (&ParameterKey, Quota)> {
+        let all = self.values.iter().filter(|(key, _)| key.is_quota());
+        all.filter_map(|(key, value)| Some((key, decode_quota(value)?)))
+    }
+
     pub(crate) fn metadata(&self, vhost: VhostId) -> VhostMetadata {
         let value = self.get(&ParameterKey::of_metadata(vhost));
         value.and_then(|it| decode_metadata(it)).unwrap_or_default()
     }
 
     pub(crate) fn apply(&mut self, ParameterRecord { key, value }: ParameterRecord) {
-        if let Some(old) = self.values.remove(&key) {
-            self.bytes -= memory_of(&key, &old);
-        }
+        self.remove(&key);
         if let Some(value) = value {
             self.bytes += memory_of(&key, &value);
+            self.quotas += usize::from(key.is_quota());
             self.values.insert(key, value);
         }
     }
 
-    /// Deletes the parameters of virtual hosts that do not exist.
-    pub(super) fn retain_vhosts(&mut self, exists: impl Fn(VhostId) -> bool) {
-        self.values.retain(|key, value| {
-            let stays = key.vhost.is_none_or(&exists);
-            self.bytes -= if stays { 0 } else { memory_of(key, value) };
-            stays
-        });
+    pub(super) fn remove(&mut self, key: &ParameterKey) {
+        if let Some(old) = self.values.remove(key) {
+            self.bytes -= memory_of(key, &old);
+            self.quotas -= usize::from(key.is_quota());
+        }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &ParameterKey> {
+        self.values.keys()
     }
 
     /// The record of the next parameter, for a snapshot.
@@ -84,12 +92,10 @@ impl Parameters {
         })
     }
 
-    pub(super) fn assert_invariants(&self, exists: impl Fn(VhostId) -> bool) {
+    pub(super) fn assert_invariants(&self) {
         let bytes = self.values.iter().map(|(key, value)| memory_of(key, value));
         assert_eq!(bytes.sum::<usize>(), self.bytes, "memory of parameters");
-        for key in self.values.keys() {
-            assert!(key.vhost.is_none_or(&exists), "virtual host of {key:?}");
-        }
+        assert_eq!(self.quotas().count(), self.quotas, "quotas");
     }
 }
 

@@ -211,6 +211,7 @@ impl<Q: QueueRole> Queues<Q> {
             next_position: queue.next_position(),
             dead_letters_next_position: dead_letters.map_or(1, QueueState::next_position),
             config: queue.config().clone(),
+            creator: queue.identity().creator.clone(),
         }
     }
 
@@ -224,6 +225,7 @@ impl<Q: QueueRole> Queues<Q> {
                 role: Role::Source {
                     dead_letters: QueueId(0),
                 },
+                creator: None,
             };
             let config = QueueSpec::default().resolve(&self.config.defaults);
             self.insert(identity, Arc::new(config), 1)

@@ -32,6 +32,7 @@ mod paging;
 mod policies;
 mod pops;
 mod protocol_features;
+mod quotas;
 mod requeue_overflow;
 mod retry;
 mod script_enqueue;

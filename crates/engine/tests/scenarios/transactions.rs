@@ -1,9 +1,9 @@
 //! Transactions are atomic.
 
 use tanda_engine::{
-    Event, MaxLength, MessageId, Overflow, PublishBatch, PublishResult, PublishTarget, QueueEvent,
-    QueueId, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem,
-    SettleQueue, SettleResult, Settlement, Span,
+    Event, MaxLength, MessageId, Output, Overflow, PublishBatch, PublishResult, PublishTarget,
+    QueueEvent, QueueId, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError,
+    SettleItem, SettleQueue, SettleResult, Settlement, Span,
 };
 
 use crate::harness::{Harness, Msg, batch};
@@ -46,7 +46,8 @@ fn commit_batch(
         reply,
         QueueRequest::Transaction(publish, settle),
     ));
-    let answer = out.remove(0);
+    let is_answer = |it: &Output| matches!(it.event, Event::Queue(_, QueueEvent::Committed(..)));
+    let answer = out.remove(out.iter().position(is_answer).unwrap());
     b.out.extend(out);
     b.after = answer.after;
     let Event::Queue(told, QueueEvent::Committed(published, settled)) = answer.event else {

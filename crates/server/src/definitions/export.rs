@@ -1,15 +1,21 @@
 //! Exports the broker's definitions.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_engine::{
-    Destination, PolicyKind, QueueInfo, QueueKind, QueueOrigin, VhostId, VhostInfo, VhostMetadata,
-    admin_call,
-    manage::policy::{ListPolicies, ListVhostMetadata},
+    Destination, PolicyKind, QueueInfo, QueueKind, QueueOrigin, Subject, VhostId, VhostInfo,
+    VhostMetadata, admin_call,
+    manage::{
+        policy::{ListPolicies, ListVhostMetadata},
+        quotas::ListQuotas,
+    },
 };
 
-use super::{RABBITMQ_VERSION, arguments, fila, global, metadata, policy};
+use super::{RABBITMQ_VERSION, arguments, fila, global, limits, metadata, policy};
 use crate::{
     admin_handle::{AdminError, AdminHandle},
     listing,
@@ -39,7 +45,7 @@ pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<E
     Ok(Export {
         vhosts: Some(vhosts),
         global_parameters: Some(global::list(admin).await?),
-        users: Some(users(newest)),
+        users: Some(users(admin, newest).await?),
         permissions: Some(permissions.collect()),
         topic_permissions: Some(topics.collect()),
         ..document
@@ -77,7 +83,7 @@ fn empty() -> Export {
     }
 }
 
-/// Adds the policies, the durable exchanges and queues, and the bindings between them,
+/// Adds the limits, the policies, the durable exchanges and queues, and the bindings between them,
 /// so that everything in the document can be imported again.
 async fn add_vhost(
     admin: &AdminHandle,
@@ -100,6 +106,11 @@ async fn add_vhost(
         document
             .parameters
             .push(policy::to_parameter(policy::to_json(name, &it)));
+    }
+    let subject = Some(Subject::Vhost(vhost.name.as_str().into()));
+    for it in admin.ask(ListQuotas { subject }).await? {
+        let parameter = (!it.quota.0.is_empty()).then(|| limits::to_parameter(name, &it.quota));
+        document.parameters.extend(parameter);
     }
     let mut ends = BTreeSet::new();
     for it in listing::exchanges(admin, vhost.id).await? {
@@ -172,16 +183,20 @@ async fn queue(
     }))
 }
 
-fn users(newest: &Principals) -> Vec<User> {
+async fn users(admin: &AdminHandle, newest: &Principals) -> Result<Vec<User>, AdminError> {
+    let quotas = admin.ask(ListQuotas { subject: None }).await?.into_iter();
+    let quotas: BTreeMap<_, _> = quotas.map(|it| (it.subject, it.quota)).collect();
     let users = newest.users.iter().map(|user| {
         let hash = user.password.as_ref().map_or("", |hash| hash.reveal());
         let (algorithm, hash) = password::export(hash);
+        let quota = quotas.get(&Subject::User(Arc::clone(&user.name)));
         User {
+            limits: quota.map(limits::to_json).unwrap_or_default(),
             name: user.name.to_string(),
             password_hash: hash.to_owned(),
             hashing_algorithm: algorithm.to_owned(),
             tags: user.tags.iter().map(ToString::to_string).collect(),
         }
     });
-    users.collect()
+    Ok(users.collect())
 }

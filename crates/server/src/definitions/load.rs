@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{
     AdminCall, BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
-    PermissionError, PolicyKind, QueueSpec, TopologyError, VhostId, admin_call,
-    manage::policy::{ListVhostMetadata, SetPolicy, SetVhostMetadata},
+    PermissionError, PolicyKind, QueueSpec, Resource, Subject, TopologyError, VhostId, admin_call,
+    manage::{
+        policy::{ListVhostMetadata, SetPolicy, SetVhostMetadata},
+        quotas::ChangeQuota,
+    },
 };
 
 use super::{
@@ -46,6 +49,9 @@ pub(super) async fn load_into(
     import.vhosts(definitions.vhosts).await?;
     import.users(definitions.users).await?;
     // Restrictions come first, so that a grant is never in force without them.
+    let lowered = import
+        .limits(definitions.limits, &definitions.queues)
+        .await?;
     import.restrict(definitions.topic_permissions).await?;
     import.grant(definitions.permissions).await?;
     import.revoke_failed().await?;
@@ -79,6 +85,11 @@ pub(super) async fn load_into(
         .declare("exchanges", definitions.exchanges, exchange)
         .await?;
     import.queues(definitions.queues).await?;
+    for Item { label, value } in lowered {
+        if let failed @ Err(_) = import.change(value).await? {
+            import.record("limits", &label, failed);
+        }
+    }
     import
         .declare("bindings", definitions.bindings, binding)
         .await?;
@@ -141,6 +152,39 @@ impl<T: Target> Import<'_, T> {
             }
         }
         Ok(())
+    }
+
+    /// A virtual host can have more queues than its limit, and its export must still be importable.
+    /// Such a limit is therefore raised to the document's queues, and returned to be set later.
+    async fn limits(
+        &mut self,
+        items: Vec<Item<ChangeQuota>>,
+        queues: &[Item<InVhost<Queue>>],
+    ) -> Result<Vec<Item<ChangeQuota>>, AdminError> {
+        let mut counts = BTreeMap::<_, i64>::new();
+        for (vhost, _) in queues.iter().map(|it| &it.value) {
+            *counts
+                .entry(Subject::Vhost(vhost.as_str().into()))
+                .or_default() += 1;
+        }
+        let mut later = Vec::new();
+        for item in items {
+            let mut raised = item.value.clone();
+            let count = counts.get(&raised.subject).copied().unwrap_or(0);
+            for (_, max) in raised
+                .changes
+                .iter_mut()
+                .filter(|it| it.0 == Resource::Queues)
+            {
+                *max = max.map(|max| if max < 0 { max } else { max.max(count) });
+            }
+            let is_raised = raised.changes != item.value.changes;
+            let outcome = self.change(raised).await?;
+            if self.record("limits", &item.label, outcome) && is_raised {
+                later.push(item);
+            }
+        }
+        Ok(later)
     }
 
     async fn restrict(&mut self, items: Vec<Item<NewTopicPermissions>>) -> Result<(), AdminError> {

@@ -1,5 +1,5 @@
-//! Definitions: virtual hosts, users, permissions, policies, exchanges, queues and bindings in one
-//! JSON document, as RabbitMQ exports and imports them.
+//! Definitions: virtual hosts, users, permissions, limits, policies, exchanges, queues and bindings
+//! in one JSON document, as RabbitMQ exports and imports them.
 //!
 //! `read` turns a document into [`Definitions`] and `load` applies them. Existing objects stay, so
 //! the same document can be loaded again. A bad entry fails alone, and everything that is not
@@ -14,6 +14,7 @@ mod export;
 mod fila;
 mod file;
 pub(crate) mod global;
+pub(crate) mod limits;
 mod load;
 pub(crate) mod metadata;
 pub(crate) mod policy;
@@ -41,7 +42,8 @@ use std::collections::BTreeSet;
 
 use tanda_engine::{
     BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
-    Policy, manage::policy::SetParameter,
+    Policy,
+    manage::{policy::SetParameter, quotas::ChangeQuota},
 };
 
 use fila::FilaQueue;
@@ -63,6 +65,7 @@ pub(crate) struct Definitions {
     policies: Vec<Item<InVhost<Policy>>>,
     operator_policies: Vec<Item<InVhost<Policy>>>,
     global_parameters: Vec<Item<SetParameter>>,
+    limits: Vec<Item<ChangeQuota>>,
     failed: Failed,
     report: Report,
 }

@@ -3,12 +3,13 @@
 mod objects;
 
 use serde_json::Value;
-use tanda_engine::PolicyKind;
+use tanda_engine::{PolicyKind, Subject, manage::quotas::ChangeQuota};
 
 use super::{
     Definitions, Failed, Item,
     document::parse_definitions,
     entry::{Entry, Object, Rejection},
+    limits,
     metadata::MetadataChange,
     report::{Report, quote},
     unsupported,
@@ -45,6 +46,7 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         document: parse_definitions(bytes)?,
         vhost,
         has_list: false,
+        limits: Vec::new(),
         failed: Failed::default(),
         report: Report::default(),
     };
@@ -67,6 +69,7 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
     definitions.vhosts.extend(reader.own_vhost());
     reader.other_keys()?;
     Ok(Definitions {
+        limits: reader.limits,
         failed: reader.failed,
         report: reader.report,
         ..definitions
@@ -78,6 +81,8 @@ struct Reader<'a> {
     document: Object,
     vhost: Option<&'a str>,
     has_list: bool,
+    /// The limits from the entries of all lists.
+    limits: Vec<Item<ChangeQuota>>,
     failed: Failed,
     report: Report,
 }
@@ -93,7 +98,24 @@ impl Reader<'_> {
         for (label, mut entry) in self.entries(list) {
             let owned = |key| entry.peek(key).map(str::to_owned);
             let (name, scope) = (owned("name"), (owned("user"), owned("vhost")));
-            match read(&mut entry) {
+            if list == "parameters" && entry.peek("component") == Some(limits::COMPONENT) {
+                let vhost = scope.1.as_deref().unwrap_or("/");
+                let value = entry.take("value").unwrap_or_default();
+                self.vhost_limits(&label, vhost, Some(value));
+                continue;
+            }
+            let value = read(&mut entry).and_then(|value| {
+                match (list, name.as_deref()) {
+                    ("vhosts", Some(name)) => self.vhost_limits(&label, name, entry.take("limits")),
+                    // Without its limits, the user could use more than the document intends.
+                    ("users", Some(name)) => {
+                        self.add_limits(&label, Subject::User(name.into()), entry.take("limits"))?;
+                    }
+                    _ => {}
+                }
+                Ok(value)
+            });
+            match value {
                 Ok(value) => {
                     for note in entry.finish() {
                         self.report.skipped.add(&label, note);
@@ -115,6 +137,29 @@ impl Reader<'_> {
             }
         }
         items
+    }
+
+    /// Invalid limits do not fail the virtual host, because all its objects would fail with it.
+    fn vhost_limits(&mut self, label: &str, name: &str, value: Option<Value>) {
+        if let Err(reason) = self.add_limits(label, Subject::Vhost(name.into()), value) {
+            self.report.refused.add(label, reason);
+        }
+    }
+
+    fn add_limits(
+        &mut self,
+        label: &str,
+        subject: Subject,
+        value: Option<Value>,
+    ) -> Result<(), String> {
+        let changes = value.map_or_else(|| Ok(Vec::new()), |it| limits::read(&it))?;
+        if !changes.is_empty() {
+            self.limits.push(Item {
+                label: label.to_owned(),
+                value: ChangeQuota { subject, changes },
+            });
+        }
+        Ok(())
     }
 
     /// Removes a list from the document and returns its objects with their labels.
@@ -176,6 +221,7 @@ impl Reader<'_> {
         let name = self.vhost.unwrap_or("/").to_owned();
         let label = format!("virtual host {}", quote(&name));
         let mut entry = Entry::new(settings);
+        self.vhost_limits(&label, &name, entry.take("limits"));
         let value = (name, objects::metadata(&mut entry));
         for note in entry.finish() {
             self.report.skipped.add(&label, note);

@@ -65,6 +65,7 @@ impl From<CreateQueueError> for Refusal {
             CreateQueueError::TooManyQueues { max } => {
                 format!("limits.queues_max ({max}) is reached")
             }
+            CreateQueueError::OverQuota(error) => error.to_string(),
             CreateQueueError::Storage => STORAGE.to_owned(),
         })
     }

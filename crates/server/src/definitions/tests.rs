@@ -217,17 +217,34 @@ fn settings_without_effect_are_reported_without_secrets() {
     }));
     assert_says(&report.refused.lines(), &[]);
     let expected = [
-        r#"vhosts "v": the limit "max-queues" (1)"#,
-        r#"users "a": the limit "max-channels" (2)"#,
         r#"users "a": the field "password""#,
         r#"queues "q": the field "durabel""#,
         r#"parameters "s": the component "shovel""#,
-        r#"the limit "max-connections" (3)"#,
         r#"global_parameters "mqtt": the parameter is stored but has no effect"#,
         r#""binding": unknown key"#,
     ];
     assert_says(&report.skipped.lines(), &expected);
     assert!(!json!(report.json()).to_string().contains("secret"));
+    assert_eq!(report.imported["limits"], 3);
+}
+
+#[test]
+fn a_bad_limit_fails_its_user_but_not_its_virtual_host() {
+    let report = import(&json!({
+        "vhosts": [{"name": "v", "limits": {"max-exchanges": 1}}],
+        "users": [{"name": "a", "password_hash": "", "limits": {"max-channels": "2"}}],
+        "permissions": [{"user": "a", "vhost": "v", "configure": "", "write": "", "read": ""}],
+        "parameters": [{"component": "vhost-limits", "vhost": "w", "value": {"max-queues": 1}}],
+        "queues": [{"name": "q", "vhost": "v"}],
+    }));
+    let expected = [
+        r#"vhosts "v": "max-exchanges" is not a limit"#,
+        r#"users "a": the value of max-channels must be an integer"#,
+        r#"in virtual host "w": no vhost 'w'"#,
+        "not granted, because the user's own entry failed",
+    ];
+    assert_says(&report.refused.lines(), &expected);
+    assert_eq!(report.imported["queues"], 1);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod consumers;
 mod dead_letters;
 mod message;
 mod policy;
+mod quotas;
 mod text;
 mod waiting;
 
@@ -35,6 +36,8 @@ pub(crate) struct Facts<'a> {
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,
     pub(crate) alarms: Alarms,
+    /// The virtual host's publish rate, if it is at its limit.
+    pub(crate) reached_rate: Option<tanda_engine::QuotaExceeded>,
     /// The running redrives of the virtual host.
     pub(crate) redrives: &'a [Job],
     pub(crate) now: Millis,
@@ -50,6 +53,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         consumers::findings(facts),
         waiting::findings(facts),
         arrivals::findings(facts),
+        quotas::findings(facts),
         dead_letters::findings(facts),
         policy::findings(facts),
     ];

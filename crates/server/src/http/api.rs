@@ -26,7 +26,7 @@ use super::{
     guard::guard,
     health_checks, json, keys, limits, login, overview, parameters, permissions, policies, probe,
     problem::{Problem, format_error},
-    queues,
+    queues, quotas,
     routes::Routes,
     routing, store, throttles, ui, users, vhosts,
 };
@@ -43,6 +43,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     super::messages::routes,
     login::routes,
     limits::routes,
+    quotas::routes,
     super::history::routes,
     super::metrics::routes,
     super::nodes::routes,

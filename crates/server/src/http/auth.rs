@@ -13,7 +13,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use tanda_engine::{Caller, CredentialError, Permission};
+use tanda_engine::{Caller, CredentialError, Permission, Subject};
 use tanda_session::{
     audit::{AuditEvent, AuditOutcome},
     fila::Authentication,
@@ -245,6 +245,12 @@ impl<S: Sync> FromRequestParts<S> for AuthContext {
 }
 
 impl AuthContext {
+    /// The user or API key whose quota applies, even if the request has full access without it.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        let user = || Some(Subject::User(self.login.as_deref()?.into()));
+        self.principal.subject().or_else(user)
+    }
+
     /// Requires `permission` on a queue.
     pub(super) fn require_on_queue(
         &self,

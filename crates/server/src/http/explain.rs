@@ -1,7 +1,10 @@
 //! Adds to the engine's explanation of a queue the findings that the caller may see.
 
 use tanda_api::explain::Explanation;
-use tanda_engine::{ConnId, MessageId, Permission, QueueExplanation, VhostId};
+use tanda_engine::{
+    ConnId, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource, Subject,
+    VhostId,
+};
 
 use super::{ApiState, json, principal::Principal};
 use crate::explain::{self, Facts, Visibility};
@@ -26,6 +29,7 @@ impl Viewer<'_> {
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: *self.state.shard.alarms().borrow(),
+            reached_rate: self.reached_rate(now),
             redrives: &self.state.browsing.running_redrives(self.vhost_id, now),
             now,
             visibility: self,
@@ -35,6 +39,20 @@ impl Viewer<'_> {
             findings: explain::findings(&facts, message),
             ..json::explanation(queue)
         }
+    }
+
+    fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {
+        let (subject, resource) = (Subject::Vhost(self.vhost.into()), Resource::PublishRate);
+        let ledger = self.state.shard.quotas();
+        let limit = ledger.table().get(&subject)?.max(resource)?;
+        let used = ledger.usage(&subject, resource, now)?.used;
+        // The measured rate is an estimate.
+        (used >= limit - limit / 10).then_some(QuotaExceeded {
+            subject,
+            resource,
+            limit,
+            used,
+        })
     }
 }
 

@@ -170,7 +170,7 @@ fn grant(grant: key::Grant) -> Result<Grant, Problem> {
 }
 
 /// Does not repeat the ID, which may be a secret that was sent by mistake.
-fn no_key() -> Problem {
+pub(super) fn no_key() -> Problem {
     Problem::not_found("there is no API key with this ID")
 }
 

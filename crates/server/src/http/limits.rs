@@ -1,94 +1,141 @@
-//! The limits of virtual hosts and users. Tanda enforces none, so it lists none and sets none.
+//! Reads and changes the limits of virtual hosts and users at RabbitMQ's paths, and those of API
+//! keys at equivalent ones.
 
 use std::sync::Arc;
 
 use axum::{
+    body::Bytes,
     extract::{Path, State},
     http::StatusCode,
 };
-use serde_json::Value;
+use tanda_api::quota::{PutLimit, SubjectKind, SubjectLimits};
+use tanda_engine::{Quota, Subject, manage::quotas::ChangeQuota};
 
 use super::{
     ApiState,
     auth::AuthContext,
-    body::{Json, bad},
+    body::{Json, bad, object, refused},
     problem::Problem,
+    quotas::{find_subject, identify, not_found},
     routes::Routes,
-    users::no_user,
-    vhosts,
 };
+use crate::definitions::limits::{self, Changes};
 
-type Limits = Result<Json<Vec<Value>>, Problem>;
-type OwnerAndLimit = Path<(String, String)>;
+type Shared = State<Arc<ApiState>>;
+type Done = Result<StatusCode, Problem>;
+/// The subject's name and the limit's.
+type Names = Path<(String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
-    let summary = "List virtual host limits";
-    routes.get("/api/vhost-limits", summary, of_vhost);
-    routes.get("/api/vhost-limits/{vhost}", summary, of_vhost);
-    let path = "/api/vhost-limits/{vhost}/{name}";
-    routes.put(path, "Refuse a virtual host limit", set);
-    routes.delete(path, "Clear a virtual host limit", clear_of_vhost);
-    routes.get("/api/user-limits", "List user limits", of_user);
-    routes.get("/api/user-limits/{user}", "List user limits", of_user);
-    let path = "/api/user-limits/{user}/{name}";
-    routes.put(path, "Refuse a user limit", set);
-    routes.delete(path, "Clear a user limit", clear_of_user);
-}
-
-pub(super) fn unsupported() -> Problem {
-    bad(
-        "Tanda does not enforce limits per virtual host or user; remove the limit, and use the \
-         broker-wide options limits.connections_max and limits.queues_max",
-    )
-}
-
-async fn of_vhost(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    vhost: Option<Path<String>>,
-) -> Limits {
-    vhosts::visible(&state, &auth, vhost, "ListVhostLimits").await?;
-    Ok(Json(Vec::new()))
-}
-
-async fn of_user(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    user: Option<Path<String>>,
-) -> Limits {
-    auth.require_monitoring("ListUserLimits")?;
-    if let Some(Path(user)) = user {
-        check_user(&state, &user)?;
+    macro_rules! add {
+        ($kind:ident, $path:literal, $noun:literal) => {
+            let (all, one) = (
+                concat!("/api/", $path, "-limits"),
+                concat!("/{", $path, "}"),
+            );
+            for path in [all.to_owned(), format!("{all}{one}")] {
+                let list = |state: Shared, auth: AuthContext, name: Option<Path<String>>| {
+                    list(state, auth, SubjectKind::$kind, name)
+                };
+                routes.get(&path, concat!("List ", $noun, " limits"), list);
+            }
+            let path = format!("{all}{one}/{{name}}");
+            let set = |state: Shared, auth: AuthContext, names: Names, body: Bytes| {
+                set(state, auth, SubjectKind::$kind, names, body)
+            };
+            let summary = concat!("Set one ", $noun, " limit");
+            routes.put(&path, summary, set).body::<PutLimit>();
+            let clear = |state: Shared, auth: AuthContext, names: Names| {
+                clear(state, auth, SubjectKind::$kind, names)
+            };
+            routes.delete(&path, concat!("Clear one ", $noun, " limit"), clear);
+        };
     }
-    Ok(Json(Vec::new()))
+    add!(Vhost, "vhost", "virtual host");
+    add!(User, "user", "user");
+    add!(Key, "key", "API key");
 }
 
-async fn set(auth: AuthContext) -> Result<StatusCode, Problem> {
+/// Changes a quota and returns it as it was. Only an administrator may, so that no tenant can raise
+/// its own.
+pub(super) async fn change(
+    state: &ApiState,
+    auth: &AuthContext,
+    subject: Subject,
+    changes: Changes,
+) -> Result<Quota, Problem> {
+    auth.require_superadmin("ChangeLimits")?;
+    let described = changes.iter().map(|(resource, value)| {
+        let value = value.map_or_else(|| "none".to_owned(), |it| it.to_string());
+        format!(" {}={value}", resource.name())
+    });
+    let object = format!("{subject}{}", described.collect::<String>());
+    let missing = not_found(&subject);
+    let result = state.admin.ask(ChangeQuota { subject, changes }).await?;
+    let before = result.map_err(|error| refused(error, || missing))?;
+    auth.audit_success("ChangeLimits", &object);
+    Ok(before)
+}
+
+async fn list(
+    State(state): Shared,
+    auth: AuthContext,
+    kind: SubjectKind,
+    name: Option<Path<String>>,
+) -> Result<Json<Vec<SubjectLimits>>, Problem> {
+    let selected = match name {
+        Some(Path(name)) => Some(find_subject(&state, &auth, &kind, &name).await?),
+        None if kind == SubjectKind::Vhost => {
+            auth.check(auth.principal.can_manage(), "ListLimits", "")?;
+            None
+        }
+        None => {
+            auth.require_monitoring("ListLimits")?;
+            None
+        }
+    };
+    let table = state.shard.quotas().table();
+    let entries = table.iter().filter_map(|(subject, quota)| {
+        let is_selected = selected.as_ref().is_none_or(|it| it == subject);
+        let (own_kind, name) = identify(subject);
+        let name_if = |wanted| (own_kind == wanted).then(|| name.clone());
+        (is_selected && own_kind == kind && auth.principal.can_see_quota(subject)).then(|| {
+            SubjectLimits {
+                vhost: name_if(SubjectKind::Vhost),
+                user: name_if(SubjectKind::User),
+                key: name_if(SubjectKind::Key),
+                value: limits::to_json(quota),
+            }
+        })
+    });
+    Ok(Json(entries.collect()))
+}
+
+async fn set(
+    State(state): Shared,
+    auth: AuthContext,
+    kind: SubjectKind,
+    Path((name, limit)): Names,
+    body: Bytes,
+) -> Done {
     auth.require_superadmin("SetLimit")?;
-    Err(unsupported())
-}
-
-async fn clear_of_vhost(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path((vhost, _)): OwnerAndLimit,
-) -> Result<StatusCode, Problem> {
-    auth.require_superadmin("ClearLimit")?;
-    vhosts::find(&state, &vhost).await?;
+    let subject = find_subject(&state, &auth, &kind, &name).await?;
+    let resource = limits::resource(&limit).map_err(bad)?;
+    let value = object::<PutLimit>(&body)?.value.valid().copied();
+    let value = value.ok_or_else(|| bad(limits::bad_value(resource)))?;
+    change(&state, &auth, subject, vec![(resource, Some(value))]).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn clear_of_user(
-    State(state): State<Arc<ApiState>>,
+async fn clear(
+    State(state): Shared,
     auth: AuthContext,
-    Path((user, _)): OwnerAndLimit,
-) -> Result<StatusCode, Problem> {
+    kind: SubjectKind,
+    Path((name, limit)): Names,
+) -> Done {
     auth.require_superadmin("ClearLimit")?;
-    check_user(&state, &user)?;
+    let subject = find_subject(&state, &auth, &kind, &name).await?;
+    let resource = limits::resource(&limit).map_err(bad)?;
+    change(&state, &auth, subject, vec![(resource, None)]).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-fn check_user(state: &ApiState, name: &str) -> Result<(), Problem> {
-    let users = state.authenticator.newest().users;
-    users.find(name).map(drop).ok_or_else(|| no_user(name))
 }

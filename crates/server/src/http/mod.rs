@@ -40,6 +40,7 @@ mod probe;
 mod problem;
 mod queue_list;
 mod queues;
+mod quotas;
 mod routes;
 mod routing;
 mod serve;

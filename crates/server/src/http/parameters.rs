@@ -1,7 +1,7 @@
 //! Runtime parameters and global parameters, at the paths of RabbitMQ's management API.
 //!
-//! RabbitMQ accepts a parameter only for a component that it runs. Of those, Tanda has only
-//! `operator_policy`.
+//! RabbitMQ accepts a parameter only for a component that it runs. Of those, Tanda has
+//! `operator_policy` and `vhost-limits`.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use tanda_api::{
     broker::ClusterName,
     policy::{GlobalParameter, Parameter},
 };
-use tanda_engine::{PolicyKind, manage::policy::ClearParameter};
+use tanda_engine::{PolicyKind, Resource, Subject, manage::policy::ClearParameter};
 
 use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
-    limits,
+    limits::change as change_limits,
     overview::NODE,
     policies::Policies,
     problem::Problem,
@@ -31,6 +31,7 @@ use super::{
 };
 use crate::definitions::{
     global::{self, CLUSTER_NAME},
+    limits::{self, Changes},
     policy::{OPERATOR_COMPONENT, to_parameter},
 };
 
@@ -84,12 +85,21 @@ async fn list(
     auth: AuthContext,
     Path(scope): Path<Scope>,
 ) -> Answer<Vec<Parameter>> {
-    let all = operator_policies(state, auth)
-        .list(scope.vhost.map(Path))
+    let (quotas, principal) = (state.shard.quotas().table(), auth.principal.clone());
+    let policies = operator_policies(state, auth)
+        .list(scope.vhost.clone().map(Path))
         .await?;
-    let is_selected = scope.component.is_none_or(|it| it == OPERATOR_COMPONENT);
-    let selected = all.into_iter().filter(|_| is_selected);
-    Ok(Json(selected.map(to_parameter).collect()))
+    let limits = quotas.iter().filter_map(|(subject, quota)| {
+        let Subject::Vhost(vhost) = subject else {
+            return None;
+        };
+        let is_selected = scope.vhost.as_deref().is_none_or(|it| it == &**vhost);
+        (is_selected && principal.can_see_quota(subject))
+            .then(|| limits::to_parameter(Some(vhost), quota))
+    });
+    let all = policies.into_iter().map(to_parameter).chain(limits);
+    let is_selected = |it: &Parameter| scope.component.as_ref().is_none_or(|c| *c == it.component);
+    Ok(Json(all.filter(is_selected).collect()))
 }
 
 async fn show(
@@ -97,6 +107,12 @@ async fn show(
     auth: AuthContext,
     Path((component, vhost, name)): Key,
 ) -> Answer<Parameter> {
+    if component == limits::COMPONENT {
+        let (component, vhost) = (Some(component), Some(vhost));
+        let Json(all) = list(State(state), auth, Path(Scope { component, vhost })).await?;
+        let found = all.into_iter().find(|it| it.name == name);
+        return found.map(Json).ok_or_else(|| not_found(&name));
+    }
     let found = operator_policies(state, auth).find(vhost, &name).await?;
     if component != OPERATOR_COMPONENT {
         return Err(not_found(&name));
@@ -123,7 +139,14 @@ async fn set(
                 .await
         }
         (OPERATOR_COMPONENT, _) => Err(bad("\"value\" must be an object")),
-        ("vhost-limits", _) => Err(limits::unsupported()),
+        (limits::COMPONENT, value) if name == limits::PARAMETER => {
+            let changes = limits::read(&value).map_err(bad)?;
+            let existed = replace_limits(&state, &auth, &vhost, changes).await?;
+            Ok(put_status(!existed))
+        }
+        (limits::COMPONENT, _) => Err(bad(format!(
+            "the limits of a virtual host are the parameter \"limits\", not {name:?}"
+        ))),
         _ => Err(bad(format!(
             "the component {component:?} is not supported; store free values as global parameters"
         ))),
@@ -140,10 +163,28 @@ async fn clear(
         "ClearParameter",
         &name,
     )?;
+    if (component.as_str(), name.as_str()) == (limits::COMPONENT, limits::PARAMETER)
+        && replace_limits(&state, &auth, &vhost, Changes::new()).await?
+    {
+        return Ok(StatusCode::NO_CONTENT);
+    }
     if component != OPERATOR_COMPONENT {
         return Err(not_found(&name));
     }
     operator_policies(state, auth).clear(&vhost, name).await
+}
+
+/// Replaces all limits of a virtual host, and returns whether it had any.
+async fn replace_limits(
+    state: &ApiState,
+    auth: &AuthContext,
+    vhost: &str,
+    limits: Changes,
+) -> Result<bool, Problem> {
+    let cleared = Resource::ALL.map(|it| (it, None));
+    let changes = cleared.into_iter().chain(limits).collect();
+    let before = change_limits(state, auth, Subject::Vhost(vhost.into()), changes).await?;
+    Ok(!before.0.is_empty())
 }
 
 async fn list_global(State(state): Shared, auth: AuthContext) -> Answer<Vec<GlobalParameter>> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, Caller, Permission, User};
+use tanda_engine::{ApiKey, Caller, Permission, Subject, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
 use super::ApiState;
@@ -75,6 +75,24 @@ impl Principal {
                 Self::Caller(_, granted) => vhost == &**granted,
                 Self::User { user, identity } => can_use_http_api(user) && identity.may_open(vhost),
             }
+    }
+
+    /// Whether the principal may read a quota and its use. Every principal may read its own.
+    pub(super) fn can_see_quota(&self, subject: &Subject) -> bool {
+        match subject {
+            Subject::Vhost(name) => self.can_see_vhost(name),
+            Subject::User(_) | Subject::Key(_) => {
+                self.can_monitor() || self.can_manage() && self.subject().as_ref() == Some(subject)
+            }
+        }
+    }
+
+    /// The user or API key whose quota applies.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        match self {
+            Self::Caller(caller, _) => caller.subject(),
+            Self::User { user, .. } => Some(Subject::User(Arc::clone(&user.name))),
+        }
     }
 
     /// Whether the principal may manage the policies and parameters of a virtual host, or the

@@ -1,9 +1,6 @@
 //! User endpoints, at the paths of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{
     body::Bytes,
@@ -11,13 +8,15 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use serde_json::Value;
 use tanda_api::{
     Field,
     topology::Listing,
     user::{self, Authenticate, Authenticated, BulkDelete, PutUser, Whoami},
 };
 use tanda_engine::{
-    NewUser, PasswordChange, PasswordHash, PutUserError, User, UserNotFound, admin_call,
+    NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Subject, User, UserNotFound,
+    admin_call,
 };
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
@@ -25,12 +24,14 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, text},
-    limits,
     pagination::{LIST_OPTIONS, Pages},
     problem::Problem,
     routes::Routes,
 };
-use crate::users::{Authenticator, password, tag_warning};
+use crate::{
+    definitions::limits,
+    users::{Authenticator, password, tag_warning},
+};
 
 /// Stands for an argon2id hash, which no RabbitMQ tool can use. An empty string would not do: a
 /// tool that writes back what it read would remove the password.
@@ -94,7 +95,7 @@ pub(super) fn find(state: &ApiState, auth: &AuthContext, name: &str) -> Result<A
     user.ok_or_else(|| no_user(name))
 }
 
-fn user_json(user: &User) -> user::User {
+fn user_json(user: &User, quotas: &QuotaTable) -> user::User {
     let (algorithm, hash) = match user
         .password
         .as_ref()
@@ -104,10 +105,11 @@ fn user_json(user: &User) -> user::User {
         Some((algorithm @ "argon2id", _)) => (algorithm, HIDDEN_HASH),
         Some(imported) => imported,
     };
+    let quota = quotas.get(&Subject::User(Arc::clone(&user.name)));
     user::User {
         password_hash: hash.to_owned(),
         hashing_algorithm: algorithm.to_owned(),
-        limits: BTreeMap::new(),
+        limits: quota.map(limits::to_json).unwrap_or_default(),
         name: user.name.to_string(),
         tags: user.tags.iter().map(ToString::to_string).collect(),
         has_password: user.password.is_some(),
@@ -119,7 +121,7 @@ async fn list(
     auth: AuthContext,
     query: RawQuery,
 ) -> Answer<Listing<user::User>> {
-    page(&users(&state, &auth)?, &query)
+    page(&state, &users(&state, &auth)?, &query)
 }
 
 async fn without_permissions(
@@ -129,11 +131,12 @@ async fn without_permissions(
 ) -> Answer<Listing<user::User>> {
     let mut users = users(&state, &auth)?;
     users.retain(|user| user.permissions.is_empty());
-    page(&users, &query)
+    page(&state, &users, &query)
 }
 
-fn page(users: &[Arc<User>], query: &RawQuery) -> Answer<Listing<user::User>> {
-    let users = users.iter().map(|user| user_json(user)).collect();
+fn page(state: &ApiState, users: &[Arc<User>], query: &RawQuery) -> Answer<Listing<user::User>> {
+    let quotas = state.shard.quotas().table();
+    let users = users.iter().map(|user| user_json(user, &quotas)).collect();
     let pages = Pages::read(query.0.as_deref())?;
     Ok(Json(pages.of(users, |it: &user::User| &it.name)?))
 }
@@ -143,7 +146,8 @@ async fn one(
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<user::User> {
-    Ok(Json(user_json(&*find(&state, &auth, &name)?)))
+    let user = find(&state, &auth, &name)?;
+    Ok(Json(user_json(&user, &state.shard.quotas().table())))
 }
 
 async fn put(
@@ -154,9 +158,10 @@ async fn put(
 ) -> Done {
     auth.require_superadmin("PutUser")?;
     let body: PutUser = object(&body)?;
-    if body.limits.valid().is_some_and(|it| !it.is_empty()) {
-        return Err(limits::unsupported());
-    }
+    let changes = match body.limits.valid() {
+        None | Some(Value::Null) => Vec::new(),
+        Some(value) => limits::read(value).map_err(bad)?,
+    };
     let mut password = password_of(&state, &body).await?;
     let before = state.principals.borrow().users.find(&name).cloned();
     // Setting the same hash again must not close the user's connections.
@@ -183,6 +188,9 @@ async fn put(
     let result = state.admin.ask(admin_call::PutUser { new }).await?;
     let is_new = result.map_err(put_refused)?;
     auth.audit_success("PutUser", &name);
+    if !changes.is_empty() {
+        super::limits::change(&state, &auth, Subject::User(name.into()), changes).await?;
+    }
     Ok(put_status(is_new).into_response())
 }
 

@@ -119,6 +119,7 @@ impl<P: Protocol> Connection<P> {
         stop.mark_changed();
         let now = service.clock.now();
         let mut session = service.protocol.session(conn, now, &stream);
+        session.use_quotas(service.shard.quotas());
         let mut principals = service.shard.principals();
         session.on_keys(now, &principals.borrow_and_update().keys);
         let mut deleted_vhosts = service.shard.deleted_vhosts();
@@ -359,6 +360,8 @@ impl<P: Protocol> Connection<P> {
             let wrote = self.write()?;
             let decodes = self.undecoded && self.session.wants_input();
             if decodes {
+                // The broker held up the input, so the frame timeout starts again.
+                self.read_at = self.woke_at;
                 self.decode(self.service.clock.now());
             }
             if !sent && !wrote && !decodes {

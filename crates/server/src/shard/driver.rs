@@ -11,8 +11,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_engine::{ConnId, Event, Millis, ScriptJob};
+use tanda_engine::{ConnId, Event, Millis, QuotaTable, ScriptJob};
 use tanda_node::{BackgroundJob, Node};
+use tanda_session::quota::Ledger;
 use tanda_wal::{Disk, DiskError, FlushJob};
 use tokio::sync::watch;
 
@@ -50,6 +51,9 @@ pub(super) struct Watches {
     /// The durable API keys and users.
     pub(super) principals: watch::Sender<Principals>,
     pub(super) alarms: watch::Sender<Alarms>,
+    pub(super) ledger: Arc<Ledger>,
+    /// The table that the ledger has.
+    pub(super) quotas: Arc<QuotaTable>,
 }
 
 pub(super) struct Driver<D: Disk> {
@@ -295,7 +299,7 @@ impl<D: Disk> Driver<D> {
     }
 
     fn release(&mut self) {
-        self.publish_principals();
+        self.publish_tables();
         self.node.drain_released(&mut self.released);
         self.deferred.join(&mut self.released);
         if self.node.read_errors() != self.reported.read_errors {
@@ -308,7 +312,13 @@ impl<D: Disk> Driver<D> {
 
     /// Must run before events are delivered, so that a revocation is in effect when its reply
     /// arrives.
-    fn publish_principals(&self) {
+    fn publish_tables(&mut self) {
+        if !Arc::ptr_eq(&self.watches.quotas, self.node.quotas()) {
+            self.watches.quotas = Arc::clone(self.node.quotas());
+            self.watches
+                .ledger
+                .set_table(Arc::clone(self.node.quotas()));
+        }
         let sender = &self.watches.principals;
         let (keys, users) = (self.node.keys(), self.node.users());
         let is_known = {

@@ -38,6 +38,7 @@ use std::{
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_engine::{ConnId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
+use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
 use tokio::{
     sync::{oneshot, watch},
@@ -104,6 +105,7 @@ pub(crate) struct ShardStatus {
 pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
+    quotas: Arc<Ledger>,
     alarms: watch::Sender<Alarms>,
     deleted_vhosts: watch::Sender<DeletedVhosts>,
     broadcaster: Broadcaster,
@@ -145,7 +147,11 @@ impl Shard {
         });
         let (alarms, _) = watch::channel(Alarms::default());
         let (deleted_vhosts, _) = watch::channel(DeletedVhosts::default());
+        let quotas = Arc::<Ledger>::default();
+        quotas.set_table(Arc::clone(node.quotas()));
         let watches = Watches {
+            ledger: Arc::clone(&quotas),
+            quotas: Arc::clone(node.quotas()),
             principals: publisher,
             alarms: alarms.clone(),
         };
@@ -165,6 +171,7 @@ impl Shard {
             Self {
                 inbox,
                 principals,
+                quotas,
                 alarms,
                 deleted_vhosts,
                 broadcaster: Broadcaster::default(),
@@ -182,6 +189,11 @@ impl Shard {
     /// Watches the durable API keys and users. A change appears here before its reply is sent.
     pub(crate) fn principals(&self) -> watch::Receiver<Principals> {
         self.principals.clone()
+    }
+
+    /// The durable quotas and their use. A change appears here before its reply is sent.
+    pub(crate) const fn quotas(&self) -> &Arc<Ledger> {
+        &self.quotas
     }
 
     pub(crate) const fn alarms(&self) -> &watch::Sender<Alarms> {

@@ -46,7 +46,12 @@ impl Bench {
         let (jobs, background) = Worker::background(Arc::clone(&inbox)).unwrap();
         let (principals, _) = tokio::sync::watch::channel(Principals::default());
         let (alarms, _) = tokio::sync::watch::channel(Alarms::default());
-        let watches = Watches { principals, alarms };
+        let watches = Watches {
+            principals,
+            alarms,
+            ledger: Arc::default(),
+            quotas: Arc::default(),
+        };
         let done = super::script_done(&inbox);
         let (scripts, _) = ScriptHost::start(tanda_script::Limits::default(), &done).unwrap();
         let helpers = Helpers {

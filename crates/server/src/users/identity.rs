@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tanda_engine::User;
+use tanda_engine::{Subject, User};
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
 use super::pattern::{Pattern, topic_variables};
@@ -75,6 +75,10 @@ impl Identity for UserIdentity {
 
     fn may_impersonate(&self) -> bool {
         self.may_impersonate
+    }
+
+    fn subject(&self) -> Option<Subject> {
+        Some(Subject::User(Arc::clone(&self.user.name)))
     }
 
     fn may_open(&self, vhost: &str) -> bool {

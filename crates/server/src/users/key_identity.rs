@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, Permission as Granted};
+use tanda_engine::{ApiKey, Permission as Granted, Subject};
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
 const DEFAULT_EXCHANGE: &str = "amq.default";
@@ -57,6 +57,10 @@ impl Identity for KeyIdentity {
 
     fn is_unrestricted(&self) -> bool {
         self.key.is_superadmin
+    }
+
+    fn subject(&self) -> Option<Subject> {
+        Some(Subject::Key(self.key.id))
     }
 
     fn may_open(&self, vhost: &str) -> bool {

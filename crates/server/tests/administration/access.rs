@@ -34,6 +34,62 @@ fn with_users() -> Api {
     api
 }
 
+#[track_caller]
+fn assert_admits(api: &Api, request: &str, admitted: &[&str]) {
+    let is_admitted = |tag: &&str| {
+        api.call_as(&format!("{tag}:pw"), request, &json!({"value": {}}))
+            .0
+            != 403
+    };
+    let found: Vec<_> = TAGS.into_iter().filter(is_admitted).collect();
+    assert_eq!(found, admitted, "{request}");
+}
+
+#[test]
+fn only_an_administrator_changes_limits_and_tenants_see_their_own() {
+    let api = with_users();
+    let (anyone, monitors, administrator) = (&TAGS[1..], &TAGS[3..], &TAGS[4..]);
+    for (request, admitted) in [
+        ("GET vhost-limits/own", anyone),
+        ("GET vhost-limits/other", monitors),
+        ("PUT vhost-limits/own/max-queues", administrator),
+        ("DELETE vhost-limits/own/max-queues", administrator),
+        ("PUT parameters/vhost-limits/own/limits", administrator),
+        ("DELETE parameters/vhost-limits/own/limits", administrator),
+        ("GET user-limits", monitors),
+        ("GET user-limits/monitoring", monitors),
+        ("PUT user-limits/policymaker/max-queues", administrator),
+        ("GET key-limits", monitors),
+        ("PUT key-limits/k1/max-queues", administrator),
+        ("GET tanda/quotas", anyone),
+        ("GET tanda/quotas/vhost/own", anyone),
+        ("GET tanda/quotas/vhost/other", monitors),
+        ("GET tanda/quotas/user/untagged", monitors),
+    ] {
+        assert_admits(&api, request, admitted);
+    }
+    for subject in [
+        "vhost-limits/own",
+        "vhost-limits/other",
+        "user-limits/management",
+        "user-limits/monitoring",
+    ] {
+        api.put(&format!("{subject}/max-queues"), &json!({"value": 1}));
+    }
+    let get = |path| {
+        api.call_as("management:pw", &format!("GET {path}"), &Value::Null)
+            .1
+    };
+    assert_eq!(names(&get("tanda/quotas")), ["own", "management"]);
+    for list in [
+        "vhost-limits",
+        "parameters/vhost-limits",
+        "user-limits/management",
+    ] {
+        assert_eq!(get(list).as_array().unwrap().len(), 1, "{list}");
+    }
+}
+
 #[test]
 fn each_route_admits_exactly_its_tags() {
     let api = with_users();
@@ -44,10 +100,6 @@ fn each_route_admits_exactly_its_tags() {
         ("GET vhosts/own", anyone),
         ("GET vhosts/other", monitors),
         ("GET vhosts/none", monitors),
-        ("GET vhost-limits/own", anyone),
-        ("GET vhost-limits/other", monitors),
-        ("PUT vhost-limits/own/max-queues", administrator),
-        ("GET user-limits", monitors),
         ("GET users/without-permissions", administrator),
         ("POST users/bulk-delete", administrator),
         ("GET vhosts/own/topic-permissions", administrator),
@@ -78,13 +130,7 @@ fn each_route_admits_exactly_its_tags() {
         ("DELETE auth/attempts/tanda", administrator),
         ("POST tanda/definitions/dry-run", administrator),
     ] {
-        let is_admitted = |tag: &&str| {
-            api.call_as(&format!("{tag}:pw"), request, &json!({"value": {}}))
-                .0
-                != 403
-        };
-        let found: Vec<_> = TAGS.into_iter().filter(is_admitted).collect();
-        assert_eq!(found, admitted, "{request}");
+        assert_admits(&api, request, admitted);
     }
     for list in ["vhosts", "policies", "operator-policies", "parameters"] {
         let (_, found) = api.call_as("management:pw", &format!("GET {list}"), &Value::Null);

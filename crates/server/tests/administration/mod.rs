@@ -5,6 +5,7 @@ mod bad_requests;
 mod definitions;
 mod monitors;
 mod policies;
+mod quotas;
 mod routing;
 mod users;
 

@@ -109,32 +109,6 @@ fn virtual_host_metadata_is_stored_or_refused() {
 }
 
 #[test]
-fn limits_are_empty_and_cannot_be_set() {
-    let api = Api::start();
-    api.put("users/u", &json!({"password_hash": ""}));
-    for (list, owner) in [("vhost-limits", "%2F"), ("user-limits", "u")] {
-        assert_eq!(api.get(list), json!([]));
-        assert_eq!(api.get(&format!("{list}/{owner}")), json!([]));
-        let limit = format!("{list}/{owner}/max-connections");
-        assert!(
-            api.refusal(&limit, &json!({"value": 1}))
-                .contains("does not enforce")
-        );
-        assert_eq!(api.status(&format!("DELETE {limit}")), 204);
-        let missing = json!({"error": "Object Not Found", "reason": "Not Found"});
-        assert_eq!(
-            api.call(&format!("GET {list}/none"), &Value::Null),
-            (404, missing)
-        );
-    }
-    let limited = json!({"limits": {"max-channels": 1}});
-    assert!(
-        api.refusal("users/u", &limited)
-            .contains("does not enforce")
-    );
-}
-
-#[test]
 fn only_the_listed_feature_flags_can_be_enabled() {
     let api = Api::start();
     for name in names(&api.get("feature-flags")) {

@@ -14,25 +14,33 @@ use crate::support::{TestServer, dial};
 
 const FRAME_MAX: u32 = 131_072;
 
-pub(super) struct Client {
-    pub(super) socket: TcpStream,
+pub(crate) struct Client {
+    pub(crate) socket: TcpStream,
     input: Vec<u8>,
 }
 
-pub(super) fn short(text: &str) -> ShortStr<'_> {
+pub(crate) fn short(text: &str) -> ShortStr<'_> {
     ShortStr::clip(text)
 }
 
 impl Client {
     /// Logs in to `/` with the user's name as the password, and opens channel 1.
-    pub(super) fn open(server: &TestServer, user: &str) -> Self {
+    pub(crate) fn open(server: &TestServer, user: &str) -> Self {
+        let mut client = Self::log_in(server, user, user);
+        client.expect("OpenOk");
+        client.ask(1, channel::Open {}, "OpenOk");
+        client
+    }
+
+    /// Sends the handshake up to `connection.open`, without reading its reply.
+    pub(crate) fn log_in(server: &TestServer, user: &str, password: &str) -> Self {
         let (socket, input) = (dial(server.address("amqp")), Vec::new());
         let mut client = Self { socket, input };
         client.socket.write_all(b"AMQP\0\0\x09\x01").unwrap();
         client.expect("Start");
         let mut properties = Vec::new();
         TableWriter::new(&mut properties).value(short("connection_name"), &Value::text("billing"));
-        let response = format!("\0{user}\0{user}");
+        let response = format!("\0{user}\0{password}");
         let start_ok = connection::StartOk {
             client_properties: Table::new(&properties).unwrap(),
             mechanism: short("PLAIN"),
@@ -47,24 +55,23 @@ impl Client {
         };
         client.say(0, tune_ok);
         let virtual_host = short("/");
-        client.ask(0, connection::Open { virtual_host }, "OpenOk");
-        client.ask(1, channel::Open {}, "OpenOk");
+        client.say(0, connection::Open { virtual_host });
         client
     }
 
-    pub(super) fn say<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
+    pub(crate) fn say<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
         let mut out = Vec::new();
         encode::write_any_method(&mut out, channel, &method.into());
         self.socket.write_all(&out).unwrap();
     }
 
-    pub(super) fn ask<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>, reply: &str) {
+    pub(crate) fn ask<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>, reply: &str) {
         self.say(channel, method);
         self.expect(reply);
     }
 
     /// Reads the next method, which must contain `what` when printed.
-    pub(super) fn expect(&mut self, what: &str) -> String {
+    pub(crate) fn expect(&mut self, what: &str) -> String {
         loop {
             if let Split::Frame(frame) = split_frame(&self.input, FRAME_MAX).unwrap() {
                 let is_method = frame.frame_type == FrameType::Method;
@@ -82,7 +89,7 @@ impl Client {
     }
 
     /// Declares the queue `jobs` and publishes to it.
-    pub(super) fn fill(&mut self, count: usize, body: &[u8]) {
+    pub(crate) fn fill(&mut self, count: usize, body: &[u8]) {
         let declare = queue::Declare {
             queue: short("jobs"),
             durable: true,
@@ -100,7 +107,7 @@ impl Client {
     }
 
     /// Consumes from `jobs` under the tag `worker`.
-    pub(super) fn consume(&mut self, prefetch_count: u16) {
+    pub(crate) fn consume(&mut self, prefetch_count: u16) {
         let qos = basic::Qos {
             prefetch_count,
             ..basic::Qos::default()

@@ -1,6 +1,6 @@
 //! Listing and closing connections, and listing their channels and consumers.
 
-mod amqp;
+pub(crate) mod amqp;
 mod permissions;
 
 use std::{

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, Caller, Millis, Permission};
+use tanda_engine::{ApiKeyTable, Caller, Millis, Permission, Subject};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
@@ -67,7 +67,7 @@ impl Link {
     /// Handles AUTH.
     ///
     /// # Errors
-    /// The payload is malformed or the API key is invalid.
+    /// The payload is malformed, the API key is invalid, or a connection limit is reached.
     pub(super) fn on_auth(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let secret = Fields::read(payload)?.text("api_key")?;
         if self.config.authentication == Authentication::Off {
@@ -94,7 +94,8 @@ impl Link {
                 return Err(Failure::new(ErrorCode::Unauthenticated, text));
             }
         };
-        authority.caller = Some(Caller::Key(Arc::clone(&key)));
+        self.admit(Some(Subject::Key(key.id)))?;
+        self.authority.caller = Some(Caller::Key(Arc::clone(&key)));
         self.connect();
         self.outbound.result(asked, |out| {
             out.object(|out| {

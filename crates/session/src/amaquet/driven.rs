@@ -14,6 +14,7 @@ use super::subs::Subs;
 use super::{AmaquetSession, State, Vhost};
 use crate::Session;
 use crate::audit::AuditEvent;
+use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
 
@@ -151,6 +152,7 @@ impl Session for AmaquetSession {
             self.link.return_unwritten();
         }
         self.link.outbound.shut();
+        self.link.quota.release();
         self.link.active = Active::default();
         self.link.subs = Subs::default();
         if core::mem::take(&mut self.link.is_connected) {
@@ -168,6 +170,10 @@ impl Session for AmaquetSession {
 
     fn on_overload(&mut self, now: Millis) {
         self.begin_shutdown(now);
+    }
+
+    fn use_quotas(&mut self, ledger: &Arc<Ledger>) {
+        self.link.quota.attach(ledger);
     }
 
     fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>) {

@@ -61,13 +61,17 @@ impl AmaquetSession {
     }
 
     fn on_frame(&mut self, header: Header, payload: &[u8], reserved: Reserved) {
-        if self.link.config.authentication == Authentication::Off {
-            self.link.connect();
-        }
         let asked = Asked {
             opcode: header.opcode,
             request_id: header.request_id,
         };
+        if self.link.config.authentication == Authentication::Off && !self.link.is_connected {
+            if let Err(failure) = self.link.admit(None) {
+                self.link.outbound.failure(asked, &failure);
+                return self.finish();
+            }
+            self.link.connect();
+        }
         if let Err(failure) = self.link.serve(asked, payload, reserved) {
             self.link.outbound.failure(asked, &failure);
         }

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, ReplyTo, Request,
-    VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, PublishItem, ReplyTo,
+    Request, Subject, VhostId,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
@@ -20,6 +20,7 @@ use super::outbound::{Asked, Outbound};
 use super::subs::Subs;
 use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
+use crate::quota::{Admission, RateRefusal};
 use crate::reasons::PendingReasons;
 use crate::requests::Requests;
 
@@ -49,6 +50,9 @@ pub(super) struct Link {
     /// List items and locks that were granted after the connection began to close, oldest first.
     pub(super) granted_late: Vec<Lot>,
     pub(super) reasons: PendingReasons,
+    pub(super) quota: Admission,
+    /// The error for the messages of a push that are over the publish rate.
+    pub(super) rate_failure: Option<Failure>,
     /// The connection is, or is about to be, registered with the engine.
     pub(super) is_connected: bool,
     /// The value of `is_connected` when the connection closed.
@@ -80,6 +84,30 @@ impl Link {
             conn: self.conn,
             token,
         }
+    }
+
+    /// Counts the connection against the quotas of its virtual host and API key.
+    ///
+    /// # Errors
+    /// A limit is reached.
+    pub(super) fn admit(&mut self, key: Option<Subject>) -> Result<(), Failure> {
+        let admitted = self.quota.admit(&self.config.vhost, key);
+        admitted.map_err(|error| self.overloaded(error.to_string()))
+    }
+
+    /// Marks the messages that are over the publish rate as refused.
+    ///
+    /// # Errors
+    /// All are.
+    pub(super) fn limit_rate(&mut self, items: &mut [PublishItem]) -> Result<(), Failure> {
+        let failure = |it: RateRefusal| Failure {
+            retry_after_ms: Some(it.retry_after_ms),
+            ..Failure::new(ErrorCode::Overloaded, it.error.to_string())
+        };
+        if let Some(refusal) = self.quota.limit(self.now, items).map_err(failure)? {
+            self.rate_failure = Some(failure(refusal));
+        }
+        Ok(())
     }
 
     /// Registers the connection with the engine, once the peer has proved to be a client.

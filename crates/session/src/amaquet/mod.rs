@@ -85,6 +85,7 @@ use outbound::Outbound;
 
 use subs::Subs;
 
+use crate::quota::Admission;
 use crate::reasons::PendingReasons;
 use crate::requests::Requests;
 
@@ -132,6 +133,8 @@ impl AmaquetSession {
             deferred_bytes: 0,
             granted_late: Vec::new(),
             reasons: PendingReasons::default(),
+            quota: Admission::default(),
+            rate_failure: None,
             is_connected: false,
             was_connected: false,
         };
@@ -161,6 +164,7 @@ impl AmaquetSession {
     }
 
     fn close_after(&mut self, timeout_ms: u64) {
+        self.link.quota.release();
         self.partial = None;
         let give_up_at = self.link.now.after_ms(timeout_ms);
         self.state = State::Closing(Closing { give_up_at });

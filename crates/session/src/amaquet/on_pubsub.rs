@@ -38,7 +38,7 @@ impl Link {
         let mut data = Vec::new();
         let item = write_message(&mut data, address, &publish.payload, &TextFields::default())
             .map_err(|error| refused(&error))?;
-        let batch = PublishBatch {
+        let mut batch = PublishBatch {
             vhost: self.vhost()?,
             data: Bytes::from(data),
             items: vec![PublishItem {
@@ -47,6 +47,7 @@ impl Link {
             }],
             ..PublishBatch::default()
         };
+        self.limit_rate(&mut batch.items)?;
         let reply = self.begin(admitted, Call::Publish, None)?;
         self.requests
             .push(Request::Queue(reply, QueueRequest::Publish(batch)));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminRequest, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
+    AdminRequest, Caller, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
     PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
     SettleQueue, Settlement, Span, Take,
 };
@@ -37,7 +37,8 @@ impl Link {
     ) -> Result<(), Failure> {
         match command {
             Command::QueueCreate(it) => {
-                let spec = queue_settings::spec(self.vhost()?, it)?;
+                let mut spec = queue_settings::spec(self.vhost()?, it)?;
+                spec.creator = self.authority.caller.as_ref().and_then(Caller::subject);
                 let request = AdminRequest::CreateQueue(Box::new(spec));
                 self.ask(admitted, Call::Create(text(&it.queue.0)), request)
             }
@@ -111,6 +112,7 @@ impl Link {
             let item = written.map_err(|error| refused_within("messages", at, error))?;
             items.push(self.pushed(&mut data, message, item, queue));
         }
+        self.limit_rate(&mut items)?;
         let batch = PublishBatch {
             vhost: self.vhost()?,
             data: Bytes::from(data),

@@ -1,9 +1,9 @@
 //! Replies to `queue.*` commands.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, PublishError,
-    PublishResult, QueueCounts, QueueNotFound, QueueRequest, Reasons, RedriveError, Request,
-    SettleError, SettleResult, Take, TopologyCode, TopologyError,
+    AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, Limit,
+    PublishError, PublishResult, QueueCounts, QueueNotFound, QueueRequest, Reasons, RedriveError,
+    Request, SettleError, SettleResult, Take, TopologyCode, TopologyError,
 };
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
@@ -127,6 +127,9 @@ impl Link {
             }
             PublishError::TooManyExchanges => {
                 return Some(self.overloaded("the exchange limit is reached"));
+            }
+            PublishError::Limited(Limit::PublishRate) if self.rate_failure.is_some() => {
+                return self.rate_failure.clone();
             }
             PublishError::Limited(limit) => return Some(self.overloaded(errors.of_limit(limit))),
             PublishError::Storage => return Some(self.shortage_failure()),

@@ -129,6 +129,7 @@ impl Link {
             CreateQueueError::TooManyQueues { max } => {
                 return self.overloaded(format!("the limit of {max} queues is reached"));
             }
+            CreateQueueError::OverQuota(error) => return self.overloaded(error.to_string()),
             CreateQueueError::VhostNotFound => {
                 let text = format!("the virtual host {:?} was deleted", self.config.vhost);
                 (ErrorCode::NotFound, text)

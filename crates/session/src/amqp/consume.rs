@@ -248,6 +248,7 @@ impl Open {
             name,
             exclusive: true,
             auto_delete: true,
+            creator: link.identity.subject(),
             ..DeclareQueue::default()
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));

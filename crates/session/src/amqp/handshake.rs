@@ -246,7 +246,8 @@ impl HandshakeState<Amqp> for Handshake {
             }
         });
         let not_allowed = |text| Fault::new(ReplyCode::NotAllowed, text);
-        match result.and_then(|vhost| link.enter(vhost).map_err(not_allowed)) {
+        let entered = result.and_then(|vhost| link.enter(vhost).map_err(not_allowed));
+        match entered.and_then(|()| link.admit()) {
             Ok(()) => {
                 link.outbound.method(0, connection::OpenOk {});
                 Turn::Opened(self.heartbeat_ms)

@@ -39,6 +39,12 @@ pub(super) fn read_frames(
             }
             return Ok(Stop::Stalled(Stall::Alarm));
         }
+        if link.quota.is_paced()
+            && open::is_publish(&frame)
+            && let Some(stop) = link.pace()
+        {
+            return Ok(stop);
+        }
         *at += consumed;
         match open.on_frame(link, frame) {
             Ok(Next::Stay) => {

@@ -46,7 +46,7 @@ impl Open {
             )),
             channel::Method::Close(_) => {
                 self.end_channel(link, number);
-                self.channels.remove(number);
+                self.remove_channel(link, number);
                 link.outbound.method(number, channel::CloseOk {});
                 Ok(())
             }

@@ -157,6 +157,9 @@ impl Open {
                     );
                     return Err(Fault::new(ReplyCode::NotAllowed, text).by(method.id()));
                 }
+                link.quota.open_channel().map_err(|error| {
+                    Fault::new(ReplyCode::NotAllowed, error.to_string()).by(method.id())
+                })?;
                 self.channels.open(frame.channel);
                 link.outbound.method(frame.channel, channel::OpenOk {});
                 Ok(Next::Stay)
@@ -190,12 +193,18 @@ impl Open {
             return;
         }
         if frame.payload.starts_with(&close_ok) {
-            self.channels.remove(frame.channel);
+            self.remove_channel(link, frame.channel);
         } else if frame.payload.starts_with(&close) {
             // Both sides closed at once; reply so that neither waits for the other.
             link.outbound.method(frame.channel, channel::CloseOk {});
-            self.channels.remove(frame.channel);
+            self.remove_channel(link, frame.channel);
         }
+    }
+
+    /// Frees the number of an existing channel.
+    pub(super) fn remove_channel(&mut self, link: &mut Link, number: u16) {
+        self.channels.remove(number);
+        link.quota.close_channel();
     }
 
     /// Closes a channel with an error and requeues its messages.

@@ -96,6 +96,10 @@ impl Protocol for Amqp {
         Fault::refused(text)
     }
 
+    fn not_allowed(text: String) -> Fault {
+        Fault::new(ReplyCode::NotAllowed, text)
+    }
+
     fn resource_error(text: &str) -> Fault {
         Fault::new(ReplyCode::ResourceError, text)
     }
@@ -147,6 +151,9 @@ impl OpenState<Amqp> for Open {
             Ok(identity) => {
                 link.identity = identity;
                 self.forget_permissions();
+                // The new secret may be another API key.
+                link.admit()
+                    .map_err(|fault| fault.by(connection::UpdateSecret::ID))?;
             }
             // As with RabbitMQ's internal users, the identity stays unchanged.
             Err(_) if link.identity.needs_no_renewal() => {}

@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_engine::{PublishError, PublishResult, Reasons};
+use tanda_engine::{Limit, PublishError, PublishResult, Reasons};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
 use super::channel::{ChannelState, Mode, Published, Segment};
@@ -114,6 +114,8 @@ fn silent_fault(
     let reason = match error {
         _ if is_confirmed => return None,
         PublishError::Storage => &crate::shortage::cause(alarm),
+        // Closing the channel would stop the other keys of the same publisher.
+        PublishError::Limited(Limit::KeyLength(..)) => return None,
         PublishError::Limited(limit) => reasons.of_limit(limit),
         PublishError::Overloaded => "too many messages are waiting for its queue's script",
         PublishError::TooLarge => "with its keys it is too large for this many queues",

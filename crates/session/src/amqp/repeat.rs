@@ -137,7 +137,8 @@ impl Open {
     /// Consumes messages that match the cache. Returns the bytes consumed.
     #[inline]
     pub(super) fn take_repeats(&mut self, link: &mut Link, input: &[u8]) -> usize {
-        if self.repeat.channel.1 == 0 || link.is_paused() || self.tail.is_some() {
+        let is_held_back = link.is_paused() || link.quota.is_paced();
+        if self.repeat.channel.1 == 0 || is_held_back || self.tail.is_some() {
             return 0;
         }
         let mut taken = 0;

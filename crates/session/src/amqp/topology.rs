@@ -120,6 +120,7 @@ impl Open {
             auto_delete: declare.auto_delete,
             passive: declare.passive,
             args,
+            creator: link.identity.subject(),
         };
         link.has_exclusive_queues |= declare.exclusive && !declare.passive;
         let to = Caller::new(number, queue::Declare::ID, declare.no_wait);

@@ -12,6 +12,7 @@ use super::slots::Slots;
 use super::{FilaSession, LONE_LENGTH_MS, State, events};
 use crate::Session;
 use crate::audit::AuditEvent;
+use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
 
@@ -254,10 +255,15 @@ impl Session for FilaSession {
         self.drained_due = None;
         self.lone_length = None;
         self.link.outbound.shut();
+        self.link.quota.release();
         if was_connected {
             let conn = self.link.conn;
             self.link.requests.on_gone(conn);
         }
+    }
+
+    fn use_quotas(&mut self, ledger: &Arc<Ledger>) {
+        self.link.quota.attach(ledger);
     }
 
     /// Updates the API key table when authentication is on. Revocations take effect before this

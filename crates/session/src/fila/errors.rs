@@ -78,9 +78,9 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
     match error {
         CreateQueueError::AlreadyExists => ErrorCode::QueueAlreadyExists,
         CreateQueueError::ReservedName => ErrorCode::ReservedQueueName,
-        CreateQueueError::InvalidSetting { .. } | CreateQueueError::TooManyQueues { .. } => {
-            ErrorCode::InvalidConfigValue
-        }
+        CreateQueueError::InvalidSetting { .. }
+        | CreateQueueError::TooManyQueues { .. }
+        | CreateQueueError::OverQuota(_) => ErrorCode::InvalidConfigValue,
         CreateQueueError::ScriptsUnsupported | CreateQueueError::ScriptRefused { .. } => {
             ErrorCode::LuaCompilationError
         }

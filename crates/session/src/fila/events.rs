@@ -1,8 +1,8 @@
 //! Converts engine events to frames.
 
 use tanda_engine::{
-    DeliveryBatch, Event, Form, MessageId, PublishError, PublishResult, QueueEvent, SettleResult,
-    SubscribeError, SubscriptionEnd,
+    DeliveryBatch, Event, Form, Limit, MessageId, PublishError, PublishResult, QueueEvent,
+    SettleResult, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
@@ -43,12 +43,10 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
                 replies::on_reply(link, &entry, &reply);
             }
         }
+        Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
         Event::StorageFailed { token } => storage_failed(link, token),
         // Fila never sends the requests that cause these.
-        Event::Queue(
-            _,
-            QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::Reasons(_),
-        )
+        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
         | Event::Kv { .. }
         | Event::Watch(..)
         | Event::Blocked(_) => {}
@@ -62,6 +60,13 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
     if results.contains(&PublishResult::Refused(PublishError::Overloaded)) {
         // The engine rejected the whole batch.
         return link.channel_full(entry.request_id);
+    }
+    let reasons = link.reasons.take(token);
+    if let Some(limit) = results.first().and_then(configured_limit)
+        && results.iter().all(|it| configured_limit(it).is_some())
+    {
+        // Only an `Error` has a text, and it refuses the whole batch.
+        return link.retry_later(entry.request_id, reasons.of_limit(limit), None);
     }
     link.outbound
         .frame(Opcode::EnqueueResult, entry.request_id, |out| {
@@ -84,6 +89,16 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
             writer.finish();
             Ok(())
         });
+}
+
+/// The quota or queue setting that refused a message.
+const fn configured_limit(result: &PublishResult) -> Option<Limit> {
+    if let PublishResult::Refused(PublishError::Limited(limit)) = *result
+        && let Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) = limit
+    {
+        return Some(limit);
+    }
+    None
 }
 
 fn settled(link: &mut Link, token: u32, results: &[SettleResult]) {

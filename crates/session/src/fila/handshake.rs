@@ -57,6 +57,11 @@ impl AwaitHandshake {
         if !link.authenticate(handshake.api_key) {
             return None;
         }
+        let subject = link.authority.caller.subject();
+        if let Err(error) = link.quota.admit(&link.config.vhost_name, subject) {
+            link.retry_later(0, &error.to_string(), None);
+            return None;
+        }
         let active = handshake.client_capabilities & SERVER_CAPABILITIES;
         let config = &link.config;
         let limits = ConnLimits {

@@ -13,6 +13,8 @@ use super::authority::Authority;
 use super::outbound::Outbound;
 use super::requests::Requests;
 use super::slots::{Kind, Slots};
+use crate::quota::Admission;
+use crate::reasons::PendingReasons;
 
 /// A complete, undecoded request.
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub(super) struct Link {
     pub(super) requests: Requests,
     pub(super) outbound: Outbound,
     pub(super) authority: Authority,
+    pub(super) quota: Admission,
+    pub(super) reasons: PendingReasons,
     /// The handshake is done, so the connection is or will be registered with the engine.
     pub(super) is_connected: bool,
 }
@@ -52,13 +56,16 @@ impl Link {
 
     /// Answers `Error` with `ChannelFull`.
     pub(super) fn channel_full(&mut self, request_id: u32) {
-        let retry_after_ms = self.config.retry_after_ms.to_string();
-        self.outbound.error(
-            request_id,
-            ErrorCode::ChannelFull,
-            "the server is overloaded: try again later",
-            &[(META_RETRY_AFTER_MS, &retry_after_ms)],
-        );
+        let text = "the server is overloaded: try again later";
+        self.retry_later(request_id, text, None);
+    }
+
+    /// Answers `Error` with `ChannelFull` and this text. `None` suggests the configured delay.
+    pub(super) fn retry_later(&mut self, request_id: u32, text: &str, after_ms: Option<u64>) {
+        let after_ms = after_ms.unwrap_or(self.config.retry_after_ms).to_string();
+        let metadata = [(META_RETRY_AFTER_MS, after_ms.as_str())];
+        self.outbound
+            .error(request_id, ErrorCode::ChannelFull, text, &metadata);
     }
 
     /// Decodes a call's body, or replies with the error.

@@ -56,6 +56,8 @@ use tanda_engine::{ConnId, ConnRequest, Millis, Request};
 use tanda_wire::fila::frame::{FrameError, FrameHeader, LENGTH_BYTES, split_frame};
 
 use crate::Session;
+use crate::quota::Admission;
+use crate::reasons::PendingReasons;
 use authority::Authority;
 pub use config::{Authentication, SessionConfig};
 use handshake::AwaitHandshake;
@@ -118,6 +120,8 @@ impl FilaSession {
             requests: Requests::default(),
             outbound,
             authority: Authority::new(),
+            quota: Admission::default(),
+            reasons: PendingReasons::default(),
             is_connected: false,
         };
         let state = State::AwaitHandshake(AwaitHandshake::new(&link));
@@ -255,6 +259,7 @@ impl FilaSession {
 
     fn begin_closing(&mut self) {
         self.link.cancel_all();
+        self.link.quota.release();
         self.lone_length = None;
         let give_up_at = self.link.now.after_ms(self.link.config.pong_timeout_ms);
         self.state = State::Closing(Closing { give_up_at });
@@ -263,6 +268,7 @@ impl FilaSession {
     /// Closes without flushing, because the peer is unresponsive.
     fn on_dead(&mut self) {
         self.link.cancel_all();
+        self.link.quota.release();
         self.link.outbound.shut();
         self.state = State::Closing(Closing {
             give_up_at: self.link.now,

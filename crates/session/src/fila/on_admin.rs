@@ -18,7 +18,8 @@ pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
         return;
     };
     match queue_settings::spec(&frame, link.config.vhost) {
-        Ok(spec) => {
+        Ok(mut spec) => {
+            spec.creator = link.authority.caller.subject();
             let request = AdminRequest::CreateQueue(Box::new(spec));
             link.ask(call.request_id, Kind::Admin, request);
         }

@@ -23,6 +23,10 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         Err(error) => return link.bad_body(&call, error),
     };
     link.refuse_publishes(&call, &mut items);
+    if let Err(refusal) = link.quota.limit(link.now, &mut items) {
+        let text = refusal.error.to_string();
+        return link.retry_later(call.request_id, &text, Some(refusal.retry_after_ms));
+    }
     let Some(token) = link.slot(call.request_id, Kind::Publish) else {
         return;
     };

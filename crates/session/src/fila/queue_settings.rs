@@ -40,6 +40,7 @@ pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec
         durability: durability(frame.delivery_durability)?,
         reclaim_grace_ms: frame.reclaim_grace_ms,
         max_length: None,
+        creator: None,
     })
 }
 

@@ -116,6 +116,11 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
 fn created(link: &mut Link, id: u32, result: &Result<String, tanda_engine::CreateQueueError>) {
     let (error_code, queue_id) = match result {
         Ok(queue_id) => (ErrorCode::Ok, queue_id.as_str()),
+        // The result has no field for a text.
+        Err(error @ tanda_engine::CreateQueueError::OverQuota(exceeded)) => {
+            let (code, text) = (errors::create_queue(error), exceeded.to_string());
+            return link.outbound.error(id, code, &text, &[]);
+        }
         Err(error) => (errors::create_queue(error), ""),
     };
     link.outbound.body(

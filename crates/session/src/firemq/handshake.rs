@@ -161,7 +161,8 @@ impl HandshakeState<Fire> for Handshake {
         }
         // Every failure to open a virtual host is reported as NOT_ALLOWED.
         let vhost = vhost.map_err(|error| Fault::new(ReplyCode::NotAllowed, error.text));
-        match vhost.and_then(|vhost| link.enter(vhost).map_err(Fault::refused)) {
+        let entered = vhost.and_then(|vhost| link.enter(vhost).map_err(Fault::refused));
+        match entered.and_then(|()| link.admit()) {
             Ok(()) => {
                 self.welcome(link);
                 Turn::Opened(self.heartbeat_s.saturating_mul(1_000))

@@ -72,6 +72,10 @@ impl Protocol for Fire {
         Fault::refused(text)
     }
 
+    fn not_allowed(text: String) -> Fault {
+        Fault::new(ReplyCode::NotAllowed, text)
+    }
+
     fn resource_error(text: &str) -> Fault {
         Fault::new(ReplyCode::ResourceError, text)
     }
@@ -107,6 +111,12 @@ impl OpenState<Fire> for Open {
             };
             if frame.op == Op::Publish && self.must_pause(rest, link.frame_max) {
                 return Stop::Stalled(Stall::Alarm);
+            }
+            if link.quota.is_paced()
+                && frame.op == Op::Publish
+                && let Some(stop) = link.pace()
+            {
+                return stop;
             }
             match self.on_frame(link, &frame) {
                 Ok(Next::Stay) => {}

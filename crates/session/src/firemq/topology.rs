@@ -94,6 +94,7 @@ impl Open {
             auto_delete: declare.auto_delete,
             passive: declare.passive,
             args,
+            creator: link.identity.subject(),
         };
         link.has_exclusive_queues |= declare.exclusive && !declare.passive;
         let request = AdminRequest::DeclareQueue(Box::new(spec));

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, Millis, ReplyTo, Request, SubId, VhostId,
+    AdminRequest, ConnId, ConnLimits, ConnRequest, Millis, ReplyTo, Request, SubId, Subject,
+    VhostId,
 };
 
-use super::Protocol;
+use super::{Protocol, Stall, Stop};
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::login::{Identity, Login, LoginError, Nobody, Permission};
 use crate::pending::Pending;
 use crate::permits::Permits;
+use crate::quota::{Admission, Pace};
 use crate::requests::Requests;
 use crate::status::Status;
 
@@ -45,6 +47,7 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) alarm: Option<String>,
     /// Why the engine has blocked this connection.
     pub(super) blocked: Option<String>,
+    pub(crate) quota: Admission,
     pub(crate) pending: Pending<P::Waiting>,
     pub(crate) requests: Requests,
     pub(crate) outbound: P::Outbound,
@@ -84,6 +87,7 @@ impl<P: Protocol> Link<P> {
             now,
             alarm: None,
             blocked: None,
+            quota: Admission::default(),
             pending: Pending::default(),
             requests: Requests::new(conn),
             outbound: P::Outbound::default(),
@@ -156,10 +160,39 @@ impl<P: Protocol> Link<P> {
         Ok(())
     }
 
+    /// Counts the connection against the quotas of its virtual host and its current identity.
+    ///
+    /// # Errors
+    /// A limit is reached.
+    pub(crate) fn admit(&mut self) -> Result<(), P::Fault> {
+        let admitted = self.quota.admit(&self.vhost_name, self.identity.subject());
+        admitted.map_err(|error| {
+            let (vhost, user) = (&self.vhost_name, self.identity.name());
+            P::not_allowed(match error.subject {
+                Subject::Vhost(_) => {
+                    format!("access to vhost '{vhost}' refused for user '{user}': {error}")
+                }
+                Subject::User(_) | Subject::Key(_) => {
+                    format!("connection refused for user '{user}': {error}")
+                }
+            })
+        })
+    }
+
+    /// Spends the next message's share of the publish rate, or says why reading must stop.
+    pub(crate) fn pace(&mut self) -> Option<Stop<P>> {
+        match self.quota.pace(self.now) {
+            Pace::Now => None,
+            Pace::Wait(until) => Some(Stop::Stalled(Stall::Rate(until))),
+            Pace::Never(error) => Some(Stop::Failed(P::not_allowed(error.to_string()))),
+        }
+    }
+
     /// Discards the output and unregisters the connection from the engine.
     pub(super) fn disconnect(&mut self) {
         self.outbound.shut();
         self.login = None;
+        self.quota.release();
         if core::mem::take(&mut self.is_connected) {
             self.requests.on_gone();
         }

@@ -25,6 +25,7 @@ use tanda_engine::{Event, Millis, Request, VhostId};
 use crate::audit::AuditEvent;
 use crate::heartbeat::{Due, Heartbeat};
 use crate::login::{Identity, Login, LoginError};
+use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
 use crate::{Session, earlier};
@@ -126,7 +127,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn next_deadline(&self) -> Option<Millis> {
         let state = match &self.state {
             State::Preamble | State::Handshake(_) => Some(self.open_by),
-            State::Open(_) => earlier(self.heartbeat.deadline(), self.closes_at),
+            State::Open(_) => {
+                let own = earlier(self.heartbeat.deadline(), self.closes_at);
+                earlier(own, self.paused_until())
+            }
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
             State::Gone => None,
         };
@@ -151,6 +155,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
                         Stall::None | Stall::Capacity => true,
                         Stall::Engine(blocker) => !open.is_blocked_by(blocker),
                         Stall::Alarm => !self.link.is_paused(),
+                        Stall::Rate(until) => until <= self.link.now,
                     }
             }
             State::Gone => false,
@@ -212,6 +217,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.link.disconnect();
     }
 
+    fn use_quotas(&mut self, ledger: &Arc<Ledger>) {
+        self.link.quota.attach(ledger);
+    }
+
     fn take_audit(&mut self) -> Vec<AuditEvent> {
         core::mem::take(&mut self.link.audit)
     }
@@ -253,7 +262,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
             State::Open(_) => {
                 self.send_rest();
                 P::write_forced_close(&mut self.link, reason);
-                self.state = State::Closing(Closing::by_server(self.link.close_deadline()));
+                self.begin_closing(Closing::by_server(self.link.close_deadline()));
             }
             State::Closing(_) | State::Gone => {}
         }
@@ -341,6 +350,7 @@ impl<P: Protocol> Lifecycle<P> {
                 State::Handshake(_) | State::Closing(_) => self.take_frame(input),
                 State::Open(open) if self.closes_at.is_none() => {
                     let mut at = 0;
+                    self.link.quota.refresh();
                     let stop = open.read_frames(&mut self.link, input, &mut at);
                     input.advance(at);
                     open.send_batch(&mut self.link);
@@ -412,7 +422,12 @@ impl<P: Protocol> Lifecycle<P> {
     /// Returns whether the rest of `input` is read now.
     fn on_stop(&mut self, stop: Stop<P>, input: &mut BytesMut) -> bool {
         match stop {
-            Stop::Stalled(stall) => self.stall = stall,
+            Stop::Stalled(stall) => {
+                if stall == Stall::None {
+                    self.link.quota.on_input_used();
+                }
+                self.stall = stall;
+            }
             Stop::Closed => self.finish_close(),
             Stop::Draining => self.closes_at = Some(self.link.close_deadline()),
             Stop::Failed(fault) => self.fail(&fault),
@@ -469,7 +484,7 @@ impl<P: Protocol> Lifecycle<P> {
 
     /// Ends the connection without a close handshake.
     fn end(&mut self) {
-        self.state = State::Closing(Closing::done(self.link.now));
+        self.begin_closing(Closing::done(self.link.now));
     }
 
     /// Sends a fatal error and closes.
@@ -477,7 +492,7 @@ impl<P: Protocol> Lifecycle<P> {
         self.send_rest();
         P::write_fault(&mut self.link, fault);
         if P::CONFIRMS_FAULTS {
-            self.state = State::Closing(Closing::by_server(self.link.close_deadline()));
+            self.begin_closing(Closing::by_server(self.link.close_deadline()));
         } else {
             self.end();
         }
@@ -485,6 +500,21 @@ impl<P: Protocol> Lifecycle<P> {
 
     /// Confirms the peer's close.
     fn finish_close(&mut self) {
-        self.state = State::Closing(Closing::by_peer(&mut self.link));
+        let closing = Closing::by_peer(&mut self.link);
+        self.begin_closing(closing);
+    }
+
+    /// The connection stops counting now, so that a client can reconnect once it sees the close.
+    fn begin_closing(&mut self, closing: Closing) {
+        self.link.quota.release();
+        self.state = State::Closing(closing);
+    }
+
+    /// When the publish rate lets the peer continue, unless that time has come.
+    fn paused_until(&self) -> Option<Millis> {
+        let Stall::Rate(until) = self.stall else {
+            return None;
+        };
+        (until > self.link.now).then_some(until)
     }
 }

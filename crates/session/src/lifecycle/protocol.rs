@@ -5,7 +5,7 @@ use std::ops::DerefMut;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::Event;
+use tanda_engine::{Event, Millis};
 
 use super::Link;
 use crate::login::{Identity, LoginError};
@@ -53,6 +53,9 @@ pub(crate) trait Protocol: Debug + Sized {
 
     /// The fault for a missing permission.
     fn access_refused(text: String) -> Self::Fault;
+
+    /// The fault for a quota that the connection would exceed.
+    fn not_allowed(text: String) -> Self::Fault;
 
     /// The fault for an exhausted resource.
     fn resource_error(text: &str) -> Self::Fault;
@@ -177,6 +180,8 @@ pub(crate) enum Stall<B> {
     Engine(B),
     /// The end of an alarm, or of the limit that blocks the connection.
     Alarm,
+    /// This time, because of the publish rate.
+    Rate(Millis),
     /// Request or output capacity.
     Capacity,
 }

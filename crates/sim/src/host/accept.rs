@@ -93,7 +93,8 @@ impl Host {
     ) -> Option<u64> {
         self.node.as_ref()?;
         self.next_conn += 1;
-        let (session, bounds) = session(ConnId(self.next_conn));
+        let (mut session, bounds) = session(ConnId(self.next_conn));
+        session.use_quotas(&self.quotas.ledger);
         let conn = Conn::new(client, self.window_bytes, session, bounds, now);
         self.conns.insert(self.next_conn, conn);
         self.sync_keys(self.next_conn, now);

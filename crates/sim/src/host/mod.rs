@@ -11,6 +11,7 @@ mod conn;
 mod disk_work;
 mod http;
 mod keys;
+pub(crate) mod quotas;
 mod scripts;
 mod settings;
 
@@ -77,6 +78,7 @@ pub(crate) struct Host {
     pub(crate) pace: Pace,
     work: DiskWork,
     http: HttpApi,
+    pub(crate) quotas: quotas::Quotas,
     scripts: Scripts,
     backup: Backup,
     /// The network's buffer size per connection.
@@ -110,6 +112,7 @@ impl Host {
             pace: Pace::default(),
             work: DiskWork::default(),
             http: HttpApi::default(),
+            quotas: quotas::Quotas::default(),
             scripts: Scripts::new(seed),
             backup: Backup::None,
             window_bytes,
@@ -252,6 +255,7 @@ impl Host {
                 continue;
             };
             conn.session.on_timer(now);
+            conn.decode_rest(now);
             let is_over = conn.socket_deadline().is_some_and(|at| at <= now);
             // A vanished client needs no notice. Other clients see the close at the next poll.
             if is_over && conn.far_end == FarEnd::Vanished {
@@ -339,6 +343,7 @@ impl Host {
     /// Moves the released events into the connections' mailboxes.
     pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
         let Some(node) = &mut self.node else { return 0 };
+        self.quotas.follow(node.quotas());
         node.drain_released(&mut self.released);
         for (_, event) in &mut self.released {
             canary::spoil(self.canary, event);

@@ -33,6 +33,10 @@ impl World {
         self.host.disk.set_capacity(None);
         self.host.disk.mend();
         self.host.hurry();
+        if self.host.quotas.lift() {
+            // Paused publishers notice within this time.
+            self.now = self.now.after_ms(250);
+        }
         self.host.drop_backup();
         let is_ill = self
             .host

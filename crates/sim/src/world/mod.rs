@@ -13,6 +13,7 @@ mod network;
 mod participants;
 mod policies;
 mod purge;
+mod quotas;
 mod restored;
 mod scripts;
 mod step;
@@ -113,6 +114,7 @@ struct World {
     /// Whether this run purges queues.
     purges: bool,
     policies: policies::PolicyOperator,
+    quotas: quotas::QuotaOperator,
     /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
@@ -164,6 +166,7 @@ impl World {
             purges: schedule.one_in(4),
             backups: schedule.one_in(3) && !has_keys,
             policies: policies::PolicyOperator::new(seed),
+            quotas: quotas::QuotaOperator::new(seed),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
@@ -441,6 +444,7 @@ impl World {
         self.now = self.now.after_ms(self.host.reads_took_ms());
         self.history.amqp.on_time(self.now);
         self.host.assert_invariants();
+        crate::invariants::quotas::after_step(&self.host, self.quotas.confirmed)?;
         self.host.check_loads()
     }
 }

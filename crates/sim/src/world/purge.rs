@@ -2,7 +2,8 @@
 
 use tanda_engine::manage::Reply;
 use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicy};
-use tanda_engine::{AdminReply, AdminRequest, VhostId};
+use tanda_engine::manage::quotas::ChangeQuota;
+use tanda_engine::{AdminCall, AdminReply, AdminRequest, VhostId};
 
 use crate::failure::{Check, Violation};
 use crate::host::Answer;
@@ -21,6 +22,12 @@ impl World {
             if self.on_browsed(&answer)? {
                 return Ok(1);
             }
+            if let Answer::Said(reply) = &answer
+                && let Some(Ok(_)) = ChangeQuota::from_reply(AdminReply::clone(reply))
+            {
+                self.quotas.on_confirmed();
+                return Ok(1);
+            }
             self.history.on_purge_ended(self.now);
             let deleted = deleted(&answer)?;
             self.trace
@@ -29,6 +36,10 @@ impl World {
         }
         if (self.policies.next_request()).is_some_and(|it| self.host.send_http(it)) {
             self.trace.event(self.now, "policy", 0, &[]);
+            return Ok(1);
+        }
+        if self.quotas.step(|it| self.host.send_http(it)) {
+            self.trace.event(self.now, "quota", 0, &[]);
             return Ok(1);
         }
         if !self.purges || !self.process.one_in(PURGE_OF) {

@@ -6,6 +6,7 @@ import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import { Badge, Time } from "../../components/values";
+import { href } from "../../state/route";
 import { account } from "../../state/session";
 
 type Key = Schemas["ApiKey"];
@@ -31,7 +32,9 @@ export function ApiKeys() {
             sort: "name",
             cell: (it) => (
               <>
-                <span class="name">{it.name}</span>
+                <a class="name" href={href("api-keys", it.key_id)}>
+                  {it.name}
+                </a>
                 <p class="muted small">{it.key_id}</p>
               </>
             ),

@@ -9,6 +9,7 @@ import { Card, Page } from "../../components/layout";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { navigate } from "../../state/route";
+import { Quota } from "./Quota";
 import { EditUser, Tags } from "./Users";
 
 type Permission = Schemas["Permission"];
@@ -28,7 +29,14 @@ export function User({ name }: { name: string }) {
       subtitle={user.data && <Tags tags={user.data.tags} />}
       actions={actions}
     >
-      <Loaded from={user}>{() => <Permissions name={name} />}</Loaded>
+      <Loaded from={user}>
+        {() => (
+          <>
+            <Permissions name={name} />
+            <Quota kind="user" name={name} />
+          </>
+        )}
+      </Loaded>
     </Page>
   );
 }

@@ -6,6 +6,7 @@ import type { Values } from "../../components/form";
 import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
+import { Link } from "../../components/values";
 import { Tags } from "./Users";
 
 export function Vhosts() {
@@ -17,7 +18,7 @@ export function Vhosts() {
         noun="virtual host"
         rowKey={(it) => it.name}
         columns={[
-          { label: "Name", sort: "name", cell: (it) => <span class="name">{it.name}</span> },
+          { label: "Name", sort: "name", cell: (it) => <Link to={["vhosts", it.name]} /> },
           { label: "Description", cell: (it) => <p>{it.description}</p> },
           { label: "Tags", minor: true, cell: (it) => <Tags tags={it.tags} /> },
           { label: "Default queue type", minor: true, cell: (it) => it.default_queue_type },

@@ -3,7 +3,7 @@
 use core::fmt;
 use std::sync::Arc;
 
-use crate::{ApiKey, ApiKeyId, Permission};
+use crate::{ApiKey, ApiKeyId, Permission, Subject};
 
 /// The principal of a request.
 #[derive(Clone, Debug)]
@@ -49,6 +49,12 @@ impl Caller {
             Self::Anyone => true,
             Self::Key(key) => key.is_superadmin,
         }
+    }
+
+    /// The API key whose quota applies.
+    #[must_use]
+    pub fn subject(&self) -> Option<Subject> {
+        self.key().map(|key| Subject::Key(key.id))
     }
 
     /// The caller's API key.

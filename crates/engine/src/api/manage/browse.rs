@@ -197,7 +197,7 @@ pub enum Skip {
     Missing,
     /// The caller may not write to the destination.
     Forbidden,
-    /// The destination is at its length limit, whatever its overflow behaviour.
+    /// The destination is at its length limit, whatever its overflow behaviour, or at a quota.
     Full,
     /// The destination does not accept this message.
     Refused,

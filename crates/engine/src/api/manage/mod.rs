@@ -57,6 +57,7 @@ pub mod browse;
 pub mod consumers;
 pub mod monitor;
 pub mod policy;
+pub mod quotas;
 pub mod routing;
 pub mod throttles;
 
@@ -71,6 +72,8 @@ pub enum Request {
     Monitor(monitor::Request),
     /// Manages policies and other parameters.
     Policy(policy::Request),
+    /// Manages quotas.
+    Quotas(quotas::Request),
     /// Inspects exchanges and routes.
     Routing(routing::Request),
     /// Lists throttles.
@@ -88,6 +91,8 @@ pub enum Reply {
     Monitor(monitor::Reply),
     /// See [`Request::Policy`].
     Policy(policy::Reply),
+    /// See [`Request::Quotas`].
+    Quotas(quotas::Reply),
     /// See [`Request::Routing`].
     Routing(routing::Reply),
     /// See [`Request::Throttles`].
@@ -103,6 +108,7 @@ impl Reply {
             Self::Consumers(reply) => reply.weight_bytes(),
             Self::Monitor(reply) => reply.weight_bytes(),
             Self::Policy(reply) => reply.weight_bytes(),
+            Self::Quotas(reply) => reply.weight_bytes(),
             Self::Routing(reply) => reply.weight_bytes(),
             Self::Throttles(reply) => reply.weight_bytes(),
         }

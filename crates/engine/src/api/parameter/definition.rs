@@ -28,6 +28,7 @@ const KEYS: [(Effect, &[&str]); 4] = [
         Effect::Queues,
         &[
             "max-length",
+            "max-length-per-key",
             "overflow",
             "fairness-key",
             "dedup-window",
@@ -84,11 +85,12 @@ const KEYS: [(Effect, &[&str]); 4] = [
 ];
 
 /// The keys that an operator policy may have, besides those without effect.
-const OPERATOR_KEYS: [&str; 6] = [
+const OPERATOR_KEYS: [&str; 7] = [
     "message-ttl",
     "expires",
     "max-length",
     "max-length-bytes",
+    "max-length-per-key",
     "overflow",
     "delivery-limit",
 ];
@@ -103,6 +105,7 @@ pub(crate) struct Definition {
     pub(crate) expires_ms: Option<u64>,
     pub(crate) max_messages: Option<u64>,
     pub(crate) max_bytes: Option<u64>,
+    pub(crate) max_key_messages: Option<u64>,
     pub(crate) overflow: Option<AmqpOverflow>,
     pub(crate) dead_letter_exchange: Option<String>,
     pub(crate) dead_letter_routing_key: Option<String>,
@@ -212,6 +215,10 @@ impl Definition {
             "expires" => self.expires_ms = Some(duration(value, 1)?),
             "max-length" => self.max_messages = Some(count(value)?),
             "max-length-bytes" => self.max_bytes = Some(count(value)?),
+            "max-length-per-key" => {
+                let max = count(value).ok().filter(|max| *max > 0);
+                self.max_key_messages = Some(max.ok_or("use an integer of 1 or more")?);
+            }
             "overflow" => {
                 let choices = [
                     ("drop-head", DropHead),

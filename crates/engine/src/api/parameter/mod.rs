@@ -1,13 +1,18 @@
-//! Parameters: policies, virtual host metadata and values that the engine only stores.
+//! Parameters: policies, quotas, virtual host metadata and values that the engine only stores.
 
 pub(crate) mod definition;
 pub(crate) mod pattern;
 pub(crate) mod policy;
 
-use crate::{QueueKind, VhostId};
+use crate::{ApiKeyId, QueueKind, VhostId};
 
 /// The component that holds a virtual host's metadata, under the empty name.
 pub(crate) const VHOST_COMPONENT: &str = "vhost";
+/// The component that holds a virtual host's quota, under the empty name.
+pub(crate) const VHOST_QUOTA_COMPONENT: &str = "vhost-limits";
+/// The global components that hold the quotas of users by name, and of API keys by id.
+pub(crate) const USER_QUOTA_COMPONENT: &str = "user-limits";
+pub(crate) const KEY_QUOTA_COMPONENT: &str = "key-limits";
 
 /// Identifies a parameter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +34,42 @@ impl ParameterKey {
         }
     }
 
+    pub(crate) fn of_vhost_quota(vhost: VhostId) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: VHOST_QUOTA_COMPONENT.to_owned(),
+            name: String::new(),
+        }
+    }
+
+    pub(crate) fn of_user_quota(name: &str) -> Self {
+        Self {
+            vhost: None,
+            component: USER_QUOTA_COMPONENT.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    pub(crate) fn of_key_quota(id: ApiKeyId) -> Self {
+        Self {
+            vhost: None,
+            component: KEY_QUOTA_COMPONENT.to_owned(),
+            name: id.to_string(),
+        }
+    }
+
+    pub(crate) fn is_quota(&self) -> bool {
+        matches!(
+            self.component.as_str(),
+            VHOST_QUOTA_COMPONENT | USER_QUOTA_COMPONENT | KEY_QUOTA_COMPONENT
+        )
+    }
+
     /// Whether the engine interprets the value, which then has typed requests.
     pub(crate) fn is_reserved(&self) -> bool {
-        self.component == VHOST_COMPONENT || policy::PolicyKind::of(self).is_some()
+        self.component == VHOST_COMPONENT
+            || self.is_quota()
+            || policy::PolicyKind::of(self).is_some()
     }
 }
 

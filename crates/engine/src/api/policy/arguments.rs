@@ -66,7 +66,9 @@ impl Declared {
     /// The same errors as RabbitMQ; `text` names the queue.
     pub(crate) fn check(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
         let declared = Self::read(spec, text)?;
-        Args::read(&spec.args, text)?.checked("x-consumer-timeout", positive)?;
+        let args = Args::read(&spec.args, text)?;
+        args.checked("x-consumer-timeout", positive)?;
+        args.checked("x-max-length-per-key", positive)?;
         Ok(declared)
     }
 
@@ -256,6 +258,9 @@ impl<'a> Args<'a> {
     /// Parses Tanda's extension arguments; returns the ordering and the deduplication window.
     fn extensions(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
         policy.fairness_key = self.checked("x-fairness-key", header_name)?;
+        // Earlier releases stored the argument unchecked.
+        let per_key = self.checked("x-max-length-per-key", positive);
+        policy.max_key_messages = per_key.ok().flatten();
         let ordering = match self.checked("x-ordering-key", header_name)? {
             None => Ordering::None,
             Some(name) => Ordering::Key {

@@ -10,7 +10,7 @@ use super::{AmqpPolicy, QueueKind};
 use crate::{DeclareQueue, TopologyError};
 
 /// The arguments that must match, in comparison order. Others may differ.
-const COMPARED: [&str; 15] = [
+const COMPARED: [&str; 16] = [
     "x-expires",
     "x-message-ttl",
     "x-dead-letter-exchange",
@@ -26,6 +26,7 @@ const COMPARED: [&str; 15] = [
     "x-fairness-key",
     "x-ordering-key",
     "x-dedup-window",
+    "x-max-length-per-key",
 ];
 
 /// Checks that a declaration is equivalent to the queue. The caller checks exclusive access first.

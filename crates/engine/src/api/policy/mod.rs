@@ -27,6 +27,8 @@ pub struct AmqpPolicy {
     pub max_messages: Option<u64>,
     /// `x-max-length-bytes`: maximum total body size of ready messages.
     pub max_bytes: Option<u64>,
+    /// `x-max-length-per-key`: maximum messages of each fairness key, unacknowledged ones included.
+    pub max_key_messages: Option<u64>,
     /// `x-overflow`: the behaviour at either length limit.
     pub overflow: AmqpOverflow,
     /// `x-dead-letter-exchange`.

@@ -18,8 +18,8 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::state::topology::Topology;
 use crate::{
-    ApiKeyTable, Engine, Event, PublishError, SubId, TopologyCode, TopologyError, UserTable,
-    VhostId, WatchEvent, WatchSpec,
+    ApiKeyTable, Engine, Event, PublishError, QuotaTable, SubId, TopologyCode, TopologyError,
+    UserTable, VhostId, WatchEvent, WatchSpec,
 };
 
 /// The records that an accepted request commits, in order, and its reply.
@@ -81,6 +81,13 @@ impl Engine {
         let users = &self.state.users;
         let taken = core::mem::replace(&mut self.taken.users, users.version());
         (taken != users.version()).then(|| Arc::new(users.table().clone()))
+    }
+
+    /// Returns the quotas if they changed since the last call. Use them only once the journal is
+    /// durable up to its current end.
+    #[must_use]
+    pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
+        self.quotas.take_table()
     }
 
     /// Commits a decision's records and returns its reply.
@@ -197,6 +204,7 @@ impl Engine {
 
     /// Updates the leader state that depends on the topology. Call before applying the record.
     pub(in crate::leader) fn on_catalog_change(&mut self, record: &CatalogRecord) {
+        self.quotas.on_catalog_change(record, &self.state.topology);
         match record {
             CatalogRecord::Queue(queue) if self.state.queues.index_of(queue.id).is_none() => {}
             CatalogRecord::QueueDeleted { exchanges, .. }

@@ -15,6 +15,8 @@ pub(crate) mod users;
 pub(crate) mod validate;
 pub(crate) mod vhosts;
 
+use std::sync::Arc;
+
 use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
@@ -201,11 +203,10 @@ impl Engine {
         );
     }
 
-    pub(crate) fn check_create(&self, spec: &QueueSpec) -> Result<(), CreateQueueError> {
+    pub(crate) fn check_create(&mut self, spec: &QueueSpec) -> Result<(), CreateQueueError> {
         check_spec(spec, &self.config)?;
-        if self.state.topology.vhost_name(spec.vhost).is_none() {
-            return Err(CreateQueueError::VhostNotFound);
-        }
+        let vhost = self.state.topology.vhost_name(spec.vhost);
+        let vhost = vhost.ok_or(CreateQueueError::VhostNotFound)?;
         if self.space.is_full {
             return Err(CreateQueueError::Storage);
         }
@@ -224,7 +225,9 @@ impl Engine {
         let allowed = self
             .pressure
             .check_topology(&self.state.topology, spec.vhost);
-        allowed.map_err(|problem| CreateQueueError::LowMemory { problem })
+        allowed.map_err(|problem| CreateQueueError::LowMemory { problem })?;
+        let checked = self.quotas.check_new_queue(vhost, spec.creator.as_ref());
+        checked.map_err(CreateQueueError::OverQuota)
     }
 
     pub(crate) fn create(
@@ -242,6 +245,7 @@ impl Engine {
             next_position: 1,
             dead_letters_next_position: 1,
             config: spec.resolve(&self.config.defaults),
+            creator: spec.creator.clone().map(Arc::new),
         };
         let index = self.put_queue(cx, record);
         self.set_scripts(index);
@@ -267,7 +271,9 @@ impl Engine {
         let index = self.state.queues.index_or_placeholder(id);
         let both = [Some(index), self.state.queues.dead_letters_of(index)];
         for index in both.into_iter().flatten().filter(|_| is_new) {
-            self.monitor.on_created(self.state.queues.at_mut(index));
+            let queue = self.state.queues.at_mut(index);
+            self.monitor.on_created(queue);
+            self.quotas.add_queue(queue, &self.state.topology);
         }
         // No reply waits for the record of a queue that does not survive a restart.
         if !self.state.queues.at(index).is_transient() {

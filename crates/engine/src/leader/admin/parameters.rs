@@ -5,11 +5,11 @@ use bytes::Bytes;
 use super::catalog::Decision;
 use crate::api::policy::arguments::refused;
 use crate::leader::Space;
-use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy};
+use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy, encode_quota};
 use crate::state::parameters::Parameters;
 use crate::state::topology::Topology;
 use crate::{
-    ParameterKey, Policy, PolicyKind, TopologyCode, TopologyError, VhostId, VhostMetadata,
+    ParameterKey, Policy, PolicyKind, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata,
 };
 
 const NAME_BYTES_MAX: usize = 255;
@@ -35,6 +35,18 @@ impl ParameterAdmin<'_> {
         self.put(kind.key(vhost, &policy.name), encode_policy(policy))
     }
 
+    /// Always succeeds, so that a tenant cannot prevent its quota by filling the store.
+    pub(crate) fn set_quota(&self, key: ParameterKey, quota: &Quota) -> Decision<bool> {
+        if quota.0.is_empty() {
+            return self.clear(key);
+        }
+        let (is_new, value) = (
+            self.parameters.get(&key).is_none(),
+            Some(encode_quota(quota)),
+        );
+        Decision::new([ParameterRecord { key, value }], is_new)
+    }
+
     pub(crate) fn set_metadata(&self, vhost: VhostId, metadata: &VhostMetadata) -> Stored {
         self.check_space()?;
         self.put(ParameterKey::of_metadata(vhost), encode_metadata(metadata))
@@ -50,7 +62,8 @@ impl ParameterAdmin<'_> {
         }
         if key.is_reserved() {
             return Err(refused(format!(
-                "the component '{}' is reserved; set a policy or update the virtual host instead",
+                "the component '{}' is reserved; set a policy or a quota, or update the \
+                 virtual host",
                 key.component
             )));
         }
@@ -97,7 +110,10 @@ impl ParameterAdmin<'_> {
             return Ok(Decision::unchanged(false));
         }
         let (is_new, growth) = (old.is_none(), len.saturating_sub(old.map_or(0, Bytes::len)));
-        let scope = || self.parameters.of(key.vhost).map(|(_, value)| value.len());
+        let scope = || {
+            let counted = self.parameters.of(key.vhost).filter(|it| !it.0.is_quota());
+            counted.map(|(_, value)| value.len())
+        };
         let (count, bytes) = (scope().count(), scope().sum::<usize>());
         let all = self.parameters;
         let limits = [

@@ -228,6 +228,13 @@ impl Redriving {
         self.scan.charge_transfer();
         let transfer = Transfer::new(cx.now, queue, found, content, to);
         transfer.check(engine).map_err(skipped)?;
+        let bytes = transfer.content_bytes() as u64;
+        let mut moved = engine.quotas.plan_move(queue, bytes);
+        let destination = engine.state.queues.at_mut(to.0);
+        let fits = engine
+            .quotas
+            .check_bytes(destination, bytes, Some(&mut moved));
+        fits.map_err(|_limited| skipped(Skip::Full))?;
         if self.request.dry_run.is_none() {
             // A move needs no memory, and may let a consumer end a shortage of it.
             let is_full = engine.space.is_full && !engine.space.lacks_only_memory;

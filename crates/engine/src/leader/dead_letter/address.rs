@@ -10,7 +10,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::publish::incoming::Incoming;
-use crate::leader::publish::targets::Target;
+use crate::leader::publish::targets::{Planned, Target};
 use crate::leader::queue::Queue;
 use crate::leader::routing::Router;
 use crate::state::queues::Queues;
@@ -113,8 +113,13 @@ impl Engine {
             return Err(problem);
         }
         let mut targets = Vec::with_capacity(found.len());
+        let mut planned = Planned::default();
+        if source.is_stored {
+            let from = self.state.queues.at(source.index);
+            planned.bytes = self.quotas.plan_move(from, new.stored_bytes());
+        }
         for index in found {
-            match self.dead_letter_target(cx, index, &letter, &new) {
+            match self.dead_letter_target(cx, index, &letter, &new, &mut planned) {
                 Ok(target) => targets.push(target),
                 Err(_) if source.at_least_once => return Err(DeadLetterProblem::Refused),
                 Err(error) => {
@@ -189,6 +194,7 @@ impl Engine {
         index: QueueIndex,
         letter: &DeadLetter,
         new: &Incoming<'_>,
+        planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let queue = self.state.queues.at(index);
         // A message may always return to a queue in its history. Otherwise a work queue and its
@@ -196,7 +202,7 @@ impl Engine {
         if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity().name) {
             return Err(PublishError::QueueFull);
         }
-        self.target_despite_shortage(cx, index, new)
+        self.target_despite_shortage(cx, index, new, planned)
     }
 }
 

@@ -45,6 +45,8 @@ impl Inspector<'_> {
             reached_limit: queue.reached_limit(),
             memory: self.memory(index),
             restriction: self.restriction(index),
+            exhausted_quotas: self.quotas.exhausted(queue),
+            full_key: self.key_limits.full_key(queue),
             script_backlog: queue.hooks.as_ref().map_or(0, |it| it.held.messages as u64),
             unreadable_page_retry_at: queue.stalled.front().map(|(at, _)| *at),
             dead_letter_queue: dead_letters

@@ -11,7 +11,9 @@ use super::Agenda;
 use super::cleanup::DeletedQueues;
 use super::delivery::consumers::Consumers;
 use super::pressure::Pressure;
+use super::publish::key_limits::KeyLimits;
 use super::queue::Queue;
+use super::quota::Quotas;
 use super::routing::traffic::Traffic;
 use crate::state::queues::Queues;
 use crate::state::topology::Topology;
@@ -23,6 +25,8 @@ pub(crate) struct Inspector<'a> {
     queues: &'a Queues<Queue>,
     consumers: &'a Consumers,
     throttles: &'a Throttles,
+    quotas: &'a Quotas,
+    key_limits: &'a KeyLimits,
     topology: &'a Topology,
     traffic: &'a Traffic,
     agenda: &'a Agenda,
@@ -37,6 +41,8 @@ impl Engine {
             queues: &self.state.queues,
             consumers: &self.consumers,
             throttles: &self.throttles,
+            quotas: &self.quotas,
+            key_limits: &self.key_limits,
             topology: &self.state.topology,
             traffic: &self.routes.traffic,
             agenda: &self.agenda,

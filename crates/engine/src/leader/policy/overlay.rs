@@ -95,6 +95,7 @@ fn overlay_declared(queue: &mut AmqpPolicy, policy: &Definition) -> Vec<&'static
         (&mut queue.expires_ms, policy.expires_ms),
         (&mut queue.max_messages, policy.max_messages),
         (&mut queue.max_bytes, policy.max_bytes),
+        (&mut queue.max_key_messages, policy.max_key_messages),
         (&mut queue.consumer_timeout_ms, policy.consumer_timeout_ms),
     ] {
         *own = lower(*own, limit);

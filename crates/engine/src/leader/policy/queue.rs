@@ -40,6 +40,11 @@ impl QueuePolicy {
         self.matched()?.definition.fairness_key.as_ref()
     }
 
+    #[inline]
+    pub(crate) fn max_key_messages(&self) -> Option<u64> {
+        self.matched()?.definition.max_key_messages
+    }
+
     pub(crate) fn describe(&self) -> AppliedPolicy {
         let overlay = self.overlay.as_ref();
         let applied = overlay.map(|it| it.matched.describe(it.without_effect.clone()));

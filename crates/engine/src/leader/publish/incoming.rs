@@ -68,6 +68,11 @@ impl<'a> Incoming<'a> {
         }
     }
 
+    /// The bytes that the message adds to its queue.
+    pub(crate) const fn stored_bytes(&self) -> u64 {
+        (self.content.len() + self.attributes.len()) as u64
+    }
+
     fn properties(&self) -> Properties<'a> {
         Properties {
             form: self.form,

@@ -1,5 +1,7 @@
 //! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
+use super::incoming::Incoming;
+use super::key_limits::KeyLimits;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::{Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
@@ -40,6 +42,19 @@ impl Engine {
         Ok(())
     }
 
+    /// Fails unless the queue's limits and quotas leave room for a message that is stored next.
+    #[inline]
+    pub(crate) fn check_room(
+        &mut self,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+    ) -> Result<(), PublishError> {
+        self.intake(index).check_capacity(new)?;
+        let queue = self.state.queues.at_mut(index);
+        self.key_limits.check(queue, new, None)?;
+        self.quotas.check_bytes(queue, new.stored_bytes(), None)
+    }
+
     /// Adds the text for a message that a limit refused.
     #[inline]
     pub(crate) fn add_reason(&self, reasons: &mut Reasons, result: PublishResult) {
@@ -54,6 +69,9 @@ impl Engine {
             Limit::QueueMemory(_) | Limit::KeyspaceMemory(_) | Limit::VhostMemory(_) => {
                 self.pressure.describe(limit)
             }
+            Limit::StoredBytes(account) => self.quotas.describe_stored_bytes(account),
+            Limit::PublishRate => "a publish rate limit is reached".to_owned(),
+            Limit::KeyLength(queue, lane) => KeyLimits::describe(&self.state.queues, queue, lane),
         }
     }
 }

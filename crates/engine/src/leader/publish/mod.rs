@@ -3,6 +3,7 @@
 pub(crate) mod blocked;
 pub(crate) mod incoming;
 pub(crate) mod key_hash;
+pub(crate) mod key_limits;
 pub(crate) mod limits;
 pub(crate) mod message_ids;
 pub(crate) mod routed;
@@ -193,7 +194,7 @@ impl Engine {
         }
         let keys = self.intake(index).message_keys(new)?;
         if self.remembered(cx, index, keys.dedup).is_none() {
-            self.intake(index).check_capacity(new)?;
+            self.check_room(index, new)?;
         }
         Ok((index, Some(keys)))
     }
@@ -231,7 +232,7 @@ impl Engine {
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        if let Err(error) = self.intake(index).check_capacity(incoming) {
+        if let Err(error) = self.check_room(index, incoming) {
             self.refuse(index, incoming, error);
             return Err(error);
         }

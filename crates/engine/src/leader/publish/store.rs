@@ -65,6 +65,8 @@ impl Engine {
         let id = self.store_message(cx, index, new, keys, Some(body));
         let at = self.finish_store(cx);
         body.at = body.at.or(at);
+        // The queue is touched only after the step, which may check the same quota again.
+        self.quotas.count_bytes(self.state.queues.at_mut(index));
         id
     }
 

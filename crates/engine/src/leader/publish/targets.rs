@@ -5,9 +5,11 @@
 //! unclassified for the script to process next.
 
 use super::incoming::{Incoming, MessageKeys, NewParked};
+use super::key_limits::PlannedKeys;
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::quota::PlannedBytes;
 use crate::{Engine, MessageId, PublishError};
 
 /// A queue that accepts a message.
@@ -16,6 +18,13 @@ pub(crate) struct Target {
     pub(crate) index: QueueIndex,
     keys: MessageKeys,
     parked: Option<NewParked>,
+}
+
+/// What the messages of a step add that were checked but are not stored yet.
+#[derive(Debug, Default)]
+pub(crate) struct Planned {
+    pub(crate) keys: PlannedKeys,
+    pub(crate) bytes: PlannedBytes,
 }
 
 /// The result of storing a message in its targets.
@@ -34,11 +43,12 @@ impl Engine {
         cx: &Cx<'_>,
         index: QueueIndex,
         new: &Incoming<'_>,
+        planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         if self.space.is_full {
             return Err(PublishError::Storage);
         }
-        self.target_despite_shortage(cx, index, new)
+        self.target_despite_shortage(cx, index, new, planned)
     }
 
     /// Like [`Self::target`], for a move that needs no extra space.
@@ -47,6 +57,7 @@ impl Engine {
         cx: &Cx<'_>,
         index: QueueIndex,
         new: &Incoming<'_>,
+        planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let (keys, parked) = if self.state.queues.at(index).holds_publishes() {
             let (keys, parked) = self.intake(index).keys_before_script(new)?;
@@ -56,6 +67,10 @@ impl Engine {
         };
         if self.remembered(cx, index, keys.dedup).is_none() {
             self.intake(index).check_capacity(new)?;
+            let (queue, bytes) = (self.state.queues.at_mut(index), new.stored_bytes());
+            self.key_limits.check(queue, new, Some(&mut planned.keys))?;
+            self.quotas
+                .check_bytes(queue, bytes, Some(&mut planned.bytes))?;
         }
         Ok(Target {
             index,

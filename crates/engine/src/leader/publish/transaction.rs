@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::incoming::Incoming;
 use super::routed::watched;
-use super::targets::Target;
+use super::targets::{Planned, Target};
 use super::{BatchItem, LastTarget, routes_of};
 use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
@@ -54,6 +54,7 @@ struct CheckProgress {
     route: LastRoute,
     /// The messages that each queue is about to get.
     coming: BTreeMap<QueueIndex, u64>,
+    planned: Planned,
 }
 
 impl Engine {
@@ -130,6 +131,7 @@ impl Engine {
             last,
             route,
             coming,
+            planned,
         }: &mut CheckProgress,
         room: &mut AtomicBudget,
     ) -> Checked {
@@ -141,7 +143,7 @@ impl Engine {
         let new = Incoming::new(item, &batch.data);
         room.take_message(&new, &self.state.queues, indexes.iter().copied())?;
         let targets = indexes.into_iter().map(|index| {
-            let target = self.target(cx, index, &new)?;
+            let target = self.target(cx, index, &new, planned)?;
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
             let queue = self.state.queues.at(index);

@@ -51,6 +51,7 @@ use tanda_base::collections::IncrementalMap;
 use super::dead_letter::pending::{DeadLetterRules, PendingDeadLetters};
 use super::monitor::activity::Activity;
 use super::policy::queue::QueuePolicy;
+use super::quota::Charge;
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
 use crate::state::lazy::{Lazy, Seed};
@@ -125,6 +126,7 @@ pub(crate) struct Queue {
     pub(crate) memory_counted: usize,
     /// Whether `memory_counted` is included in the occupied memory of the virtual host.
     pub(crate) is_counted_occupied: bool,
+    pub(crate) charge: Charge,
     lane_hot: u32,
     /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
@@ -176,6 +178,7 @@ impl QueueRole for Queue {
             stalled: Lazy::default(),
             memory_counted: 0,
             is_counted_occupied: false,
+            charge: Charge::NONE,
             lane_hot: engine.lane_hot.max(1),
             armed: None,
             body_lens: Lazy::default(),

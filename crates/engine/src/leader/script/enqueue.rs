@@ -257,7 +257,7 @@ impl Engine {
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        self.intake(index).check_capacity(&new)?;
+        self.check_room(index, &new)?;
         let timeouts = u32::from(faulted.timed_out);
         (parked.known.tries, parked.known.timeouts) = (1, timeouts);
         parked.known.version = version;

@@ -1,6 +1,7 @@
 //! The fairness keys of a queue. The messages of one key and priority form a *lane*, and entries
 //! refer to it by number.
 
+use core::hash::{BuildHasher, Hash, Hasher};
 use std::collections::VecDeque;
 
 use ahash::RandomState;
@@ -68,6 +69,8 @@ pub(crate) struct FairnessKeys {
     hasher: RandomState,
     /// The lane that got the last message. Most messages have the key of the one before.
     last: u32,
+    /// No lane has a higher priority.
+    priority_max: u8,
     paged: u64,
     memory_bytes: usize,
 }
@@ -80,6 +83,7 @@ impl FairnessKeys {
             table: IncrementalTable::new(),
             hasher,
             last: NIL,
+            priority_max: 0,
             paged: 0,
             memory_bytes: 0,
         }
@@ -117,6 +121,27 @@ impl FairnessKeys {
 
     pub(crate) const fn paged(&self) -> u64 {
         self.paged
+    }
+
+    /// The messages of a key in all its lanes, and one of those lanes or [`NIL`].
+    pub(crate) fn held_by(&self, name: &str) -> (u64, u32) {
+        let (mut held, mut found) = (0, NIL);
+        // The name may be long, so it is hashed once.
+        let mut of_name = self.hasher.build_hasher();
+        name.hash(&mut of_name);
+        for priority in 0..=self.priority_max {
+            let mut hasher = of_name.clone();
+            priority.hash(&mut hasher);
+            // The lanes of all size classes have this hash, so the search visits each of them.
+            self.table.find(hasher.finish(), |lane| {
+                let key = self.at(*lane);
+                if key.matches(name, priority, key.size_class) {
+                    (held, found) = (held + u64::from(key.held), *lane);
+                }
+                false
+            });
+        }
+        (held, found)
     }
 
     /// All pages, each with its lane.
@@ -187,6 +212,7 @@ impl FairnessKeys {
             pages: None,
         };
         self.memory_bytes += self.at(lane).memory_bytes();
+        self.priority_max = self.priority_max.max(key.priority);
         let (lanes, hasher) = (&self.lanes, &self.hasher);
         self.table.insert_unique(hash, lane, |other| {
             let other = lanes.get(*other as usize);

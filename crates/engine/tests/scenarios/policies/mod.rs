@@ -24,7 +24,7 @@ const VHOST: VhostId = VhostId::DEFAULT;
 type Keys<'a> = [(&'a str, Value<'a>)];
 
 /// Pages hold four messages, starting at a lane's ninth, and a slice has three.
-fn small() -> Broker {
+pub(crate) fn small() -> Broker {
     Broker::over(Harness::with_config(EngineConfig {
         segment_shift: 12,
         page_messages: 4,
@@ -62,7 +62,7 @@ fn throttled(max_deliveries: i64, key: Option<&str>) -> Bytes {
 }
 
 impl Broker {
-    fn call<C: AdminCall>(&mut self, call: C) -> C::Reply {
+    pub(crate) fn call<C: AdminCall>(&mut self, call: C) -> C::Reply {
         C::from_reply(self.admin(call.into_request())).unwrap()
     }
 
@@ -77,7 +77,7 @@ impl Broker {
     }
 
     /// Sets the policy `p` for the queue `jobs`.
-    fn define(&mut self, keys: &Keys<'_>) {
+    pub(crate) fn define(&mut self, keys: &Keys<'_>) {
         self.define_as(args(keys));
     }
 

@@ -15,7 +15,7 @@ use crate::{
         fila::FilaQueue,
         global,
         metadata::MetadataChange,
-        policy, unsupported,
+        policy,
     },
     users::{Pattern, PatternOf, password, tag_warning},
 };
@@ -54,14 +54,13 @@ pub(super) fn policy(entry: &mut Entry, kind: PolicyKind) -> Result<InVhost<Poli
     Ok((entry.text_or("vhost", "/")?, policy))
 }
 
-/// Of the parameters of a virtual host, only operator policies are supported.
+/// Reads an operator policy. The caller takes the limits of virtual hosts out of the list.
 pub(super) fn parameter(entry: &mut Entry) -> Result<InVhost<Policy>, Rejection> {
     let reason = match entry.text("component")?.as_str() {
         policy::OPERATOR_COMPONENT => {
             entry.flatten("value")?;
             return policy(entry, PolicyKind::Operator);
         }
-        "vhost-limits" => unsupported::limits(&entry.take("value").unwrap_or_default()).join("; "),
         other => format!("the component {other:?} is not supported"),
     };
     Err(Rejection::Skipped(reason))

@@ -3,6 +3,7 @@
 mod broker;
 mod families;
 mod queues;
+mod quotas;
 
 use std::sync::Arc;
 
@@ -40,6 +41,9 @@ async fn scrape(
     if status.failed.is_none() {
         broker::identity(&mut families, &parameters::cluster_name(&state).await?);
         broker::messages(&mut families, &*state.admin.ask(ReadBroker {}).await?);
+        let limits_max = settings::count(state.config.metrics_queues_max);
+        let visible = super::quotas::visible(&state, &auth).await?;
+        quotas::add(&mut families, &visible, limits_max);
         top = Some(top_queues(&state, &auth).await?);
     }
     let text = spawn_blocking(move || {

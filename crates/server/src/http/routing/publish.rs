@@ -10,7 +10,7 @@ use axum::{
 use tanda_api::routing::{Publish, Published};
 use tanda_engine::{
     ConnId, ConnLimits, ConnRequest, Event, PublishBatch, PublishError, PublishResult, QueueEvent,
-    QueueRequest, Reasons, ReplyTo, Request,
+    QueueRequest, Reasons, ReplyTo, Request, Subject,
 };
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
@@ -49,6 +49,8 @@ async fn publish(
     Path((vhost, name)): Path<(String, String)>,
     body: Body,
 ) -> Result<Json<Published>, Problem> {
+    let subjects = [Some(Subject::Vhost(vhost.as_str().into())), auth.subject()];
+    let subjects: Vec<_> = subjects.into_iter().flatten().collect();
     let scope = Scope::new(auth, "Publish", &vhost, &name);
     let exchange = exchange_name(&name).to_owned();
     let vhost = scope
@@ -77,6 +79,10 @@ async fn publish(
         MessageRefused::Forbidden(text) => scope.forbidden(text),
         MessageRefused::Invalid(text) => bad(text),
     })?;
+    let allowance = state.shard.quotas().take(&subjects, state.clock.now(), 1);
+    if let Some(refusal) = allowance.refusal {
+        return Err(Problem::limited(&refusal.error.to_string()));
+    }
     let (result, reasons) = Connection::open(&state.shard).publish(batch).await?;
     let routed = match result {
         PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => true,

@@ -35,6 +35,7 @@ async fn put(
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
 ) -> Result<StatusCode, Problem> {
+    let creator = auth.subject();
     let scope = Scope::new(auth, "DeclareQueue", &vhost, &name);
     let body: PutQueue = object(&body)?;
     if flag(&body.exclusive, "exclusive")? {
@@ -53,6 +54,7 @@ async fn put(
         durable: flag(&body.durable, "durable")?,
         auto_delete: flag(&body.auto_delete, "auto_delete")?,
         args,
+        creator,
         ..DeclareQueue::default()
     };
     let inspect = admin_call::InspectQueue { vhost, name };

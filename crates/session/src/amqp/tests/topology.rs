@@ -119,6 +119,7 @@ fn queues_are_declared() {
     };
     let request = asks(declare, declared("q", 4, 2), declare_ok);
     let expected = DeclareQueue {
+        creator: None,
         vhost: VHOST,
         name: "q".to_owned(),
         durable: true,

@@ -118,6 +118,7 @@ fn create_queue_carries_every_setting() {
         name: name.to_owned(),
     };
     let expected = QueueSpec {
+        creator: None,
         vhost: VhostId::DEFAULT,
         name: "full".to_owned(),
         on_enqueue: Some("a".to_owned()),

@@ -204,6 +204,7 @@ fn declare_queue_is_answered_with_name_messages_and_consumers() {
     let single = ShortStr::clip("x-single-active-consumer");
     writer.value(single, &Amqp::Bool(true));
     let spec = Declare {
+        creator: None,
         vhost: VHOST,
         name: "orders".to_owned(),
         durable: true,

@@ -12,7 +12,7 @@ use data_encoding::BASE64URL_NOPAD;
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::api::ids::QueueIndex;
-use crate::api::policy::arguments::{Declared, QueueText, queue_text};
+use crate::api::policy::arguments::{Declared, QueueText, queue_text, refused};
 use crate::api::policy::equivalence::check_same;
 use crate::leader::Cx;
 use crate::record::queue::QueueRecord;
@@ -187,6 +187,12 @@ impl Engine {
             .pressure
             .check_topology(&self.state.topology, declare.vhost);
         allowed.map_err(|problem| TopologyError::new(TopologyCode::Storage, problem))?;
+        if !name.starts_with(REPLY_QUEUE) {
+            let checked = self
+                .quotas
+                .check_new_queue(&vhost, declare.creator.as_ref());
+            checked.map_err(|error| refused(format!("cannot declare queue '{name}': {error}")))?;
+        }
         let id = self.state.queues.next_id();
         let record = QueueRecord {
             id,
@@ -196,6 +202,7 @@ impl Engine {
             next_position: 1,
             dead_letters_next_position: 1,
             config: declared.resolve(&self.config.defaults),
+            creator: declare.creator.clone().map(Arc::new),
         };
         let index = self.put_queue(cx, record);
         if declare.exclusive {
@@ -266,7 +273,7 @@ fn reply_after(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
 }
 
 /// Name prefix of direct reply-to queues.
-const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to.";
+pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to.";
 
 fn check_name(name: &str) -> Result<(), TopologyError> {
     let (code, problem) = if name.starts_with("amq.") {

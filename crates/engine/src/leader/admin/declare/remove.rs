@@ -97,7 +97,9 @@ impl Engine {
             self.withdraw_policy_throttles(cx.now, index);
             self.abandon_scripts(cx, index);
             self.disown(index);
+            self.quotas.remove_queue(self.state.queues.at_mut(index));
         }
+        self.key_limits.on_queue_deleted(id);
         self.apply_catalog(record);
         for (index, queue) in self.state.queues.take_deleted() {
             if let Some(armed) = queue.armed {

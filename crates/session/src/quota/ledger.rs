@@ -1,0 +1,253 @@
+//! The limits of all subjects, and their use of connections, channels and the publish rate.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tanda_engine::{Millis, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
+
+use super::bucket::Bucket;
+
+/// Shared by all connections. They lock it to open or close a connection or channel, and to
+/// publish under a rate limit.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    /// Counts the changes of the limits, so that a connection notices one without the lock.
+    version: AtomicU64,
+    state: Mutex<State>,
+}
+
+/// The part of a batch that the publish rate admits.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Allowance {
+    /// The number of admitted messages.
+    pub count: u64,
+    /// Why the others are refused, if there are any.
+    pub refusal: Option<RateRefusal>,
+}
+
+/// A refusal because of the publish rate.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RateRefusal {
+    /// The limit.
+    pub error: QuotaExceeded,
+    /// When a retry can succeed.
+    pub retry_after_ms: u64,
+}
+
+/// What a connection holds of a subject's quota.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Share {
+    pub(super) connections: u64,
+    pub(super) channels: u64,
+}
+
+impl Share {
+    pub(super) const CHANNEL: Self = Self {
+        connections: 0,
+        channels: 1,
+    };
+}
+
+#[derive(Debug, Default)]
+struct State {
+    table: Arc<QuotaTable>,
+    /// Only of subjects that have a connection or a quota.
+    accounts: BTreeMap<Subject, Account>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    connections: Usage,
+    channels: Usage,
+    bucket: Bucket,
+    rate_refusals: u64,
+}
+
+impl Ledger {
+    /// Replaces the limits. They apply to the next request of every connection.
+    pub fn set_table(&self, table: Arc<QuotaTable>) {
+        let mut state = self.lock();
+        let accounts = &mut state.accounts;
+        accounts.retain(|subject, it| it.connections.used > 0 || table.contains_key(subject));
+        state.table = table;
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// The current limits.
+    #[must_use]
+    pub fn table(&self) -> Arc<QuotaTable> {
+        Arc::clone(&self.lock().table)
+    }
+
+    /// A subject's use of a resource. `None` for the resources that the engine counts, and for a
+    /// publish rate without a limit, which is not measured.
+    #[must_use]
+    pub fn usage(&self, subject: &Subject, resource: Resource, now: Millis) -> Option<Usage> {
+        let mut state = self.lock();
+        let account = state.accounts.get(subject);
+        match resource {
+            Resource::Connections => Some(account.map(|it| it.connections).unwrap_or_default()),
+            Resource::Channels => Some(account.map(|it| it.channels).unwrap_or_default()),
+            Resource::Queues | Resource::StoredBytes => None,
+            Resource::PublishRate => state.paced(subject, now).map(|it| Usage {
+                used: it.bucket.recent(),
+                refusals: it.rate_refusals,
+            }),
+        }
+    }
+
+    /// Admits at most `wanted` messages of a publisher that retries the others.
+    #[must_use]
+    pub fn take(&self, subjects: &[Subject], now: Millis, wanted: u64) -> Allowance {
+        let mut state = self.lock();
+        let (mut count, mut strictest) = (wanted, None);
+        for subject in subjects {
+            if let Some(account) = state.paced(subject, now)
+                && account.bucket.available() < count
+            {
+                (count, strictest) = (account.bucket.available(), Some(subject));
+            }
+        }
+        for subject in subjects.iter().filter(|_| count > 0) {
+            if let Some(account) = state.paced(subject, now) {
+                account.bucket.take(count);
+            }
+        }
+        let refusal = strictest.and_then(|it| Some(state.paced(it, now)?.refuse_rate(it)));
+        Allowance { count, refusal }
+    }
+
+    /// Reserves between one and `wanted` messages for a publisher that can be paused. Returns
+    /// their number, and when they may be published.
+    ///
+    /// # Errors
+    /// A rate is zero.
+    pub(super) fn reserve(
+        &self,
+        subjects: &[Subject],
+        now: Millis,
+        wanted: u64,
+    ) -> Result<(u64, Millis), QuotaExceeded> {
+        let mut state = self.lock();
+        let (mut count, mut ready_at) = (wanted, now);
+        for subject in subjects {
+            match state.paced(subject, now) {
+                Some(it) if it.bucket.rate() == 0 => return Err(it.refuse_rate(subject).error),
+                Some(it) => count = count.min(it.bucket.turn()),
+                None => {}
+            }
+        }
+        for subject in subjects {
+            if let Some(account) = state.paced(subject, now) {
+                // Another thread may have passed a later time, which is no reason to wait.
+                let at = account.bucket.reserve(count);
+                if account.bucket.is_in_debt() {
+                    account.rate_refusals += 1;
+                    ready_at = ready_at.max(at);
+                }
+            }
+        }
+        Ok((count, ready_at))
+    }
+
+    /// Adds a share to all subjects, or to none.
+    ///
+    /// # Errors
+    /// The first limit that it would exceed.
+    pub(super) fn acquire(&self, subjects: &[Subject], share: Share) -> Result<(), QuotaExceeded> {
+        let mut state = self.lock();
+        for subject in subjects {
+            state.check(subject, Resource::Connections, share.connections)?;
+            state.check(subject, Resource::Channels, share.channels)?;
+        }
+        for subject in subjects {
+            let account = state.accounts.entry(subject.clone()).or_default();
+            account.connections.used += share.connections;
+            account.channels.used += share.channels;
+        }
+        Ok(())
+    }
+
+    pub(super) fn release(&self, subjects: &[Subject], share: Share) {
+        let mut state = self.lock();
+        for subject in subjects {
+            if let Some(account) = state.accounts.get_mut(subject) {
+                account.connections.used -= share.connections;
+                account.channels.used -= share.channels;
+                if account.connections.used == 0 && !state.table.contains_key(subject) {
+                    state.accounts.remove(subject);
+                }
+            }
+        }
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    pub(super) fn limits_rate(&self, subjects: &[Subject]) -> bool {
+        let state = self.lock();
+        let rate = |subject| state.max(subject, Resource::PublishRate);
+        subjects.iter().any(|subject| rate(subject).is_some())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn max(&self, subject: &Subject, resource: Resource) -> Option<u64> {
+        self.table.get(subject)?.max(resource)
+    }
+
+    fn check(
+        &mut self,
+        subject: &Subject,
+        resource: Resource,
+        more: u64,
+    ) -> Result<(), QuotaExceeded> {
+        let Some(limit) = self.max(subject, resource).filter(|_| more > 0) else {
+            return Ok(());
+        };
+        let account = self.accounts.entry(subject.clone()).or_default();
+        let usage = match resource == Resource::Channels {
+            true => &mut account.channels,
+            false => &mut account.connections,
+        };
+        if usage.used + more <= limit {
+            return Ok(());
+        }
+        usage.refusals += 1;
+        Err(QuotaExceeded {
+            subject: subject.clone(),
+            resource,
+            limit,
+            used: usage.used,
+        })
+    }
+
+    /// The account of a subject with a rate limit, its bucket refilled.
+    fn paced(&mut self, subject: &Subject, now: Millis) -> Option<&mut Account> {
+        let rate = self.max(subject, Resource::PublishRate)?;
+        let account = self.accounts.entry(subject.clone()).or_default();
+        account.bucket.refill(now, rate);
+        Some(account)
+    }
+}
+
+impl Account {
+    fn refuse_rate(&mut self, subject: &Subject) -> RateRefusal {
+        self.rate_refusals += 1;
+        RateRefusal {
+            error: QuotaExceeded {
+                subject: subject.clone(),
+                resource: Resource::PublishRate,
+                limit: self.bucket.rate(),
+                used: self.bucket.recent(),
+            },
+            retry_after_ms: self.bucket.retry_after_ms(),
+        }
+    }
+}
