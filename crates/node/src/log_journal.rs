@@ -1,7 +1,8 @@
 //! Implements the engine's `Journal` on top of the log.
 
+use bytes::Bytes;
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
-use tanda_wal::{Disk, Log};
+use tanda_wal::{AppendError, Disk, Log};
 
 use crate::delivery_journal::DeliveryJournal;
 use crate::pages::PageFile;
@@ -16,6 +17,15 @@ pub(crate) struct LogJournal<'a, D: Disk> {
     pub(crate) delivery_journal: &'a mut DeliveryJournal<D>,
 }
 
+impl<D: Disk> LogJournal<'_, D> {
+    fn position(&mut self, appended: Result<Lsn, AppendError>) -> Lsn {
+        appended.unwrap_or_else(|error| {
+            self.refused.get_or_insert_with(|| error.to_string());
+            self.end()
+        })
+    }
+}
+
 impl<D: Disk> Journal for LogJournal<'_, D> {
     fn append(&mut self, record: &[u8]) -> Lsn {
         let appended = if may_hold_contents(record) {
@@ -23,13 +33,12 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
         } else {
             self.log.append_uncached(record)
         };
-        match appended {
-            Ok(at) => at,
-            Err(error) => {
-                self.refused.get_or_insert_with(|| error.to_string());
-                self.end()
-            }
-        }
+        self.position(appended)
+    }
+
+    fn append_parts(&mut self, parts: &[Bytes]) -> Lsn {
+        let appended = self.log.append_parts(parts);
+        self.position(appended)
     }
 
     fn end(&self) -> Lsn {

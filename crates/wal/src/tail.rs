@@ -117,18 +117,21 @@ impl Tail {
         }
     }
 
-    /// Adds a record of at most `RECORD_BYTES_MAX` bytes and returns its position.
+    /// Adds `parts` as one record of at most `RECORD_BYTES_MAX` bytes, and returns its position.
     ///
     /// Copies the record once. A full batch is sealed on the way.
     #[inline]
-    pub(crate) fn append(&mut self, record: &[u8], reader: ReadBy) -> u64 {
-        let need = LENGTH_BYTES + record.len();
+    pub(crate) fn append(&mut self, parts: &[impl AsRef<[u8]>], reader: ReadBy) -> u64 {
+        let record_bytes = parts.iter().map(|part| part.as_ref().len()).sum();
+        let need = LENGTH_BYTES + record_bytes;
         if need > self.room {
             self.open_batch(need);
         }
         let at = self.cursor.position + self.chunk.len() as u64 + LENGTH_BYTES as u64;
-        self.chunk.put_u32_le(length_of(record));
-        self.chunk.put_slice(record);
+        self.chunk.put_u32_le(length_of(record_bytes));
+        for part in parts {
+            self.chunk.put_slice(part.as_ref());
+        }
         self.room -= need;
         self.records += 1;
         self.is_wanted |= reader == ReadBy::Any;
@@ -359,8 +362,8 @@ const fn whole_blocks(bytes: usize) -> usize {
     clippy::cast_possible_truncation,
     reason = "records are bounded by RECORD_BYTES_MAX, far below 4 GiB"
 )]
-const fn length_of(record: &[u8]) -> u32 {
-    record.len() as u32
+const fn length_of(record_bytes: usize) -> u32 {
+    record_bytes as u32
 }
 
 const _: () = assert!(crate::config::RECORD_BYTES_MAX < u32::MAX as usize / 2);
@@ -389,7 +392,7 @@ mod tests {
     /// Fills one chunk and returns its batches.
     fn fill(tail: &mut Tail) -> VecDeque<SealedBatch> {
         for _ in 0..4 {
-            tail.append(&[7; 4000], ReadBy::Any);
+            tail.append(&[&[7; 4000]], ReadBy::Any);
             tail.seal();
         }
         tail.take_sealed()
@@ -419,9 +422,9 @@ mod tests {
         let mut tail = tail();
         let mut held = Vec::new();
         for round in 0..40_usize {
-            tail.append(&vec![5; round * 1000 % 7000], ReadBy::Any);
+            tail.append(&[&vec![5; round * 1000 % 7000]], ReadBy::Any);
             if round % 9 == 0 {
-                tail.append(&vec![6; 3 * CHUNK_BYTES], ReadBy::Any);
+                tail.append(&[&vec![6; 3 * CHUNK_BYTES]], ReadBy::Any);
             }
             tail.seal();
             for batch in tail.take_sealed() {
@@ -437,11 +440,11 @@ mod tests {
     #[test]
     fn a_large_record_leaves_the_chunk_for_the_small_ones() {
         let mut tail = tail();
-        tail.append(&[1; 100], ReadBy::Any);
+        tail.append(&[&[1; 100]], ReadBy::Any);
         tail.seal();
         let chunk = tail.take_sealed()[0].bytes.as_ptr();
-        tail.append(&vec![2; 3 * CHUNK_BYTES], ReadBy::Any);
-        tail.append(&[3; 5000], ReadBy::Any);
+        tail.append(&[&vec![2; 3 * CHUNK_BYTES]], ReadBy::Any);
+        tail.append(&[&[3; 5000]], ReadBy::Any);
         tail.seal();
         let batches = tail.take_sealed();
         assert_eq!(batches.len(), 2);
@@ -455,7 +458,7 @@ mod tests {
         let mut tail = tail();
         let mut previous: Option<SealedBatch> = None;
         for len in (0..2000).map(|number| number * 7919 % 40_000) {
-            tail.append(&vec![4; len], ReadBy::Any);
+            tail.append(&[&vec![4; len]], ReadBy::Any);
             if len % 3 == 0 {
                 tail.seal();
             }

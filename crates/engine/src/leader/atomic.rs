@@ -5,6 +5,8 @@
 //! unknown while it is built, so contents in it have *relative* positions (offsets from its start)
 //! until it is appended.
 
+use bytes::{Buf, Bytes};
+
 use super::Cx;
 use super::publish::incoming::Incoming;
 use super::queue::Queue;
@@ -98,15 +100,52 @@ impl Atomic {
 /// A journal that buffers appended records and delegates everything else.
 struct BufferedJournal<'a> {
     journal: &'a mut dyn Journal,
+    /// The start of the record, up to its last large content.
+    parts: Vec<Bytes>,
+    parts_bytes: usize,
+    /// The rest of the record.
     record: Vec<u8>,
     count: u32,
+}
+
+impl BufferedJournal<'_> {
+    /// Appends the record, and returns the position to which the relative ones are added.
+    fn finish(&mut self) -> Lsn {
+        let skipped = match self.count {
+            0 => return Lsn::ZERO,
+            // A single record is already atomic.
+            1 => HEADER + LENGTH,
+            _ => 0,
+        };
+        let at = if let Some(first) = self.parts.first_mut() {
+            first.advance(skipped);
+            self.parts.push(core::mem::take(&mut self.record).into());
+            self.journal.append_parts(&self.parts)
+        } else {
+            self.journal
+                .append(self.record.get(skipped..).unwrap_or_default())
+        };
+        Lsn(at.0.saturating_sub(skipped as u64))
+    }
 }
 
 impl Journal for BufferedJournal<'_> {
     fn append(&mut self, record: &[u8]) -> Lsn {
         put_long(&mut self.record, record);
         self.count += 1;
-        Lsn(RELATIVE | (self.record.len() - record.len()) as u64)
+        Lsn(RELATIVE | (self.parts_bytes + self.record.len() - record.len()) as u64)
+    }
+
+    fn append_parts(&mut self, parts: &[Bytes]) -> Lsn {
+        let len: usize = parts.iter().map(Bytes::len).sum();
+        let prefix = u32::try_from(len).unwrap_or(u32::MAX);
+        self.record.extend_from_slice(&prefix.to_be_bytes());
+        let start = self.parts_bytes + self.record.len();
+        self.parts.push(core::mem::take(&mut self.record).into());
+        self.parts.extend_from_slice(parts);
+        self.parts_bytes = start + len;
+        self.count += 1;
+        Lsn(RELATIVE | start as u64)
     }
 
     fn end(&self) -> Lsn {
@@ -114,17 +153,22 @@ impl Journal for BufferedJournal<'_> {
     }
 
     fn has_room_for(&self, bytes: usize) -> bool {
-        self.journal.has_room_for(self.record.len() + bytes)
+        self.journal
+            .has_room_for(self.parts_bytes + self.record.len() + bytes)
     }
 
     fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead {
         if !is_relative(at) {
             return self.journal.read_content(at, len, into);
         }
-        let start = usize::try_from(at.0 & !RELATIVE).ok();
-        let end = start.and_then(|start| start.checked_add(len as usize));
-        let range = start.zip(end).map(|(start, end)| start..end);
-        match range.and_then(|range| self.record.get(range)) {
+        let mut start = usize::try_from(at.0 & !RELATIVE).unwrap_or(usize::MAX);
+        let parts = self.parts.iter().map(|part| &**part);
+        let found = parts.chain([&*self.record]).find_map(|part| {
+            let rest = part.get(start..).filter(|rest| !rest.is_empty());
+            start = start.saturating_sub(part.len());
+            rest
+        });
+        match found.unwrap_or_default().get(..len as usize) {
             Some(bytes) => {
                 into.extend_from_slice(bytes);
                 ContentRead::Cached
@@ -172,6 +216,8 @@ impl Engine {
         begin(&mut record, Kind::Atomic, QueueId(0), cx.now);
         let mut buffered = BufferedJournal {
             journal: cx.journal,
+            parts: Vec::new(),
+            parts_bytes: 0,
             record,
             count: 0,
         };
@@ -182,25 +228,17 @@ impl Engine {
         };
         let result = step(self, inner);
         self.finish_store(inner);
+        let base = buffered.finish();
         let (record, count) = (buffered.record, buffered.count);
         self.atomic.is_open = false;
-        self.finish_atomic(cx, &record, count);
+        self.finish_atomic(cx, base, count);
         if record.capacity() <= 4 << 20 {
             self.atomic.record = record;
         }
         result
     }
 
-    fn finish_atomic(&mut self, cx: &mut Cx<'_>, record: &[u8], count: u32) {
-        let base = match (count, record.split_at_checked(HEADER + LENGTH)) {
-            (0, _) | (_, None) => Lsn::ZERO,
-            // A single record is already atomic.
-            (1, Some((head, only))) => {
-                let at = cx.journal.append(only);
-                Lsn(at.0.saturating_sub(head.len() as u64))
-            }
-            (_, Some(_)) => cx.journal.append(record),
-        };
+    fn finish_atomic(&mut self, cx: &mut Cx<'_>, base: Lsn, count: u32) {
         let end = cx.journal.end();
         let mut placed = core::mem::take(&mut self.atomic.placed);
         for (index, slot) in placed.drain(..) {

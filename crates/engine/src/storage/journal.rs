@@ -1,5 +1,7 @@
 //! The engine's interface to the write-ahead log and the page file.
 
+use bytes::Bytes;
+
 use crate::{Lsn, PageSlot};
 
 /// An append-only record log and a page file. Appending never blocks or fails: a broken log returns
@@ -7,6 +9,12 @@ use crate::{Lsn, PageSlot};
 pub trait Journal {
     /// Appends one record and returns the position of its first byte.
     fn append(&mut self, record: &[u8]) -> Lsn;
+
+    /// Appends the concatenation of `parts` as one record that holds contents. A large content is a
+    /// part of its own, so that only the log copies it.
+    fn append_parts(&mut self, parts: &[Bytes]) -> Lsn {
+        self.append(&parts.concat())
+    }
 
     /// The position after the newest record.
     fn end(&self) -> Lsn;

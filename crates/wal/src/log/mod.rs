@@ -238,7 +238,15 @@ impl<D: Disk> Log<D> {
     /// `TooLarge` (nothing was appended) or `Poisoned` (reopen the log).
     #[inline]
     pub fn append(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
-        self.append_for(record, ReadBy::Any)
+        self.append_for(&[record], ReadBy::Any)
+    }
+
+    /// Like [`Self::append`], for a record that is the concatenation of `parts`.
+    ///
+    /// # Errors
+    /// See [`Self::append`].
+    pub fn append_parts(&mut self, parts: &[impl AsRef<[u8]>]) -> Result<Lsn, AppendError> {
+        self.append_for(parts, ReadBy::Any)
     }
 
     /// Like [`Self::append`], for a record that only recovery is expected to read. It does not keep
@@ -249,7 +257,7 @@ impl<D: Disk> Log<D> {
     #[inline]
     pub fn append_uncached(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
         self.uncached_bytes += record.len() as u64;
-        self.append_for(record, ReadBy::Recovery)
+        self.append_for(&[record], ReadBy::Recovery)
     }
 
     /// Bytes given to [`Self::append_uncached`] since the log was opened.
@@ -259,16 +267,19 @@ impl<D: Disk> Log<D> {
     }
 
     #[inline]
-    fn append_for(&mut self, record: &[u8], reader: ReadBy) -> Result<Lsn, AppendError> {
-        if record.len() > RECORD_BYTES_MAX {
-            return Err(AppendError::TooLarge {
-                record_bytes: record.len(),
-            });
+    fn append_for(
+        &mut self,
+        parts: &[impl AsRef<[u8]>],
+        reader: ReadBy,
+    ) -> Result<Lsn, AppendError> {
+        let record_bytes = parts.iter().map(|part| part.as_ref().len()).sum();
+        if record_bytes > RECORD_BYTES_MAX {
+            return Err(AppendError::TooLarge { record_bytes });
         }
         if let Some(poison) = &self.poison {
             return Err(AppendError::Poisoned(poison.clone()));
         }
-        Ok(Lsn(self.tail.append(record, reader)))
+        Ok(Lsn(self.tail.append(parts, reader)))
     }
 
     /// The position after the newest record.

@@ -256,6 +256,9 @@ impl Engine {
         keys: &MessageKeys,
         shared: Option<&mut SharedBody>,
     ) -> MessageId {
+        if self.store.large.is_some() {
+            self.finish_store(cx);
+        }
         let is_transient = self.state.queues.at(index).keeps_in_memory(new);
         if is_transient && (self.store.head.count > 0 || self.store.queue != index) {
             // The message takes a position, and the positions of a record are consecutive.
@@ -313,7 +316,7 @@ impl Engine {
         }
         store.head.count += 1;
         let shared = shared.and_then(|shared| shared.at);
-        let at = message.encode(&mut store.record, [new.content, new.attributes], shared);
+        let at = store.encode(message, new, shared);
         store.contents.push((slot, at));
         id
     }

@@ -8,7 +8,7 @@ use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::paging::{Next, READS_MAX, TakeResult};
 use crate::record::atomic::is_relative;
-use crate::record::stored::{StoredAt, StoredHead};
+use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
 
@@ -17,6 +17,8 @@ use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
 pub(crate) struct StoreScratch {
     pub(crate) queue: QueueIndex,
     pub(crate) record: Vec<u8>,
+    /// A large content that ends the record, and is not copied into `record`.
+    pub(crate) large: Option<Bytes>,
     pub(crate) head: StoredHead,
     /// Messages stored since startup.
     pub(crate) stored: u64,
@@ -40,11 +42,31 @@ impl Default for StoreScratch {
         Self {
             queue: NIL,
             record: Vec::new(),
+            large: None,
             head: StoredHead::default(),
             stored: 0,
             transient: false,
             contents: Vec::new(),
         }
+    }
+}
+
+impl StoreScratch {
+    /// Adds a message to the record. Its content is left out if the log has it at `shared`.
+    #[inline]
+    pub(crate) fn encode(
+        &mut self,
+        message: &StoredMessage<'_>,
+        new: &Incoming<'_>,
+        shared: Option<Lsn>,
+    ) -> StoredAt {
+        if new.content.len() >= RECORD_BYTES
+            && let (Some((buffer, _)), [], None) = (new.buffer, new.attributes, shared)
+        {
+            self.large = Some(buffer.slice_ref(new.content));
+            return message.encode(&mut self.record, [&[], &[]], None);
+        }
+        message.encode(&mut self.record, [new.content, new.attributes], shared)
     }
 }
 
@@ -98,7 +120,12 @@ impl Engine {
             return None;
         }
         store.head.finish(&mut store.record);
-        let record = cx.journal.append(&store.record);
+        let record = match store.large.take() {
+            None => cx.journal.append(&store.record),
+            Some(large) => cx
+                .journal
+                .append_parts(&[Bytes::copy_from_slice(&store.record), large]),
+        };
         let queue = self.state.queues.at_mut(index);
         queue.last_lsn = cx.journal.end();
         queue.stored_lsn = queue.last_lsn;
