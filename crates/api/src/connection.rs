@@ -105,7 +105,10 @@ string_enum! {
 
 string_enum! {
     /// Whether a consumer can take a message, and if not, why.
-    ConsumerState { Ready, Standby, AtPrefetch, AtSharedPrefetch, NotReading, Cancelled }
+    ConsumerState {
+        Ready, Standby, AtPrefetch, AtSharedPrefetch, NotReading, Cancelled, AtMemoryShare,
+        WaitingForMemory
+    }
 }
 
 /// A subscription to a queue, or a waiting Amaquet `queue.pop`.

@@ -11,9 +11,13 @@ pub(crate) struct Chunk {
     pub(crate) bytes: Bytes,
 }
 
+/// A chunk keeps up to 1 MiB in memory. A batch may hold one, and one more for each this many bytes
+/// of its contents.
+const CONTENT_BYTES_PER_CHUNK: usize = 64 << 10;
+
 /// Fills [`DeliveryBatch::chunks`] and points every item into them. `read` returns a chunk that
 /// covers the requested range. Neighbouring items reuse the chunk, so they cost one reference
-/// count.
+/// count. Small contents that are scattered over many chunks are copied into one.
 ///
 /// Unreadable items are removed and returned as a separate batch.
 pub(crate) fn resolve(
@@ -21,34 +25,21 @@ pub(crate) fn resolve(
     mut read: impl FnMut(Lsn, u32) -> Option<Chunk>,
 ) -> Option<DeliveryBatch> {
     let mut lost: Vec<DeliveryItem> = Vec::new();
-    let mut held: Option<Held> = None;
-    let chunks = &mut batch.chunks;
+    let mut resolver = Resolver {
+        content_bytes: batch.items.iter().map(|item| item.len as usize).sum(),
+        chunks: &mut batch.chunks,
+        held: None,
+        copies: None,
+    };
     batch.items.retain_mut(|item| {
-        if item.at == DeliveryItem::RESOLVED {
-            return true;
-        }
-        if let Some(held) = &held
-            && let Some(start) = held.start_of(item)
-        {
-            item.chunk = held.index;
-            item.start = start;
-            return true;
-        }
-        let found = read(item.at, item.len).and_then(|chunk| {
-            let held = Held::new(&chunk, chunks.len())?;
-            let start = held.start_of(item)?;
-            chunks.push(chunk.bytes);
-            Some((held, start))
-        });
-        let Some((now_held, start)) = found else {
+        let is_found =
+            item.at == DeliveryItem::RESOLVED || resolver.place(item, &mut read).is_some();
+        if !is_found {
             lost.push(*item);
-            return false;
-        };
-        item.chunk = now_held.index;
-        item.start = start;
-        held = Some(now_held);
-        true
+        }
+        is_found
     });
+    resolver.finish();
     (!lost.is_empty()).then(|| DeliveryBatch {
         consumer: batch.consumer,
         queue_id: batch.queue_id,
@@ -63,28 +54,73 @@ pub(crate) fn resolve(
     })
 }
 
-/// The chunk most recently read for a batch.
-struct Held {
-    base: u64,
-    len: u32,
-    index: u32,
+struct Resolver<'a> {
+    chunks: &'a mut Vec<Bytes>,
+    /// The size of the batch's contents.
+    content_bytes: usize,
+    /// The chunk most recently read, and its index if the batch keeps it.
+    held: Option<(Chunk, Option<u32>)>,
+    /// The copied contents, and the index reserved for them.
+    copies: Option<(Vec<u8>, u32)>,
 }
 
-impl Held {
-    /// Returns `None` if the length or index overflows `u32`.
-    fn new(chunk: &Chunk, index: usize) -> Option<Self> {
-        Some(Self {
-            base: chunk.base.0,
-            len: u32::try_from(chunk.bytes.len()).ok()?,
-            index: u32::try_from(index).ok()?,
-        })
+impl Resolver<'_> {
+    #[inline]
+    fn place(
+        &mut self,
+        item: &mut DeliveryItem,
+        read: &mut impl FnMut(Lsn, u32) -> Option<Chunk>,
+    ) -> Option<()> {
+        let held = self.held.as_ref().filter(|_| !item.is_shared());
+        let start = match held.and_then(|(chunk, _)| chunk.start_of(item)) {
+            Some(start) => start,
+            None => {
+                let chunk = read(item.at, item.len)?;
+                let start = chunk.start_of(item)?;
+                let is_kept = self.chunks.len() <= self.content_bytes / CONTENT_BYTES_PER_CHUNK
+                    || item.len as usize >= CONTENT_BYTES_PER_CHUNK;
+                let index = is_kept.then(|| push(self.chunks, chunk.bytes.clone()));
+                self.held = Some((chunk, index));
+                start
+            }
+        };
+        let (chunk, index) = self.held.as_ref()?;
+        if let Some(index) = index {
+            (item.chunk, item.start) = (*index, start);
+            return Some(());
+        }
+        let (copies, index) = self
+            .copies
+            .get_or_insert_with(|| (Vec::new(), push(self.chunks, Bytes::new())));
+        let content = chunk
+            .bytes
+            .get(start as usize..)?
+            .get(..item.len as usize)?;
+        (item.chunk, item.start) = (*index, u32::try_from(copies.len()).ok()?);
+        copies.extend_from_slice(content);
+        Some(())
     }
 
+    fn finish(self) {
+        if let Some((copies, index)) = self.copies
+            && let Some(chunk) = self.chunks.get_mut(index as usize)
+        {
+            *chunk = copies.into();
+        }
+    }
+}
+
+fn push(chunks: &mut Vec<Bytes>, chunk: Bytes) -> u32 {
+    chunks.push(chunk);
+    u32::try_from(chunks.len() - 1).unwrap_or(u32::MAX)
+}
+
+impl Chunk {
     /// Returns the offset of the item's content, or `None` if the chunk does not cover it.
     fn start_of(&self, item: &DeliveryItem) -> Option<u32> {
-        let start = u32::try_from(item.at.0.checked_sub(self.base)?).ok()?;
+        let start = u32::try_from(item.at.0.checked_sub(self.base.0)?).ok()?;
         let end = start.checked_add(item.len)?;
-        (end <= self.len).then_some(start)
+        (end as usize <= self.bytes.len()).then_some(start)
     }
 }
 
@@ -117,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_share_a_chunk() {
+    fn neighbours_share_a_read_and_scattered_contents_share_a_copy() {
         let mut batch = DeliveryBatch {
             items: vec![item(210, 10), item(220, 80), item(305, 5), item(200, 3)],
             ..DeliveryBatch::default()
@@ -129,7 +165,8 @@ mod tests {
         });
         assert!(lost.is_none());
         assert_eq!(reads, [(210, 10), (305, 5), (200, 3)]);
-        assert_eq!(batch.chunks.len(), 3);
+        let sizes: Vec<_> = batch.chunks.iter().map(Bytes::len).collect();
+        assert_eq!(sizes, [100, 5 + 3]);
         for item in &batch.items {
             assert_eq!(batch.content(item), expected(item));
         }

@@ -14,6 +14,7 @@
 
 mod background;
 mod backup;
+mod buffers;
 mod capacity;
 mod config;
 mod copying;
@@ -33,6 +34,7 @@ mod restore;
 mod returns;
 mod salvage;
 mod scripts;
+mod shared_bodies;
 mod snapshot;
 mod stats;
 mod stream;

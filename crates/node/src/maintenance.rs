@@ -262,7 +262,8 @@ impl<D: Disk> Node<D> {
             self.engine.release_buffers();
             self.log.trim_read_cache();
         }
-        let used = self.memory_bytes();
+        let buffers = self.buffer_bytes();
+        let used = self.memory_bytes() - buffers + self.buffers.lasting(self.now, buffers);
         self.memory.note(self.now, used);
         if self.memory.is_full != was_full {
             self.note_refusal();
@@ -288,11 +289,11 @@ impl<D: Disk> Node<D> {
         self.memory.is_full
     }
 
-    /// Approximate memory used by the index, the log's caches, the backlog and scripts.
+    /// Approximate memory used by the index, the log's caches, buffers and scripts.
     pub(crate) fn memory_bytes(&self) -> u64 {
         self.engine.memory_bytes()
             + self.log.stats().cached_bytes as u64
-            + self.backlog_bytes() as u64
+            + self.buffer_bytes()
             + self.memory.script_bytes
     }
 }

@@ -10,7 +10,8 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
 
 use crate::background::CopyWork;
 use crate::backup::Backup;
-use crate::delivery::{Chunk, resolve};
+use crate::buffers::Buffers;
+use crate::delivery::resolve;
 use crate::delivery_journal::DeliveryJournal;
 use crate::effects::{EffectQueue, failed_answer, is_ordered};
 use crate::keys::PublishedTables;
@@ -20,6 +21,7 @@ use crate::pages::PageFile;
 use crate::reclaim::{Rates, Reclaim};
 use crate::reject::storage_failed;
 use crate::returns::Unreadable;
+use crate::shared_bodies::SharedBodies;
 use crate::snapshot::Snapshots;
 use crate::snapshot::reserve::SnapshotReserve;
 use crate::stats::Counters;
@@ -44,6 +46,8 @@ pub struct Node<D: Disk> {
     pub(crate) undelivered: Vec<crate::effects::Undelivered>,
     /// Leased messages whose content could not be read, in order of `due_at`.
     pub(crate) unreadable: VecDeque<Unreadable>,
+    shared_bodies: SharedBodies,
+    pub(crate) buffers: Buffers,
     pub(crate) upkeep: Upkeep,
     pub(crate) counters: Counters,
     /// The newest time seen.
@@ -129,6 +133,8 @@ impl<D: Disk> Node<D> {
             released: Vec::new(),
             undelivered: Vec::new(),
             unreadable: VecDeque::new(),
+            shared_bodies: SharedBodies::default(),
+            buffers: Buffers::default(),
             upkeep,
             counters: Counters::default(),
             now,
@@ -454,9 +460,9 @@ impl<D: Disk> Node<D> {
     /// Reads the contents of a delivery and defers the unreadable items.
     fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         let (log, counters) = (&mut self.log, &mut self.counters);
-        let mut damaged = true;
-        let lost = resolve(batch, |at, len| match log.read_chunk(at, len) {
-            Ok((base, bytes)) => Some(Chunk { base, bytes }),
+        let (shared, mut damaged) = (&mut self.shared_bodies, true);
+        let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
+            Ok(chunk) => Some(chunk),
             Err(error) => {
                 damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
                 counters.read_errors += 1;

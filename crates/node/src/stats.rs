@@ -62,10 +62,14 @@ pub struct NodeStats {
     pub copy_failures: u64,
     /// The last copy error.
     pub last_copy_error: Option<String>,
-    /// Approximate memory used by the index, the log's caches and scripts.
+    /// Approximate memory used by the index, the log's caches, buffers and scripts.
     pub memory_bytes: u64,
     /// The part of `memory_bytes` used by scripts.
     pub script_bytes: u64,
+    /// The part of `memory_bytes` in the buffers of connections.
+    pub connection_bytes: u64,
+    /// The part of `memory_bytes` in large contents that connections are sending.
+    pub outbound_bytes: u64,
     /// Publishes are rejected above this; 0 = no limit.
     pub memory_limit_bytes: u64,
     /// Whether the memory limit is reached.
@@ -118,6 +122,8 @@ impl<D: Disk> Node<D> {
             last_copy_error,
             memory_bytes: self.memory_bytes(),
             script_bytes: self.memory.script_bytes,
+            connection_bytes: self.buffers.connection_bytes,
+            outbound_bytes: self.engine.outbound_bytes(),
             memory_limit_bytes: self.memory.limit_bytes,
             memory_full: self.memory.is_full,
             restrictions: self.restrictions().cloned().collect(),

@@ -201,7 +201,11 @@ impl Server {
             shard: self.shard.clone(),
             clock,
             frame_timeout: config.limits_frame_timeout,
-            memory: protocols::ConnectionMemory::new(memory_bytes),
+            memory: protocols::ConnectionMemory::new(
+                memory_bytes,
+                settings::usize_of(config.memory_limit),
+                Arc::default(),
+            ),
             authenticator: Arc::clone(&authenticator),
             audit: Arc::default(),
             registry: Arc::default(),

@@ -54,6 +54,7 @@ pub(crate) fn node(config: &Config, log_id: u128) -> NodeConfig {
         quantum: config.queue_quantum,
         seed: random::seed(),
         has_script_host: true,
+        connections_bytes_max: config.limits_connections_memory.0,
         ..EngineConfig::default()
     };
     let limit = config.memory_limit.0;

@@ -3,16 +3,31 @@
 //! Frames are appended to `filling`, and the server writes from `writing`. In-flight requests bound
 //! the replies. The engine's budget bounds the deliveries, so written ones must be reported to it
 //! ([`Outflow::take_drained`]). Each protocol's `Outbound` does the framing.
+//!
+//! A large body is not copied to `filling`. It waits in `parts`, which precede `filling`, and is
+//! encoded into `writing` one piece at a time.
+
+mod body;
+mod parts;
 
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use tanda_engine::{DeliveryBatch, DeliveryItem};
+
+pub(crate) use self::body::{Body, Encoding};
+pub(crate) use self::parts::Bodies;
+use self::parts::Parts;
 
 /// Up to this size, `filling` is copied to `writing`; above it the buffers are swapped.
 const COPY_BYTES_MAX: usize = 8 << 10;
 
+/// How far the start and end of a frame may extend a piece.
+const FRAMING_BYTES_MAX: usize = 16;
 /// Capacity an idle connection may keep.
 const IDLE_CAPACITY_MAX: usize = 16 << 10;
+/// Larger buffers are freed as soon as all output is written.
+const DRAINED_CAPACITY_MAX: usize = 64 << 10;
 
 /// A run of unwritten deliveries.
 #[derive(Debug)]
@@ -31,7 +46,10 @@ struct Mark<L> {
 #[derive(Debug)]
 pub(crate) struct Outflow<L> {
     filling: Vec<u8>,
+    parts: Parts,
     writing: BytesMut,
+    /// A buffer has grown beyond [`DRAINED_CAPACITY_MAX`].
+    has_grown: bool,
     queued: u64,
     written: u64,
     /// Deliveries between `written` and `queued`, in order.
@@ -48,7 +66,9 @@ impl<L> Default for Outflow<L> {
     fn default() -> Self {
         Self {
             filling: Vec::new(),
+            parts: Parts::default(),
             writing: BytesMut::new(),
+            has_grown: false,
             queued: 0,
             written: 0,
             marks: VecDeque::new(),
@@ -62,24 +82,39 @@ impl<L> Default for Outflow<L> {
 impl<L> Outflow<L> {
     /// The bytes to write next. The server removes what it writes from the front.
     pub(crate) fn writing(&mut self) -> &mut BytesMut {
-        if self.filling.is_empty() {
+        if !self.parts.is_empty() {
+            if self.writing.is_empty() {
+                let mut piece = self.take_writing();
+                piece.reserve(DeliveryItem::PIECE_BYTES + FRAMING_BYTES_MAX);
+                self.parts.write_to(&mut piece, DeliveryItem::PIECE_BYTES);
+                self.writing = BytesMut::from(Bytes::from(piece));
+                self.has_grown = true;
+            }
+        }
+        if self.filling.is_empty() || !self.parts.is_empty() {
             return &mut self.writing;
         }
         if self.filling.len() <= COPY_BYTES_MAX {
             self.writing.extend_from_slice(&self.filling);
             self.filling.clear();
         } else if self.writing.is_empty() {
-            // `writing` is uniquely owned once written, so neither conversion copies.
-            let mut empty = Vec::from(core::mem::take(&mut self.writing));
-            empty.clear();
+            let empty = self.take_writing();
             let full = core::mem::replace(&mut self.filling, empty);
             self.writing = BytesMut::from(Bytes::from(full));
         }
         &mut self.writing
     }
 
+    /// Takes the allocation of `writing`. It is uniquely owned once written, so nothing is copied.
+    fn take_writing(&mut self) -> Vec<u8> {
+        let mut empty = Vec::from(core::mem::take(&mut self.writing));
+        empty.clear();
+        empty
+    }
+
+    /// Unwritten bytes, without the shared bodies.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.filling.len() + self.writing.len()
+        self.filling.len() + self.parts.own_bytes() + self.writing.len()
     }
 
     /// Bytes not yet reported as written.
@@ -92,6 +127,10 @@ impl<L> Outflow<L> {
         self.queued
     }
 
+    pub(crate) fn delivery_bytes(&self) -> usize {
+        usize::try_from(self.delivery_bytes).unwrap_or(usize::MAX)
+    }
+
     /// Unwritten bytes that are not deliveries.
     pub(crate) const fn unwritten_replies(&self) -> u64 {
         self.unwritten().saturating_sub(self.delivery_bytes)
@@ -99,6 +138,10 @@ impl<L> Outflow<L> {
 
     pub(crate) fn on_written(&mut self, bytes: usize) {
         self.written = self.written.saturating_add(bytes as u64).min(self.queued);
+        if self.has_grown && self.written == self.queued && self.held_bytes() == 0 {
+            (self.filling, self.writing) = (Vec::new(), BytesMut::new());
+            self.has_grown = false;
+        }
         while self
             .marks
             .front()
@@ -140,6 +183,7 @@ impl<L> Outflow<L> {
     /// read as its remainder.
     pub(crate) fn shut(&mut self) {
         self.is_shut = true;
+        self.parts = Parts::default();
         self.filling = Vec::new();
         self.writing = BytesMut::new();
         self.marks.clear();
@@ -160,12 +204,13 @@ impl<L> Outflow<L> {
         if !self.marks.iter().any(is_gone) {
             return Vec::new();
         }
-        let held = core::mem::take(&mut self.writing);
-        let filling = core::mem::take(&mut self.filling);
-        let all = [&*held, &*filling].concat();
-        let first = self.queued.saturating_sub(all.len() as u64);
-        let offset = |at: u64| usize::try_from(at.saturating_sub(first)).unwrap_or(usize::MAX);
-        let (mut kept, mut lots) = (Vec::new(), Vec::new());
+        let mut all = Parts::default();
+        all.push_encoded(core::mem::take(&mut self.writing).freeze());
+        self.parts.move_to(&mut all, usize::MAX);
+        all.push_encoded(core::mem::take(&mut self.filling).into());
+        let first = self.queued.saturating_sub(all.wire_bytes() as u64);
+        let count = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let mut lots = Vec::new();
         let (mut from, mut gone_bytes) = (first, 0);
         for mut mark in core::mem::take(&mut self.marks) {
             let start = mark.end - mark.wire_bytes;
@@ -175,8 +220,8 @@ impl<L> Outflow<L> {
                 self.marks.push_back(mark);
                 continue;
             }
-            let before = all.get(offset(from)..offset(start));
-            kept.extend_from_slice(before.unwrap_or_default());
+            all.move_to(&mut self.parts, count(start - from));
+            all.move_to(&mut Parts::default(), count(mark.wire_bytes));
             from = mark.end;
             gone_bytes += mark.wire_bytes;
             self.drained += mark.budget_bytes;
@@ -184,8 +229,7 @@ impl<L> Outflow<L> {
         }
         self.delivery_bytes -= gone_bytes;
         self.queued -= gone_bytes;
-        kept.extend_from_slice(all.get(offset(from)..).unwrap_or_default());
-        self.writing = BytesMut::from(Bytes::from(kept));
+        all.move_to(&mut self.parts, usize::MAX);
         lots
     }
 
@@ -208,9 +252,38 @@ impl<L> Outflow<L> {
         }
     }
 
+    /// Like [`Self::raw`], for frames with large bodies.
+    pub(crate) fn raw_with(&mut self, write: impl FnOnce(&mut Vec<u8>, &mut Bodies)) {
+        if !self.is_shut {
+            self.append(write);
+        }
+    }
+
+    /// Appends frames and their bodies, and returns their encoded size.
+    #[inline]
+    fn append(&mut self, write: impl FnOnce(&mut Vec<u8>, &mut Bodies)) -> u64 {
+        let (before, mut bodies) = (self.filling.len(), Bodies::default());
+        write(&mut self.filling, &mut bodies);
+        let encoded_bytes = self.count(before);
+        if bodies.is_empty() {
+            return encoded_bytes;
+        }
+        let encoded = core::mem::take(&mut self.filling).into();
+        let body_bytes = self.parts.push_with(encoded, bodies) as u64;
+        self.queued += body_bytes;
+        encoded_bytes + body_bytes
+    }
+
+    /// Reserves space for a batch at once, since growing the buffer would copy it.
+    pub(crate) fn reserve_for(&mut self, batch: &DeliveryBatch) {
+        let copied = batch.items.iter().filter(|item| !item.is_shared());
+        let bytes: u64 = copied.map(DeliveryItem::budget_bytes).sum();
+        self.filling.reserve(usize::try_from(bytes).unwrap_or(0));
+    }
+
     /// Appends the reply to a get. It costs `budget_bytes` like a delivery, but the engine ignores
     /// the budget for gets, so it counts against the reply limit.
-    pub(crate) fn got(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn got(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>, &mut Bodies)) {
         let marked = self.marks.len();
         self.deliveries(budget_bytes, write);
         if let Some(mark) = self.marks.get_mut(marked) {
@@ -219,13 +292,16 @@ impl<L> Outflow<L> {
     }
 
     /// Appends the deliveries that `write` encodes, at a cost of `budget_bytes`.
-    pub(crate) fn deliveries(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn deliveries(
+        &mut self,
+        budget_bytes: u64,
+        write: impl FnOnce(&mut Vec<u8>, &mut Bodies),
+    ) {
         if self.is_shut {
             return self.count_drained(budget_bytes);
         }
-        let before = self.filling.len();
-        write(&mut self.filling);
-        self.count_deliveries(before, budget_bytes);
+        let wire_bytes = self.append(write);
+        self.mark(wire_bytes, budget_bytes);
     }
 
     /// The append buffer. Callers must then call `count` or `count_deliveries`.
@@ -241,12 +317,17 @@ impl<L> Outflow<L> {
     pub(crate) fn count(&mut self, before: usize) -> u64 {
         let wire_bytes = self.filling.len().saturating_sub(before) as u64;
         self.queued += wire_bytes;
+        self.has_grown |= self.filling.capacity() > DRAINED_CAPACITY_MAX;
         wire_bytes
     }
 
     /// Like `count`, for deliveries that cost `budget_bytes`.
     pub(crate) fn count_deliveries(&mut self, before: usize, budget_bytes: u64) {
         let wire_bytes = self.count(before);
+        self.mark(wire_bytes, budget_bytes);
+    }
+
+    fn mark(&mut self, wire_bytes: u64, budget_bytes: u64) {
         self.delivery_bytes += wire_bytes;
         self.marks.push_back(Mark {
             end: self.queued,
@@ -263,3 +344,6 @@ impl<L> Outflow<L> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

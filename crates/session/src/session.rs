@@ -24,6 +24,19 @@ use crate::status::{Status, Summary};
 /// How long a forced close waits for the peer's confirmation, or for requests in flight.
 pub(crate) const FORCED_CLOSE_MS: u64 = 1_000;
 
+/// What a session's memory is used for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Buffers {
+    /// The received part of incomplete messages and transactions.
+    pub partial_bytes: usize,
+    /// The announced rest of those messages.
+    pub missing_bytes: usize,
+    /// Published messages that the engine has not answered.
+    pub unanswered_bytes: usize,
+    /// Unwritten deliveries, with their shared bodies.
+    pub delivery_bytes: usize,
+}
+
 /// The state of one connection. It uses no I/O, clock or threads; the module describes how to drive
 /// it.
 pub trait Session {
@@ -81,6 +94,14 @@ pub trait Session {
     /// Memory held for partial messages and unwritten output.
     #[must_use]
     fn held_bytes(&self) -> usize;
+
+    /// The sizes that the driver needs to decide whether to read and whether to close.
+    #[must_use]
+    fn buffers(&self) -> Buffers;
+
+    /// Tells the session that the driver stops or resumes reading for lack of memory. Meanwhile
+    /// [`Session::wants_read`] is false for an open connection, and the peer's silence is no fault.
+    fn pause_reading(&mut self, now: Millis, is_paused: bool);
 
     /// Starts a graceful close: notifies the peer, stops reading requests and finishes those in
     /// flight. [`Session::is_closing`] reports completion.

@@ -126,3 +126,9 @@ pub(crate) fn token_of(request: &Request) -> Option<u32> {
         }
     }
 }
+
+/// A body that deliveries share. It is text with characters of several bytes and with escapes.
+pub(crate) fn large_body() -> Vec<u8> {
+    let line = format!("{}é\"\n\u{1}", "x".repeat(997));
+    line.repeat(1_100).into_bytes()
+}

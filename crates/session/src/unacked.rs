@@ -172,6 +172,8 @@ impl Unacked {
         }
         if self.entries.is_empty() && self.entries.capacity() > HOLES_MIN {
             self.entries = VecDeque::new();
+        } else if self.entries.capacity() / 8 > self.entries.len().max(HOLES_MIN) {
+            self.entries.shrink_to(2 * self.entries.len());
         }
     }
 

@@ -4553,7 +4553,7 @@ export interface components {
             state: components["schemas"]["ConsumerState"];
             unacknowledged_is_partial: boolean;
         };
-        ConsumerState: ("ready" | "standby" | "at_prefetch" | "at_shared_prefetch" | "not_reading" | "cancelled") | string;
+        ConsumerState: ("ready" | "standby" | "at_prefetch" | "at_shared_prefetch" | "not_reading" | "cancelled" | "at_memory_share" | "waiting_for_memory") | string;
         Context: {
             description: string;
             node: string;

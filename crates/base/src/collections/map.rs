@@ -88,6 +88,14 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         Some(gone.1)
     }
 
+    /// Frees the unused capacity. Takes time in proportion to the capacity.
+    pub fn shrink(&mut self) {
+        let of = |it: &(K, V)| self.hasher.hash_one(&it.0);
+        for element in core::mem::take(&mut self.table).into_elements() {
+            self.table.insert_unique(of(&element), element, of);
+        }
+    }
+
     /// Removes all elements.
     pub fn clear(&mut self) {
         self.table = IncrementalTable::new();

@@ -161,6 +161,11 @@ impl<T> IncrementalTable<T> {
         }
     }
 
+    /// The elements in arbitrary order.
+    pub(super) fn into_elements(self) -> impl Iterator<Item = T> {
+        self.parts.into_iter().flat_map(|part| part.table)
+    }
+
     /// Iterates in arbitrary order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.parts.iter().flat_map(|part| &part.table)

@@ -30,6 +30,11 @@ pub struct EngineConfig {
     pub queue_hot: u64,
     /// The node's `memory.limit`, from which the engine derives its budgets; 0 = no limit.
     pub memory_limit_bytes: u64,
+    /// The most that the buffers of all connections may hold, of which deliveries get about half.
+    pub connections_bytes_max: u64,
+    /// The resident memory of one unacknowledged message: its entry, its lease, its place in the
+    /// consumer's list and its delivery tag in the session, with the spare capacity of the tables.
+    pub unacked_message_bytes: u64,
     /// Messages per slice of a long operation such as a purge. A slice blocks all other requests.
     pub slice_messages: u32,
     /// Seeds hash tables and message ids.
@@ -49,6 +54,8 @@ impl Default for EngineConfig {
             throttled_hot: 1 << 20,
             queue_hot: 4 << 20,
             memory_limit_bytes: 0,
+            connections_bytes_max: u64::MAX,
+            unacked_message_bytes: 320,
             slice_messages: 1024,
             seed: [1, 2, 3, 4],
         }

@@ -16,9 +16,9 @@ pub struct QueueExplanation {
     pub counts: QueueCounts,
     /// Subscriptions that can take a message.
     pub consumers_ready: u32,
-    /// Live subscriptions at their own or a shared prefetch limit.
+    /// Live subscriptions at a prefetch limit, or at their share of unacknowledged messages.
     pub consumers_without_credit: u32,
-    /// Live subscriptions whose connection's outbound buffer is full.
+    /// Live subscriptions that wait for an outbound buffer to drain.
     pub consumers_with_full_buffer: u32,
     /// When the next delayed message is due.
     pub next_due_at: Option<Millis>,
@@ -138,6 +138,8 @@ pub struct ExplanationDetails {
     pub consumers: Vec<ConsumerInfo>,
     /// A former single active consumer still holds leases, so no other is active yet.
     pub awaits_handover: bool,
+    /// The queue holds its share of the memory for unacknowledged messages.
+    pub is_at_unacked_share: bool,
     /// The message that has been leased the longest.
     pub oldest_lease: Option<OldestLease>,
     /// The ordering groups with the most waiting messages, or the requested message's group.

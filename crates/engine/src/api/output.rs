@@ -151,6 +151,19 @@ impl DeliveryBatch {
         }
     }
 
+    /// A handle to `part` of an item's content, if the item is too large to copy.
+    ///
+    /// # Panics
+    /// If `part` is not a slice of [`Self::content`].
+    #[inline]
+    #[must_use]
+    pub fn shared(&self, item: &DeliveryItem, part: &[u8]) -> Option<Bytes> {
+        let chunk = item
+            .is_shared()
+            .then(|| self.chunks.get(item.chunk as usize))??;
+        Some(chunk.slice_ref(part))
+    }
+
     /// The fairness key of an item; empty for the unkeyed group.
     #[must_use]
     pub fn fairness_key(&self, item: &DeliveryItem) -> &str {
@@ -215,6 +228,17 @@ impl DeliveryItem {
 
     /// Fixed per-item charge to the outbound budget, approximating its wire metadata.
     pub const OVERHEAD_BYTES: u64 = 96;
+    /// From this size on, all deliveries of a content use one buffer, which no session copies.
+    pub const SHARED_BYTES_MIN: u32 = 1 << 20;
+    /// A session encodes about this much of a shared content at a time.
+    pub const PIECE_BYTES: usize = 64 << 10;
+
+    /// Whether the content has [`Self::SHARED_BYTES_MIN`] or more.
+    #[inline]
+    #[must_use]
+    pub const fn is_shared(&self) -> bool {
+        self.len >= Self::SHARED_BYTES_MIN
+    }
 
     /// Bytes charged to the connection's outbound budget.
     #[must_use]

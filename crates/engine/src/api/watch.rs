@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Content, Form, Millis, VhostId};
+use crate::{Content, DeliveryItem, Form, Millis, VhostId};
 
 /// A watch's options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,6 +40,13 @@ impl WatchedMessage {
     #[must_use]
     pub fn budget_bytes(&self) -> u64 {
         (self.content.len() + self.channel.len()) as u64 + Self::OVERHEAD_BYTES
+    }
+
+    /// See [`crate::DeliveryBatch::shared`].
+    #[must_use]
+    pub fn shared(&self, part: &[u8]) -> Option<Bytes> {
+        let is_shared = self.content.len() >= DeliveryItem::SHARED_BYTES_MIN as usize;
+        is_shared.then(|| self.content.slice_ref(part))
     }
 
     /// A view of the content.

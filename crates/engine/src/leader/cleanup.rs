@@ -77,6 +77,7 @@ impl Engine {
         self.queue_bytes = self
             .queue_bytes
             .saturating_sub(deleted.queue.memory_counted);
+        self.consumers.budgets.leases.forget(&deleted.queue);
         self.state.queues.free_index(deleted.index);
         self.deleted_queues.garbage.push(deleted);
     }

@@ -258,6 +258,7 @@ impl Engine {
             .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
         self.deliver_instant(cx);
         self.run_scripts(cx);
+        self.run_waiters(now);
         self.deliver(cx);
         self.apply_pending_policies(cx);
         self.write_pages(cx, WRITES_MAX);
@@ -276,7 +277,13 @@ impl Engine {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let kv = self.state.keyspaces.next_time();
-        let times = [self.agenda.next_timer(), self.throttles.next_time(), kv];
+        let waiters = self.consumers.budgets.waiters.next_deadline();
+        let times = [
+            self.agenda.next_timer(),
+            self.throttles.next_time(),
+            kv,
+            waiters,
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -289,6 +296,13 @@ impl Engine {
         let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
         (parts + throttles + self.routes.traffic.memory_bytes()) as u64
+    }
+
+    /// The large contents that connections are sending, each counted once. They are not part of
+    /// [`Self::memory_bytes`].
+    #[must_use]
+    pub const fn outbound_bytes(&self) -> u64 {
+        self.consumers.budgets.outbound.shared_bytes()
     }
 
     /// Reverts a delivery that was never released because its subscription is ending or its content
@@ -401,6 +415,7 @@ impl Engine {
             self.agenda.emptied.on_empty(index, queue, self.monitor.now);
         }
         self.quotas.count_bytes(queue);
+        self.consumers.budgets.leases.recount(queue);
         let memory = queue.memory_bytes();
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
@@ -463,6 +478,9 @@ impl Engine {
             assert!(armed, "{name} has a deadline without a timer");
         }
         self.inspector().assert_waiters();
+        let all = self.state.queues.iter().map(|(_, queue)| queue);
+        self.consumers
+            .assert_invariants(all.chain(self.deleted_queues.queues()));
         assert_eq!(
             needed,
             self.storage.segments.total(),

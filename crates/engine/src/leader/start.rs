@@ -50,7 +50,7 @@ impl Engine {
             state: replica.state.into_role(),
             storage: replica.storage,
             agenda: Agenda::default(),
-            consumers: Consumers::new(&replica.config.hasher()),
+            consumers: Consumers::new(&replica.config),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),

@@ -16,6 +16,7 @@ mod dead_letters;
 mod declared;
 mod deduplication;
 mod delays;
+mod delivery_budgets;
 mod durability;
 mod empty_queues;
 mod expiry;

@@ -12,6 +12,7 @@ mod disk_steps;
 mod durability;
 mod failures;
 mod keys;
+mod large_bodies;
 mod memory;
 mod recovery;
 mod returns;

@@ -273,7 +273,8 @@ options! {
     /// requests.
     limits_replies: ByteSize = "limits.replies", "4MiB", "64KiB" ..= "1GiB";
     /// Maximum buffer memory across all connections, for partial requests and unread output. Above
-    /// it, connections that use more than their share are closed.
+    /// it, connections whose requests and responses use more than their share are closed.
+    /// Deliveries slow down instead.
     limits_connections_memory: ByteSize = "limits.connections_memory", "1GiB", "1MiB" ..= "1TiB";
     /// Maximum number of queues, excluding their dead-letter queues.
     limits_queues_max: u32 = "limits.queues_max", "100000", "1" ..= "10000000";

@@ -34,15 +34,22 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
 
 /// Whether ready messages are being delivered, and if not, why.
 pub(super) fn delivery(facts: &Facts<'_>) -> Vec<Finding> {
+    let at_share = facts
+        .details()
+        .is_at_unacked_share
+        .then(|| at_unacked_share(facts));
     if facts.queue.counts.active_consumers == 0 {
         let severity = match &facts.details().dead_letter {
             Some((_, cause)) if cause.queue.is_some() => Severity::Info,
             Some(_) | None => Severity::Warning,
         };
-        return no_consumer(facts, severity).into_iter().collect();
+        return at_share
+            .into_iter()
+            .chain(no_consumer(facts, severity))
+            .collect();
     }
     if facts.queue.consumers_ready > 0 {
-        return vec![delivering(facts)];
+        return at_share.into_iter().chain([delivering(facts)]).collect();
     }
     let longest_blocked = |status: ConsumerStatus| {
         let all = facts.details().consumers.iter();
@@ -50,6 +57,8 @@ pub(super) fn delivery(facts: &Facts<'_>) -> Vec<Finding> {
         blocked.min_by_key(|it| it.oldest_unacked.map_or(Millis(u64::MAX), |it| it.since))
     };
     let findings = [
+        at_share,
+        longest_blocked(ConsumerStatus::WaitsForMemory).map(|it| waits_for_memory(facts, it)),
         longest_blocked(ConsumerStatus::AtPrefetch).map(|it| at_prefetch(facts, it)),
         longest_blocked(ConsumerStatus::AtSharedPrefetch).map(|it| at_shared_prefetch(facts, it)),
         longest_blocked(ConsumerStatus::NotReading).map(|it| not_reading(facts, it)),
@@ -142,6 +151,45 @@ fn not_reading(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
             "Check whether the client is paused or its network is slow, and set a prefetch limit.",
         )
         .ends("Delivery resumes when the client reads the earlier deliveries.")
+}
+
+/// Also applies to a queue without subscriptions, whose clients get or pop messages.
+fn at_unacked_share(facts: &Facts<'_>) -> Finding {
+    let held = counted(facts.queue.counts.in_flight, "unacknowledged message");
+    let mut cause = format!(
+        "The queue has {held}, which is its share of memory.limit. Only consumers that hold few \
+         messages may receive more."
+    );
+    let all = facts.details().consumers.iter();
+    let most = all.filter(|it| it.unacked > 0).max_by_key(|it| it.unacked);
+    if let Some(most) = most {
+        let least = if most.is_partial { "at least " } else { "" };
+        let (name, count) = (identity(facts, most), grouped(most.unacked.into()));
+        cause.push_str(&format!(" Consumer {name} holds {least}{count} of them."));
+    }
+    let draft = Draft::new("unacked_memory", Severity::Warning, cause);
+    let draft = match most {
+        Some(most) => draft.object(ObjectKind::Consumer, &most.tag),
+        None => draft.object(ObjectKind::Queue, &facts.queue.name),
+    };
+    let timeout = most.map(|it| ack_timeout(facts, it)).unwrap_or_default();
+    draft
+        .advice("Check that the consumers acknowledge their messages, and set a prefetch limit.")
+        .ends_at(
+            most.and_then(ack_deadline)
+                .or(facts.queue.next_lease_end_at),
+        )
+        .ends(format!(
+            "Delivery resumes when messages are settled or their leases end.{timeout}"
+        ))
+}
+
+fn waits_for_memory(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
+    let state = "waits for memory for the next message, because clients have not yet read other \
+                 large deliveries";
+    blocked(facts, "outbound_memory", consumer, state)
+        .advice("Look for consumers in the state not_reading, or raise memory.limit.")
+        .ends("Delivery resumes when those clients read their deliveries or are disconnected.")
 }
 
 /// The start of a finding about a consumer that can take no message.

@@ -17,7 +17,7 @@ use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Buf;
 use tanda_engine::{Event, Millis, Request};
-use tanda_session::{Session, earlier};
+use tanda_session::{Buffers, Session, earlier};
 use tokio::{
     sync::watch,
     task::block_in_place,
@@ -26,6 +26,7 @@ use tokio::{
 
 use self::waiting::Woken;
 use super::{
+    admission::Reservation,
     blocking::{LONG_INPUT_BYTES, is_long},
     input::Input,
     login::{self, LoginCheck},
@@ -74,6 +75,7 @@ pub(super) struct Connection<P: Protocol> {
     /// The peer's identity, once it has logged in.
     admitted: Option<Authenticated>,
     share: Share,
+    reservation: Reservation,
     woke_at: Instant,
     /// `woke_at` on the broker's clock.
     now: Millis,
@@ -132,6 +134,8 @@ impl<P: Protocol> Connection<P> {
         let transport = stream.transport(P::NAME);
         let presence = Presence::new(&service.registry, conn, transport, &mailbox, now);
         let share = Share::new(Arc::clone(&service.memory));
+        let admission = Arc::clone(&service.memory.admission);
+        let reservation = Reservation::new(admission, Arc::clone(&mailbox));
         Self {
             service,
             registration,
@@ -151,6 +155,7 @@ impl<P: Protocol> Connection<P> {
             login: LoginCheck::default(),
             admitted: None,
             share,
+            reservation,
             woke_at: Instant::now(),
             now,
             read_at: Instant::now(),
@@ -437,9 +442,14 @@ impl<P: Protocol> Connection<P> {
 
     /// Records the connection's memory use, and closes the connection if it exceeds its share.
     fn enforce_memory_limit(&mut self) -> io::Result<()> {
-        let read = self.input.len() + self.stream.unfinished_bytes();
-        let held = read + self.session.held_bytes();
-        if self.share.note(held) {
+        let buffers = self.session.buffers();
+        self.reserve_input(buffers)?;
+        let mut held = self.input.len() + self.stream.unfinished_bytes();
+        held += self.session.held_bytes();
+        if self.reservation.is_held() {
+            held += buffers.unanswered_bytes;
+        }
+        if self.share.note(held, buffers.delivery_bytes) {
             return Ok(());
         }
         self.share.warn_closed();
@@ -450,6 +460,36 @@ impl<P: Protocol> Connection<P> {
         self.input.bytes().clear();
         self.input.release_if_empty();
         self.settle()
+    }
+
+    /// Pauses reading until there is memory for the partly received requests.
+    fn reserve_input(&mut self, mut buffers: Buffers) -> io::Result<()> {
+        // A peer that has not logged in must not take a turn from those that have.
+        if self.handshake_done.is_none() {
+            return Ok(());
+        }
+        if !self.input.is_empty() {
+            let frame = self.session.announced_bytes(self.input.bytes());
+            let frame = frame.unwrap_or_default();
+            buffers.partial_bytes += frame.min(self.input.len());
+            let missing = frame.saturating_sub(self.input.len());
+            buffers.missing_bytes = buffers.missing_bytes.max(missing);
+        }
+        buffers.partial_bytes += self.stream.unfinished_bytes();
+        let was_paused = self.reservation.is_paused();
+        self.reservation.update(self.woke_at, &buffers);
+        if self.reservation.is_paused() != was_paused {
+            self.session.pause_reading(self.now, !was_paused);
+            // The broker stalled the frame, not the peer, so restart the frame timeout.
+            self.read_at = self.woke_at;
+        }
+        let since = self.reservation.obstructs_since();
+        let is_late = since.is_some_and(|at| at + self.service.frame_timeout <= self.woke_at);
+        if is_late && self.session.wants_read() && !self.session.is_blocked() {
+            tracing::warn!("closed a connection whose unfinished request keeps others waiting");
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        Ok(())
     }
 
     fn frame_deadline(&self) -> Option<Instant> {
@@ -479,6 +519,7 @@ impl<P: Protocol> Connection<P> {
             earlier(session, self.probe_at),
             earlier(self.frame_deadline(), self.write_deadline()),
         );
+        let next = earlier(next, self.reservation.deadline(self.woke_at));
         let next = next.unwrap_or_else(|| self.woke_at + Duration::from_hours(1));
         if timer.is_elapsed() || next < timer.deadline() {
             timer.reset(next);

@@ -2,7 +2,7 @@
 //!
 //! It counts what peers can make the broker buffer: undecoded input, partial requests, and
 //! unwritten responses and deliveries. Each connection also has its own limits; this one matters
-//! when there are thousands.
+//! when there are thousands. The engine bounds the deliveries, so they never close a connection.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -11,6 +11,7 @@ use std::sync::{
 
 use tokio::time::Instant;
 
+use super::admission::Admission;
 use crate::connection_limit::RejectionCounter;
 
 /// A connection that holds less is never closed to free memory.
@@ -19,7 +20,9 @@ const SMALL_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct ConnectionMemory {
     bytes_max: usize,
-    held: AtomicUsize,
+    /// Shared with the shard, which counts it toward `memory.limit`.
+    held: Arc<AtomicUsize>,
+    pub(super) admission: Arc<Admission>,
     /// Connections that hold more than [`SMALL_BYTES`].
     large: AtomicUsize,
     ended: Mutex<RejectionCounter>,
@@ -33,10 +36,11 @@ pub(super) struct Share {
 }
 
 impl ConnectionMemory {
-    pub(crate) fn new(bytes_max: usize) -> Arc<Self> {
+    pub(crate) fn new(bytes_max: usize, limit_bytes: usize, held: Arc<AtomicUsize>) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
-            held: AtomicUsize::new(0),
+            held,
+            admission: Admission::new(limit_bytes),
             large: AtomicUsize::new(0),
             ended: Mutex::default(),
         })
@@ -57,8 +61,8 @@ impl Share {
     }
 
     /// Records the connection's current usage. Returns false if the total is over the limit and
-    /// this connection is above its share.
-    pub(super) fn note(&mut self, held: usize) -> bool {
+    /// this connection is above its share even without its deliveries.
+    pub(super) fn note(&mut self, held: usize, delivery_bytes: usize) -> bool {
         let before = std::mem::replace(&mut self.held, held);
         let memory = &*self.memory;
         if held > before {
@@ -71,7 +75,8 @@ impl Share {
             (true, false) => memory.large.fetch_sub(1, Ordering::Relaxed),
             (true, true) | (false, false) => 0,
         };
-        memory.held.load(Ordering::Relaxed) <= memory.bytes_max || held <= memory.share_bytes()
+        memory.held.load(Ordering::Relaxed) <= memory.bytes_max
+            || held.saturating_sub(delivery_bytes) <= memory.share_bytes()
     }
 
     /// Logs a rate-limited warning that connections are being closed.
@@ -93,7 +98,7 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.note(0);
+        self.note(0, 0);
     }
 }
 
@@ -105,16 +110,17 @@ mod tests {
 
     #[test]
     fn only_connections_above_their_share_are_closed() {
-        let memory = ConnectionMemory::new(10 * MIB);
+        let memory = ConnectionMemory::new(10 * MIB, 0, Arc::default());
         let mut shares: Vec<Share> = (0..3).map(|_| Share::new(Arc::clone(&memory))).collect();
-        assert!(shares[0].note(9 * MIB));
-        assert!(shares[1].note(MIB));
+        assert!(shares[0].note(9 * MIB, 0));
+        assert!(shares[1].note(MIB, 0));
         // Over the limit, but this connection is below its share, and small ones are always kept.
-        assert!(shares[1].note(2 * MIB));
-        assert!(shares[2].note(SMALL_BYTES));
-        assert!(!shares[0].note(9 * MIB));
-        assert!(shares[0].note(0));
-        assert!(shares[1].note(9 * MIB));
+        assert!(shares[1].note(2 * MIB, 0));
+        assert!(shares[2].note(SMALL_BYTES, 0));
+        assert!(!shares[0].note(9 * MIB, 0));
+        assert!(shares[0].note(9 * MIB, 8 * MIB), "mostly deliveries");
+        assert!(shares[0].note(0, 0));
+        assert!(shares[1].note(9 * MIB, 0));
         shares.clear();
         assert_eq!(memory.held.load(Ordering::Relaxed), 0);
         assert_eq!(memory.large.load(Ordering::Relaxed), 0);
@@ -122,11 +128,11 @@ mod tests {
 
     #[test]
     fn many_that_fill_it_together_are_all_above_their_share() {
-        let memory = ConnectionMemory::new(10 * MIB);
+        let memory = ConnectionMemory::new(10 * MIB, 0, Arc::default());
         let mut shares: Vec<Share> = (0..20).map(|_| Share::new(Arc::clone(&memory))).collect();
         let kept = shares
             .iter_mut()
-            .filter_map(|share| share.note(MIB).then_some(()));
+            .filter_map(|share| share.note(MIB, 0).then_some(()));
         // From the eleventh on, each holds 1 MiB, which is more than half of 10 MiB / 11.
         assert_eq!(kept.count(), 10);
     }

@@ -1,6 +1,7 @@
 //! The messaging protocols' connections: one task per connection, with the same code for every
 //! protocol.
 
+mod admission;
 mod amaquet;
 mod amqp;
 mod blocking;

@@ -12,11 +12,11 @@ use super::active::Active;
 use super::outbound::Asked;
 use super::subs::Subs;
 use super::{AmaquetSession, State, Vhost};
-use crate::Session;
 use crate::audit::AuditEvent;
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
+use crate::{Buffers, Session};
 
 impl Session for AmaquetSession {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
@@ -96,6 +96,10 @@ impl Session for AmaquetSession {
     }
 
     fn wants_read(&self) -> bool {
+        self.wants_input() && !(self.lacks_memory && matches!(self.state, State::Open))
+    }
+
+    fn wants_input(&self) -> bool {
         match self.state {
             State::Open => self.link.has_capacity(),
             State::Closing(_) => true,
@@ -116,6 +120,20 @@ impl Session for AmaquetSession {
 
     fn held_bytes(&self) -> usize {
         self.link.outbound.held_bytes() + self.link.deferred_bytes
+    }
+
+    /// A request is one frame, and `amaquet.limits.payload_reservation` bounds those in flight.
+    fn buffers(&self) -> Buffers {
+        Buffers {
+            delivery_bytes: self.link.outbound.delivery_bytes(),
+            ..Buffers::default()
+        }
+    }
+
+    fn pause_reading(&mut self, now: Millis, is_paused: bool) {
+        self.set_now(now);
+        self.lacks_memory = is_paused;
+        self.update_frame_timer();
     }
 
     fn assert_invariants(&self) {

@@ -8,6 +8,7 @@ use tanda_wire::amaquet::{FrameError, Header, Sender, Split, split_frame};
 use super::claims::{Declarer, Reserved};
 use super::outbound::Asked;
 use super::{AmaquetSession, State};
+use crate::Session;
 use crate::login::Authentication;
 
 /// Each this many bytes received extend a frame's deadline by one second.
@@ -114,7 +115,7 @@ impl AmaquetSession {
 
     /// Runs the partial frame's timer only while the socket is being read.
     pub(super) fn update_frame_timer(&mut self) {
-        let reads = matches!(self.state, State::Open) && self.link.has_capacity();
+        let reads = matches!(self.state, State::Open) && self.wants_read();
         let now = self.link.now;
         if let Some(partial) = &mut self.partial {
             partial.since = match partial.since {

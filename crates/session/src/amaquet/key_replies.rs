@@ -47,7 +47,7 @@ impl Link {
             return self.reply_stopped(entry);
         }
         let mut written = Ok(());
-        self.outbound.deliveries(0, |out| {
+        self.outbound.deliveries(0, |out, _| {
             written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
                 write_answer(out, spec, &answer);
             });

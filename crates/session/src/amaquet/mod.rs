@@ -59,6 +59,7 @@ mod on_pubsub;
 mod on_queue;
 mod on_server;
 mod outbound;
+mod payloads;
 mod popped;
 mod queue_replies;
 mod queue_settings;
@@ -95,6 +96,8 @@ pub struct AmaquetSession {
     link: Link,
     state: State,
     partial: Option<Partial>,
+    /// See [`crate::Session::pause_reading`].
+    lacks_memory: bool,
     /// The error of a forced close. Clients stop reading at it, so it follows all replies.
     last_frame: Option<Failure>,
 }
@@ -142,6 +145,7 @@ impl AmaquetSession {
             link,
             state: State::Open,
             partial: None,
+            lacks_memory: false,
             last_frame: None,
         }
     }

@@ -5,18 +5,20 @@
 
 use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, Got, SettleItem};
 use tanda_wire::amaquet::ErrorCode;
-use tanda_wire::amaquet::envelope::{Failure, write_result};
-use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
+use tanda_wire::amaquet::envelope::Failure;
+use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};
 use tanda_wire::amaquet::json::Writer;
 
 use super::active::{Entry, Stop};
 use super::command::Admitted;
 use super::link::Link;
 use super::outbound::{Asked, too_large};
+use super::payloads::{write_frame, write_payload};
 use super::queue_replies::no_queue;
 use super::undelivered::{Lot, is_peek};
 use crate::convert::Oversized;
 use crate::convert::to_amaquet::{headers, payload};
+use crate::outflow::Bodies;
 use crate::own_settlements::OwnSettlements;
 
 /// Upper bound of a reply's size without its messages.
@@ -41,7 +43,9 @@ impl Link {
             }
             Ok(Some(batch)) => return self.reply_leased(asked, &batch),
             Ok(None) if entry.stopped.is_some() => self.reply_stopped(entry),
-            Ok(None) => self.outbound.result(asked, |out| write_messages(out, &[])),
+            Ok(None) => self.outbound.result(asked, |out| {
+                write_messages(out, &mut Bodies::default(), &[])
+            }),
             Err(error) => self.reply_no_queue(asked, queue, error),
         }
         Ok(())
@@ -59,32 +63,20 @@ impl Link {
     }
 
     fn reply_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Oversized> {
-        let mut taken = Vec::new();
-        let mut written = Ok(());
-        self.outbound.deliveries(batch.budget_bytes(), |out| {
-            let all: Vec<_> = batch.items.iter().map(|item| (batch, item)).collect();
-            written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_messages(out, &all);
+        let mut written = Ok(Vec::new());
+        self.outbound
+            .deliveries(batch.budget_bytes(), |out, bodies| {
+                written = write_fitting(out, bodies, asked, batch);
             });
-            taken = all;
-            if written.is_err() {
-                taken = fitting(&taken);
-                if !taken.is_empty() {
-                    written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
-                        write_messages(out, &taken);
-                    });
-                }
-            }
-        });
         self.report_drained();
-        if written.is_err() {
+        let Ok(taken) = written else {
             let mut own = OwnSettlements::default();
             for item in &batch.items {
                 own.oversized(batch, item, FrameLimit::Amaquet);
             }
             self.settle_own(own.items);
             return Err(Oversized);
-        }
+        };
         self.keep_lots(batch, &taken);
         Ok(())
     }
@@ -106,20 +98,11 @@ impl Link {
             Ok(got) => got.batch.unwrap_or_default(),
             Err(error) => return self.reply_no_queue(asked, queue, error),
         };
-        let all: Vec<_> = batch.items.iter().map(|item| (&batch, item)).collect();
-        let mut written = Ok(());
-        self.outbound.raw(|out| {
-            written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_messages(out, &all);
-            });
-        });
+        let mut written = Ok(Vec::new());
+        self.outbound
+            .raw_with(|out, bodies| written = write_fitting(out, bodies, asked, &batch));
         if let Err(error) = written {
-            let fitting = fitting(&all);
-            if fitting.is_empty() {
-                return self.outbound.failure(asked, &too_large(error));
-            }
-            self.outbound
-                .result(asked, |out| write_messages(out, &fitting));
+            self.outbound.failure(asked, &too_large(error));
         }
     }
 
@@ -132,6 +115,32 @@ impl Link {
     }
 }
 
+/// Writes a reply with the messages that fit in it, and returns them.
+fn write_fitting<'a>(
+    out: &mut Vec<u8>,
+    bodies: &mut Bodies,
+    asked: Asked,
+    batch: &'a DeliveryBatch,
+) -> Result<Vec<(&'a DeliveryBatch, &'a DeliveryItem)>, PayloadTooLarge> {
+    let mut write = |messages: &[(&DeliveryBatch, &DeliveryItem)]| {
+        write_frame(out, bodies, asked.header(), |out, bodies| {
+            out.object(|out| {
+                out.key("ok").bool(true);
+                write_messages(out.key("result"), bodies, messages);
+            });
+        })
+    };
+    let all: Vec<_> = batch.items.iter().map(|item| (batch, item)).collect();
+    let Err(error) = write(&all) else {
+        return Ok(all);
+    };
+    let fitting = fitting(&all);
+    if fitting.is_empty() {
+        return Err(error);
+    }
+    write(&fitting).map(|()| fitting)
+}
+
 /// The messages that fit in one reply, skipping those that are too large.
 fn fitting<'a>(
     all: &[(&'a DeliveryBatch, &'a DeliveryItem)],
@@ -141,8 +150,9 @@ fn fitting<'a>(
     let mut fitting = Vec::new();
     for &(batch, item) in all {
         scratch.clear();
-        write_message(&mut Writer::new(&mut scratch), batch, item);
-        let bytes = scratch.len().saturating_add(1);
+        let mut bodies = Bodies::default();
+        write_message(&mut Writer::new(&mut scratch), &mut bodies, batch, item);
+        let bytes = scratch.len() + bodies.wire_bytes_after(0) + 1;
         if bytes <= remaining {
             remaining -= bytes;
             fitting.push((batch, item));
@@ -151,22 +161,33 @@ fn fitting<'a>(
     fitting
 }
 
-fn write_messages(out: &mut Writer<'_>, messages: &[(&DeliveryBatch, &DeliveryItem)]) {
+fn write_messages(
+    out: &mut Writer<'_>,
+    bodies: &mut Bodies,
+    messages: &[(&DeliveryBatch, &DeliveryItem)],
+) {
     out.object(|out| {
         out.key("messages").array(|out| {
             for (batch, item) in messages {
-                write_message(out, batch, item);
+                write_message(out, bodies, batch, item);
             }
         });
     });
 }
 
-fn write_message(out: &mut Writer<'_>, batch: &DeliveryBatch, item: &DeliveryItem) {
+fn write_message(
+    out: &mut Writer<'_>,
+    bodies: &mut Bodies,
+    batch: &DeliveryBatch,
+    item: &DeliveryItem,
+) {
     let content = batch.content(item);
     let payload = payload(item.form, content);
     out.object(|out| {
         out.key("id").str(&item.id.to_string());
-        payload.write(out.key("payload"));
+        write_payload(out.key("payload"), bodies, &payload, |it| {
+            batch.shared(item, it)
+        });
         out.key("headers").object(|out| {
             for (name, value) in headers(item.form, content, &payload) {
                 out.key(&name).str(&value);

@@ -10,15 +10,16 @@ use tanda_engine::{
 };
 use tanda_wire::amaquet::command::{NAME_BYTES_MAX, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
-use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, write_frame};
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 
 use super::fields::{Fields, mistyped, out_of_limits};
 use super::link::{Link, VHOST_TOKEN};
 use super::outbound::Asked;
+use super::payloads::{write_frame, write_payload};
 use super::time::TimeText;
 use crate::convert::to_amaquet::payload;
+use crate::outflow::Bodies;
 use crate::pending::consumer_token;
 
 /// Default maximum of in-flight events per subscription.
@@ -237,12 +238,13 @@ impl Link {
         let (key, lost) = (&sub.name.0, sub.lost);
         let published_at = self.subs.time.of(message.published_at);
         let mut written = Ok(());
-        self.outbound.deliveries(message.budget_bytes(), |out| {
-            let header = Header::event(sub.request_id);
-            written = write_frame(out, header, PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_event(&mut Writer::new(out), key, published_at, message, lost);
+        self.outbound
+            .deliveries(message.budget_bytes(), |out, bodies| {
+                let header = Header::event(sub.request_id);
+                written = write_frame(out, bodies, header, |out, bodies| {
+                    write_event(out, bodies, key, published_at, message, lost);
+                });
             });
-        });
         match written {
             Ok(()) => sub.lost = 0,
             Err(_) => sub.lost += message.dropped + 1,
@@ -380,6 +382,7 @@ fn check_pattern(pattern: &str) -> Result<(), Failure> {
 
 fn write_event(
     out: &mut Writer<'_>,
+    bodies: &mut Bodies,
     key: &str,
     published_at: &str,
     message: &WatchedMessage,
@@ -388,7 +391,10 @@ fn write_event(
     out.object(|out| {
         out.key("key").str(key);
         out.key("channel").str(&message.channel);
-        payload(message.form, &message.content).write(out.key("payload"));
+        let payload = payload(message.form, &message.content);
+        write_payload(out.key("payload"), bodies, &payload, |it| {
+            message.shared(it)
+        });
         out.key("published_at").str(published_at);
         out.key("dropped").u64(message.dropped.saturating_add(lost));
     });

@@ -3,12 +3,14 @@
 //! Frames are written directly from the engine's buffers to the output. Messages from other
 //! protocols are converted first.
 
+use bytes::Bytes;
 use tanda_engine::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 
 use crate::convert::{self, Message, Oversized};
 use crate::envelope::Envelope;
+use crate::outflow::{Bodies, Body, Encoding};
 
 /// Fixed size of a message's frames, excluding names, properties and body.
 const FIXED_BYTES: usize = 64;
@@ -27,10 +29,35 @@ pub(super) struct Address<'a> {
     pub(super) end: &'a [u8],
 }
 
+impl Address<'_> {
+    /// The largest payload of a body frame.
+    fn part_max(&self) -> usize {
+        (self.frame_max as usize).saturating_sub(OVERHEAD).max(1)
+    }
+}
+
+/// Appends a delivery. `shared` is its body, if that is too large to copy.
+#[inline]
+pub(super) fn write_delivery(
+    out: &mut Vec<u8>,
+    bodies: &mut Bodies,
+    address: &Address<'_>,
+    message: &Message<'_>,
+    shared: Option<Bytes>,
+) {
+    let Some(body) = shared else {
+        return write(out, address, message);
+    };
+    write_head(out, address, message);
+    let (channel, part_max) = (address.channel, address.part_max());
+    let encoding = Encoding::AmqpFrames { channel, part_max };
+    bodies.insert(out.len(), Body::new(body, encoding));
+}
+
 /// Appends method, header and bodies.
 #[inline]
 pub(super) fn write(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<'_>) {
-    let part_max = (address.frame_max as usize).saturating_sub(OVERHEAD).max(1);
+    let part_max = address.part_max();
     let parts = message.body.len().div_ceil(part_max);
     let variable = address.start.len()
         + message.names.len()
@@ -39,6 +66,19 @@ pub(super) fn write(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<
         + message.body.len()
         + parts * OVERHEAD;
     out.reserve(FIXED_BYTES + variable);
+    write_head(out, address, message);
+    let [c0, c1] = address.channel.to_be_bytes();
+    for part in message.body.chunks(part_max) {
+        let [s0, s1, s2, s3] = size(part.len());
+        out.extend_from_slice(&[3, c0, c1, s0, s1, s2, s3]);
+        out.extend_from_slice(part);
+        out.push(FRAME_END);
+    }
+}
+
+/// Appends the method and header frames.
+#[inline]
+fn write_head(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<'_>) {
     let [c0, c1] = address.channel.to_be_bytes();
     let method = address.start.len() + message.names.len() + address.end.len();
     let [s0, s1, s2, s3] = size(method);
@@ -53,12 +93,6 @@ pub(super) fn write(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<
     ]);
     out.extend_from_slice(message.properties);
     out.push(FRAME_END);
-    for part in message.body.chunks(part_max) {
-        let [s0, s1, s2, s3] = size(part.len());
-        out.extend_from_slice(&[3, c0, c1, s0, s1, s2, s3]);
-        out.extend_from_slice(part);
-        out.push(FRAME_END);
-    }
 }
 
 #[inline]

@@ -209,36 +209,40 @@ impl Open {
         };
         let (frame_max, limit) = (link.frame_max, link.frame_limit());
         let mut own = OwnSettlements::default();
-        link.outbound.deliveries(batch.budget_bytes(), |out| {
-            let mut scratch = Scratch::default();
-            for item in &batch.items {
-                let Ok(message) = deliver::message(batch, item, frame_max, no_ack, &mut scratch)
-                else {
-                    own.oversized(batch, item, limit);
-                    continue;
-                };
-                channel.last_tag += 1;
-                let tag = channel.last_tag;
-                if no_ack {
-                    own.sent(batch, item);
-                } else {
-                    let held = HeldMessage {
-                        id: item.id,
-                        queue: batch.queue_id,
-                        consumer: token,
-                        holder: batch.holder(),
+        link.outbound.reserve_for(batch);
+        link.outbound
+            .deliveries(batch.budget_bytes(), |out, bodies| {
+                let mut scratch = Scratch::default();
+                for item in &batch.items {
+                    let Ok(message) =
+                        deliver::message(batch, item, frame_max, no_ack, &mut scratch)
+                    else {
+                        own.oversized(batch, item, limit);
+                        continue;
                     };
-                    channel.unacked.push(tag, held);
+                    channel.last_tag += 1;
+                    let tag = channel.last_tag;
+                    if no_ack {
+                        own.sent(batch, item);
+                    } else {
+                        let held = HeldMessage {
+                            id: item.id,
+                            queue: batch.queue_id,
+                            consumer: token,
+                            holder: batch.holder(),
+                        };
+                        channel.unacked.push(tag, held);
+                    }
+                    let address = Address {
+                        channel: number,
+                        frame_max,
+                        start: start.with(tag, item.deliveries > 1),
+                        end: &[],
+                    };
+                    let shared = batch.shared(item, message.body);
+                    deliver::write_delivery(out, bodies, &address, &message, shared);
                 }
-                let address = Address {
-                    channel: number,
-                    frame_max,
-                    start: start.with(tag, item.deliveries > 1),
-                    end: &[],
-                };
-                deliver::write(out, &address, &message);
-            }
-        });
+            });
         // A no-ack consumer has no credit to refund.
         let limited = (!no_ack).then_some(token);
         self.settle_own(link, number, limited, own);
@@ -325,8 +329,9 @@ impl Open {
             start: &start,
             end: &remaining.to_be_bytes(),
         };
-        link.outbound.got(batch.budget_bytes(), |out| {
-            deliver::write(out, &address, &message)
+        link.outbound.got(batch.budget_bytes(), |out, bodies| {
+            let shared = batch.shared(item, message.body);
+            deliver::write_delivery(out, bodies, &address, &message, shared);
         });
         self.settle_own(link, number, None, own);
         Ok(())

@@ -9,7 +9,7 @@ use tanda_wire::amqp::frame::{
 };
 use tanda_wire::amqp::{Arguments, Frame, FrameType, ReplyCode, Split, connection, split_frame};
 
-use super::channel::Channel;
+use super::channel::{Channel, Mode, Phase};
 use super::fault::Fault;
 use super::handshake::Handshake;
 use super::link::Link;
@@ -17,6 +17,7 @@ use super::open::Open;
 use super::outbound::Outbound;
 use super::pending::Waiting;
 use super::{Amqp, AmqpConfig, input};
+use crate::Buffers;
 use crate::lifecycle::{OpenState, Protocol, Stop, Turn};
 use crate::login::{Identity, LoginError};
 use crate::status::{Status, Summary};
@@ -196,6 +197,20 @@ impl OpenState<Amqp> for Open {
     fn held_bytes(&self) -> usize {
         let channels = self.channels.iter().map(Channel::held_bytes);
         self.batch.data.len() + channels.sum::<usize>()
+    }
+
+    fn incomplete(&self) -> Buffers {
+        let mut buffers = Buffers::default();
+        for channel in self.channels.iter() {
+            buffers.partial_bytes += channel.partial.own.len();
+            if let Phase::Body(missing) = channel.partial.phase {
+                buffers.missing_bytes += usize::try_from(missing).unwrap_or(0);
+            }
+            if let Mode::Tx(tx) = &channel.mode {
+                buffers.partial_bytes += tx.batch.data.len();
+            }
+        }
+        buffers
     }
 
     fn assert_invariants(&self) {

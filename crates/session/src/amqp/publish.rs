@@ -24,6 +24,8 @@ pub(super) const BATCH_ITEMS_MAX: usize = 8 << 10;
 const COPY_BYTES_MAX: usize = 64 << 10;
 /// Most memory to preallocate for an announced body.
 const PREALLOCATE_BYTES_MAX: u64 = 1 << 20;
+/// Beyond that, at most this multiple of the received bytes is allocated.
+const GROWTH_FACTOR: usize = 16;
 
 /// Checks topic permissions for the `CC` and `BCC` routing keys.
 #[inline]
@@ -162,6 +164,7 @@ impl Open {
         match partial.tail_at {
             Some(_) => self.batch.data.extend_from_slice(part),
             None => {
+                reserve_body(&mut partial.own, part.len(), missing);
                 partial.own.extend_from_slice(part);
                 self.partial_bytes += part.len();
                 if self.partial_bytes > link.config.partial_bytes_max {
@@ -278,7 +281,10 @@ impl Open {
         number: u16,
         envelope_at: usize,
     ) -> Result<(), Fault> {
-        let envelope = self.batch.data.split_off(envelope_at);
+        let envelope = match envelope_at {
+            0 => core::mem::take(&mut self.batch.data),
+            at => self.batch.data.split_off(at),
+        };
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
         };
@@ -291,7 +297,6 @@ impl Open {
             ));
         }
         let at = tx.batch.data.len();
-        tx.batch.data.extend_from_slice(&envelope);
         let exchange = envelope
             .split_first()
             .and_then(|(len, rest)| rest.get(..usize::from(*len)))
@@ -299,6 +304,10 @@ impl Open {
         let must_find = !exchange.is_empty() && tx.found.as_deref() != Some(exchange);
         let exchange = exchange.to_vec();
         let mut tx_batch = core::mem::take(&mut tx.batch);
+        match at {
+            0 => tx_batch.data = envelope,
+            _ => tx_batch.data.extend_from_slice(&envelope),
+        }
         finish(channel, &mut tx_batch, at, None);
         if let Mode::Tx(tx) = &mut channel.mode {
             tx.batch = tx_batch;
@@ -326,6 +335,17 @@ pub(super) const NO_BODY: &str = "expected content body, got non content body fr
 
 pub(super) fn unexpected(text: &str) -> Fault {
     Fault::new(ReplyCode::UnexpectedFrame, text)
+}
+
+/// Reserves the whole message once enough of it has arrived to trust its size. Doubling to the end
+/// would hold a large body twice.
+fn reserve_body(data: &mut Vec<u8>, part_bytes: usize, missing: u64) {
+    /// For the keys that may follow the envelope.
+    const SPARE_BYTES: usize = 1024;
+    let missing = usize::try_from(missing).unwrap_or(usize::MAX);
+    if data.capacity() - data.len() < part_bytes && missing / GROWTH_FACTOR <= data.len() {
+        data.reserve_exact(part_bytes + missing + SPARE_BYTES);
+    }
 }
 
 fn check_size(link: &Link, body_size: u64) -> Result<(), Fault> {

@@ -10,11 +10,11 @@ use tanda_wire::fila::frame::LENGTH_BYTES;
 use super::keepalive::Due;
 use super::slots::Slots;
 use super::{FilaSession, LONE_LENGTH_MS, State, events};
-use crate::Session;
 use crate::audit::AuditEvent;
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
+use crate::{Buffers, Session};
 
 impl Session for FilaSession {
     /// Consumes complete frames from `input` while the limits allow, and leaves the rest.
@@ -155,6 +155,10 @@ impl Session for FilaSession {
     /// Whether to read the socket. False under backpressure from the engine or the peer. A closing
     /// session reads and discards.
     fn wants_read(&self) -> bool {
+        self.wants_input() && !(self.lacks_memory && self.is_receiving())
+    }
+
+    fn wants_input(&self) -> bool {
         match self.state {
             State::AwaitHandshake(_) | State::Open(_) => self.link.has_capacity(),
             State::Closing(_) => true,
@@ -179,6 +183,21 @@ impl Session for FilaSession {
             State::AwaitHandshake(_) | State::Closing(_) | State::Gone => 0,
         };
         unfinished + self.link.outbound.held_bytes()
+    }
+
+    fn buffers(&self) -> Buffers {
+        Buffers {
+            partial_bytes: self.held_bytes() - self.link.outbound.held_bytes(),
+            missing_bytes: 0,
+            unanswered_bytes: self.link.slots.published_bytes(),
+            delivery_bytes: self.link.outbound.delivery_bytes(),
+        }
+    }
+
+    fn pause_reading(&mut self, now: Millis, is_paused: bool) {
+        self.set_now(now);
+        self.lacks_memory = is_paused;
+        self.after_input();
     }
 
     fn assert_invariants(&self) {

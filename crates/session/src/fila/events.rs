@@ -1,8 +1,8 @@
 //! Converts engine events to frames.
 
 use tanda_engine::{
-    DeliveryBatch, Event, Form, Limit, MessageId, PublishError, PublishResult, QueueEvent,
-    SettleResult, SubscribeError, SubscriptionEnd,
+    Content, DeliveryBatch, DeliveryItem as Item, Event, Form, Limit, MessageId, PublishError,
+    PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
@@ -206,14 +206,40 @@ fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
         link.outbound.count_drained(batch.budget_bytes());
         return link.requeue_lot(&Lot::of(batch, &batch.items));
     };
+    link.outbound.reserve_for(batch);
+    let are_copied = |a: &Item, b: &Item| !a.is_shared() && !b.is_shared();
+    for items in batch.items.chunk_by(are_copied) {
+        match items {
+            [item] if item.is_shared() => shared_delivery(link, request_id, batch, item),
+            _ => copied_deliveries(link, request_id, batch, items),
+        }
+    }
+}
+
+fn shared_delivery(link: &mut Link, request_id: u32, batch: &DeliveryBatch, item: &Item) {
+    let (converted, rest) = Content::new(item.form, batch.content(item)).fila_parts();
+    let start = DeliveryItem {
+        content: &converted,
+        ..wire_item(batch, item, EMPTY_CONTENT)
+    };
+    let shared = batch.shared(item, rest).unwrap_or_default();
+    link.outbound
+        .shared_delivery(request_id, &start, shared, item.budget_bytes());
+    if link.authority.caller.key().is_some() {
+        link.outbound
+            .note_lot(Lot::of(batch, core::slice::from_ref(item)));
+    }
+}
+
+fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, all: &[Item]) {
     let may_lose_key = link.authority.caller.key().is_some();
     let body_bytes_max = DELIVERY_BYTES_MAX.min(link.outbound.frame_bytes_max() - HEADER_BYTES);
-    let mut rest = batch.items.as_slice();
-    let is_foreign = batch.items.iter().any(|item| item.form != Form::Fila);
-    let converted = batch.items.iter().filter(|_| is_foreign);
+    let mut rest = all;
+    let is_foreign = all.iter().any(|item| item.form != Form::Fila);
+    let converted = all.iter().filter(|_| is_foreign);
     let converted: Vec<_> = converted.map(|item| to_fila(batch, item)).collect();
     while !rest.is_empty() {
-        let done = batch.items.len() - rest.len();
+        let done = all.len() - rest.len();
         let items = rest.iter().enumerate().map(|(at, item)| {
             let content = match converted.get(done + at) {
                 Some(content) => content,
@@ -230,11 +256,7 @@ fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
 }
 
 #[inline]
-fn wire_item<'a>(
-    batch: &'a DeliveryBatch,
-    item: &tanda_engine::DeliveryItem,
-    content: &'a [u8],
-) -> DeliveryItem<'a> {
+fn wire_item<'a>(batch: &'a DeliveryBatch, item: &Item, content: &'a [u8]) -> DeliveryItem<'a> {
     debug_assert!(
         content.len() >= EMPTY_CONTENT.len(),
         "{}: no content",

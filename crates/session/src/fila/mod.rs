@@ -86,6 +86,8 @@ pub struct FilaSession {
     state: State,
     /// Input bytes left over from the previous call.
     seen_bytes: usize,
+    /// See [`Session::pause_reading`].
+    lacks_memory: bool,
     /// An oversized length that awaits its header, and when it arrived.
     lone_length: Option<(Millis, FrameError)>,
     /// When drained bytes must be reported to the engine.
@@ -129,6 +131,7 @@ impl FilaSession {
             link,
             state,
             seen_bytes: 0,
+            lacks_memory: false,
             lone_length: None,
             drained_due: None,
         }

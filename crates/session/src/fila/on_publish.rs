@@ -30,6 +30,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     let Some(token) = link.slot(call.request_id, Kind::Publish) else {
         return;
     };
+    link.slots.note_published(token, call.body.len());
     let reply = link.reply_to(token);
     let batch = PublishBatch {
         vhost: link.config.vhost,

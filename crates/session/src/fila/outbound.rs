@@ -2,15 +2,16 @@
 
 use std::ops::{Deref, DerefMut};
 
+use bytes::Bytes;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryWriter};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{
-    FrameHeader, begin_frame, end_frame_split, write_body, write_frame_split,
+    FrameHeader, HEADER_BYTES, begin_frame, end_frame_split, write_body, write_frame_split,
 };
 use tanda_wire::fila::{Body, EncodeError, ErrorCode, Opcode};
 
 use super::unsent::Lot;
-use crate::outflow::Outflow;
+use crate::outflow::{self, Encoding, Outflow};
 
 #[derive(Debug)]
 pub(super) struct Outbound {
@@ -115,6 +116,35 @@ impl Outbound {
         debug_assert!(done.is_ok(), "{done:?}");
         self.flow.count_deliveries(before, budget_bytes);
         taken
+    }
+
+    /// Writes the delivery of one large message. Its content is `item.content` followed by
+    /// `shared`.
+    pub(super) fn shared_delivery(
+        &mut self,
+        request_id: u32,
+        item: &DeliveryItem<'_>,
+        shared: Bytes,
+        budget_bytes: u64,
+    ) {
+        /// The count of items, the message ID and the length of the queue name.
+        const START_BYTES: usize = 4 + 16 + 2;
+        let mut around = Vec::new();
+        let mut writer = DeliveryWriter::new(&mut around);
+        let pushed = writer.push(item);
+        debug_assert!(pushed.is_ok(), "{pushed:?}");
+        writer.finish();
+        let mut before = Bytes::from(around);
+        let content_end = START_BYTES + item.queue.len() + item.content.len();
+        let after = before.split_off(content_end.min(before.len()));
+        let encoding = Encoding::FilaFrames {
+            header: FrameHeader::new(Opcode::Delivery, request_id),
+            part_max: self.frame_bytes_max() - HEADER_BYTES,
+        };
+        self.flow.deliveries(budget_bytes, |out, bodies| {
+            let body = outflow::Body::between([before, shared, after], encoding);
+            bodies.insert(out.len(), body);
+        });
     }
 
     /// Accounts for the appended bytes. A body that cannot be encoded (a list or string too long

@@ -17,6 +17,8 @@ pub(super) struct Entry {
     pub(super) kind: Kind,
     /// A subscription's queue, recorded if its permission can be revoked.
     queue: Option<Box<str>>,
+    /// The size of an `Enqueue`.
+    published_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -75,6 +77,7 @@ pub(super) struct Slots {
     subscriptions: BTreeMap<u32, u32>,
     waiting: usize,
     admin_waiting: usize,
+    published_bytes: usize,
 }
 
 impl Slots {
@@ -89,6 +92,20 @@ impl Slots {
     /// Admin entries that await an engine reply.
     pub(super) const fn admin_waiting(&self) -> usize {
         self.admin_waiting
+    }
+
+    /// The size of the `Enqueue` requests that await an engine reply.
+    pub(super) const fn published_bytes(&self) -> usize {
+        self.published_bytes
+    }
+
+    /// Records the size of the `Enqueue` that was just inserted.
+    pub(super) fn note_published(&mut self, token: u32, bytes: usize) {
+        let slot = self.slots.get_mut(index_of(token));
+        if let Some(entry) = slot.and_then(|slot| slot.entry.as_mut()) {
+            entry.published_bytes = bytes;
+            self.published_bytes += bytes;
+        }
     }
 
     /// Allocates a slot and returns its token; `None` when all 65,535 are in use.
@@ -110,6 +127,7 @@ impl Slots {
             request_id,
             kind,
             queue: None,
+            published_bytes: 0,
         });
         let token = u32::from(slot.generation) << 16 | u32::from(index);
         if subscribing {
@@ -136,6 +154,7 @@ impl Slots {
         self.free.push(low_half(token));
         self.waiting -= usize::from(entry.kind.is_waiting());
         self.admin_waiting -= usize::from(entry.kind.is_admin());
+        self.published_bytes -= entry.published_bytes;
         if self.subscriptions.get(&entry.request_id) == Some(&token) {
             self.subscriptions.remove(&entry.request_id);
         }

@@ -3,6 +3,7 @@
 //! Frames are written directly from the engine's buffers to the output. Messages from other
 //! protocols are converted first.
 
+use bytes::Bytes;
 use tanda_engine::{DeliveryBatch, DeliveryItem, Request, SettleItem, SubRequest};
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::consume::{Cancelled, Deliver, GetOk};
@@ -14,6 +15,7 @@ use super::link::Link;
 use super::open::Open;
 use super::outbound::clip;
 use crate::convert::{FireForm, FireScratch, Oversized, to_fire};
+use crate::outflow::{Bodies, Body, Encoding};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
@@ -35,29 +37,35 @@ impl Open {
         let (id, no_ack) = (sub.id, sub.no_ack);
         let (frame_max, limit) = (link.frame_max, link.frame_limit());
         let mut own = OwnSettlements::default();
-        link.outbound.deliveries(batch.budget_bytes(), |out| {
-            let mut scratch = FireScratch::default();
-            for item in &batch.items {
-                let to = To {
-                    number: id,
-                    tag: self.last_tag + 1,
-                    frame_max: frame_max_of(item, frame_max, no_ack),
-                };
-                let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
-                let written = message.and_then(|it| write_deliver(out, to, item, &it));
-                if written.is_err() {
-                    own.oversized(batch, item, limit);
-                    continue;
+        link.outbound.reserve_for(batch);
+        link.outbound
+            .deliveries(batch.budget_bytes(), |out, bodies| {
+                let mut scratch = FireScratch::default();
+                for item in &batch.items {
+                    let to = To {
+                        number: id,
+                        tag: self.last_tag + 1,
+                        frame_max: frame_max_of(item, frame_max, no_ack),
+                    };
+                    let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
+                    let written = message.and_then(|it| {
+                        write_deliver(out, to, item, &it)?;
+                        write_body(out, bodies, it.body, batch.shared(item, it.body));
+                        Ok(())
+                    });
+                    if written.is_err() {
+                        own.oversized(batch, item, limit);
+                        continue;
+                    }
+                    self.last_tag = to.tag;
+                    if no_ack {
+                        own.sent(batch, item);
+                    } else {
+                        let held = held(batch, item, token);
+                        self.unacked.push(to.tag, held);
+                    }
                 }
-                self.last_tag = to.tag;
-                if no_ack {
-                    own.sent(batch, item);
-                } else {
-                    let held = held(batch, item, token);
-                    self.unacked.push(to.tag, held);
-                }
-            }
-        });
+            });
         let oversized = own.oversized;
         Self::settle_now(link, own.items);
         if oversized > 0 {
@@ -114,8 +122,12 @@ impl Open {
         let mut scratch = FireScratch::default();
         let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
         let mut written = Err(Oversized);
-        link.outbound.got(batch.budget_bytes(), |out| {
-            written = message.and_then(|it| write_got(out, to, item, remaining, &it));
+        link.outbound.got(batch.budget_bytes(), |out, bodies| {
+            written = message.and_then(|it| {
+                write_got(out, to, item, remaining, &it)?;
+                write_body(out, bodies, it.body, batch.shared(item, it.body));
+                Ok(())
+            });
         });
         let mut own = OwnSettlements::default();
         match written {
@@ -166,6 +178,15 @@ fn held(batch: &DeliveryBatch, item: &DeliveryItem, consumer: u32) -> HeldMessag
 }
 
 #[inline]
+fn write_body(out: &mut Vec<u8>, bodies: &mut Bodies, body: &[u8], shared: Option<Bytes>) {
+    match shared {
+        None => out.extend_from_slice(body),
+        Some(shared) => bodies.insert(out.len(), Body::new(shared, Encoding::Plain)),
+    }
+}
+
+/// Appends the frame up to its body.
+#[inline]
 fn write_deliver(
     out: &mut Vec<u8>,
     to: To,
@@ -184,10 +205,10 @@ fn write_deliver(
     };
     let body = message.body.len();
     write_head(out, Framing::Stream, &deliver, body, to.frame_max)?;
-    out.extend_from_slice(message.body);
     Ok(())
 }
 
+/// Appends the frame up to its body.
 fn write_got(
     out: &mut Vec<u8>,
     to: To,
@@ -208,7 +229,6 @@ fn write_got(
     };
     let body = message.body.len();
     write_head(out, Framing::Stream, &got, body, to.frame_max)?;
-    out.extend_from_slice(message.body);
     Ok(())
 }
 

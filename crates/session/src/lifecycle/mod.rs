@@ -28,7 +28,7 @@ use crate::login::{Identity, Login, LoginError};
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
-use crate::{Session, earlier};
+use crate::{Buffers, Session, earlier};
 use closing::Closing;
 pub(crate) use link::{Limits, Link};
 pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
@@ -52,6 +52,8 @@ pub struct Lifecycle<P: Protocol> {
     stall: Stall<P::Blocker>,
     /// Input bytes left over from the previous call.
     seen_bytes: usize,
+    /// See [`Session::pause_reading`].
+    lacks_memory: bool,
 }
 
 impl<P: Protocol> Session for Lifecycle<P> {
@@ -138,6 +140,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn wants_read(&self) -> bool {
+        if self.lacks_memory && self.state.is_open() {
+            return false;
+        }
         self.state.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
             || self.wants_input()
     }
@@ -176,6 +181,21 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn held_bytes(&self) -> usize {
         let held = self.state.open().map_or(0, OpenState::<P>::held_bytes);
         held + self.link.outbound.held_bytes()
+    }
+
+    fn buffers(&self) -> Buffers {
+        let open = self.state.open();
+        Buffers {
+            unanswered_bytes: open.map_or(0, |_| self.link.pending.published_bytes()),
+            delivery_bytes: self.link.outbound.delivery_bytes(),
+            ..open.map(OpenState::<P>::incomplete).unwrap_or_default()
+        }
+    }
+
+    fn pause_reading(&mut self, now: Millis, is_paused: bool) {
+        self.tell(now);
+        self.lacks_memory = is_paused;
+        self.after_input();
     }
 
     fn begin_shutdown(&mut self, now: Millis) {
@@ -326,6 +346,7 @@ impl<P: Protocol> Lifecycle<P> {
             closes_at: None,
             stall: Stall::None,
             seen_bytes: 0,
+            lacks_memory: false,
             link,
         }
     }

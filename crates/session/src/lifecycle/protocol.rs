@@ -8,6 +8,7 @@ use bytes::BytesMut;
 use tanda_engine::{Event, Millis};
 
 use super::Link;
+use crate::Buffers;
 use crate::login::{Identity, LoginError};
 use crate::outflow::Outflow;
 use crate::pending::Awaited;
@@ -138,6 +139,11 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
 
     /// Memory held for the peer, excluding output.
     fn held_bytes(&self) -> usize;
+
+    /// The sizes of the messages and transactions that span several frames.
+    fn incomplete(&self) -> Buffers {
+        Buffers::default()
+    }
 
     /// Panics if the counters are inconsistent. For tests and the simulator.
     fn assert_invariants(&self);

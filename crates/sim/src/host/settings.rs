@@ -133,6 +133,10 @@ impl Settings {
             // Low enough to be reached in some runs, but above the usage of an empty broker.
             let caches = config.log.cache_bytes + config.log.read_cache_bytes;
             config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + random.below(300_000);
+            // Small enough for a few consumers to use up the budgets of deliveries.
+            let mut budgets = Random::stream(seed, "delivery budgets");
+            config.engine.unacked_message_bytes = budgets.between(320, 8_000);
+            config.engine.connections_bytes_max = 1 << budgets.between(12, 20);
         }
         let mut keys = Random::stream(seed, "keys");
         let requires_keys = keys.one_in(3);

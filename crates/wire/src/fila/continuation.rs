@@ -236,6 +236,12 @@ impl Reassembler {
         let Some(partial) = self.partials.get_mut(&request_id) else {
             return Ok(None);
         };
+        if partial.bytes.capacity() - partial.bytes.len() < part.len() {
+            // Each growth step holds the body twice, while untouched capacity costs no memory.
+            partial
+                .bytes
+                .reserve(part.len().max(3 * partial.bytes.len()));
+        }
         partial.bytes.extend_from_slice(part);
         self.held_bytes += part.len();
         if header.is_continued() {

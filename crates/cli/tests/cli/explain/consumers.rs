@@ -119,6 +119,38 @@ fn a_consumer_that_does_not_read_its_socket_is_named() {
 }
 
 #[test]
+fn a_consumer_that_waits_for_the_memory_of_unread_deliveries_is_named() {
+    let broker = Broker::start_with(new_dir(), &["--memory-limit", "32MiB"]);
+    // More than the kernel's socket buffers hold, and than a quarter of the limit.
+    let body = file(&broker, &vec![b'x'; 12 << 20]);
+    let _peers = [("first", "socket_full"), ("second", "outbound_memory")].map(|(name, code)| {
+        broker.ok(&format!("queue create {name}"));
+        broker.ok(&format!("send {name} --file {body}"));
+        broker.ok(&format!("send {name} next"));
+        let mut peer = peer(&broker);
+        consume(&mut peer, name, name);
+        assert_eq!(finding(&broker, name, code, &[])["object"]["name"], name);
+        peer
+    });
+}
+
+#[test]
+fn a_consumer_that_holds_its_share_of_unacknowledged_messages_is_named() {
+    let broker = Broker::start_with(new_dir(), &["--memory-limit", "16MiB"]);
+    broker.ok("queue create q");
+    broker.ok(&format!("send q{}", " x".repeat(7_000)));
+    let mut peer = peer(&broker);
+    consume(&mut peer, "q", "greedy");
+    let found = finding(
+        &broker,
+        "q",
+        "unacked_memory",
+        &["\"greedy\"", "holds 6,552"],
+    );
+    assert_eq!(found["object"]["name"], "greedy");
+}
+
+#[test]
 fn a_message_that_fits_no_frame_is_named() {
     let broker = Broker::start();
     broker.ok("queue create q");

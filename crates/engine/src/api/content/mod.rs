@@ -164,6 +164,18 @@ impl<'a> Content<'a> {
         if self.form == Form::Fila {
             return Cow::Borrowed(self.bytes);
         }
+        let (mut out, payload) = self.fila_parts();
+        out.extend_from_slice(payload);
+        Cow::Owned(out)
+    }
+
+    /// [`Self::in_fila_layout`] as the bytes that conversion produces, followed by those that it
+    /// leaves unchanged.
+    #[must_use]
+    pub fn fila_parts(self) -> (Vec<u8>, &'a [u8]) {
+        if self.form == Form::Fila {
+            return (Vec::new(), self.bytes);
+        }
         let payload = self.payload().unwrap_or_default();
         let mut out = self.texts();
         if out.is_empty() {
@@ -172,8 +184,7 @@ impl<'a> Content<'a> {
         // The payload is part of a content whose length fits a u32.
         let len = u32::try_from(payload.len()).unwrap_or(u32::MAX);
         out.extend_from_slice(&len.to_be_bytes());
-        out.extend_from_slice(payload);
-        Cow::Owned(out)
+        (out, payload)
     }
 
     /// The attributes set by a script, in order. Stops at malformed bytes.

@@ -117,6 +117,10 @@ pub enum ConsumerStatus {
     AtSharedPrefetch,
     /// The client has not read the earlier deliveries from its socket.
     NotReading,
+    /// Its queue holds its share of the memory for unacknowledged messages.
+    AtUnackedShare,
+    /// The next message is large, and deliveries that clients have not read use the memory for it.
+    WaitsForMemory,
 }
 
 /// A consumer's oldest unacknowledged message.

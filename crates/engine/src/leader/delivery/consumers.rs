@@ -7,10 +7,15 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 
 use super::Recipient;
+use super::budget::outbound::{Body, Outbound};
+use super::budget::{Budgets, Shortage};
 use super::unacked::Unacked;
 use crate::api::ids::QueueIndex;
+use crate::leader::queue::Queue;
+use crate::state::queues::Queues;
 use crate::{
-    ConnId, ConnLimits, FrameLimit, LeaseMode, Millis, PoolChange, QueueId, SubId, ThrottleSpec,
+    ConnId, ConnLimits, EngineConfig, FrameLimit, LeaseMode, Millis, PoolChange, QueueId, SubId,
+    ThrottleSpec,
 };
 
 /// The scheduler's view of a connection.
@@ -18,8 +23,10 @@ use crate::{
 pub(crate) struct Conn {
     id: ConnId,
     pub(crate) limits: ConnLimits,
-    /// Bytes of deliveries not yet written to the socket.
-    pub(crate) outbound_bytes: u64,
+    /// Deliveries not yet written to the socket.
+    pub(crate) outbound: Outbound,
+    /// A consumer waits until the connection has written some of them.
+    pub(crate) has_waiters: bool,
     /// Consumers in any state.
     pub(crate) consumers: Vec<u32>,
     /// Number of active subscriptions.
@@ -78,6 +85,12 @@ pub(crate) struct Consumer {
     pub(crate) batch: u32,
     /// Messages whose lease ends with the connection.
     pub(crate) holds: Unacked,
+    /// The number of its timed leases.
+    pub(crate) timed: u32,
+    /// The budget that keeps the consumer out of its queue's `turns`.
+    pub(crate) shortage: Option<Shortage>,
+    /// Whether the consumer is in the line of [`Budgets::waiters`].
+    is_waiter: bool,
     /// When to next check the acknowledgement timeout.
     pub(crate) ack_timer: Option<Millis>,
 }
@@ -94,10 +107,12 @@ pub(crate) struct Consumers {
     by_number: HashMap<u64, u32, RandomState>,
     by_sub: HashMap<SubId, u32, RandomState>,
     next_number: u64,
+    pub(crate) budgets: Budgets,
 }
 
 impl Consumers {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    pub(crate) fn new(config: &EngineConfig) -> Self {
+        let hasher = config.hasher();
         Self {
             by_conn: HashMap::with_hasher(hasher.clone()),
             conns: Vec::new(),
@@ -105,8 +120,9 @@ impl Consumers {
             slots: Vec::new(),
             free: Vec::new(),
             by_number: HashMap::with_hasher(hasher.clone()),
-            by_sub: HashMap::with_hasher(hasher.clone()),
+            by_sub: HashMap::with_hasher(hasher),
             next_number: 1,
+            budgets: Budgets::new(config),
         }
     }
 
@@ -114,7 +130,8 @@ impl Consumers {
         let fresh = Conn {
             id: conn,
             limits,
-            outbound_bytes: 0,
+            outbound: Outbound::default(),
+            has_waiters: false,
             consumers: Vec::new(),
             subscriptions: 0,
             watches: 0,
@@ -134,6 +151,7 @@ impl Consumers {
     }
 
     pub(crate) fn disconnect(&mut self, conn: ConnId) -> Option<Conn> {
+        self.release(conn, u64::MAX);
         let number = self.by_conn.remove(&conn)?;
         self.free_conns.push(number);
         self.conns.get_mut(number as usize)?.take()
@@ -158,18 +176,87 @@ impl Consumers {
     }
 
     pub(crate) fn with_conn(&mut self, consumer: u32) -> Option<(&mut Consumer, &mut Conn)> {
+        self.with_budgets(consumer).map(|(it, conn, _)| (it, conn))
+    }
+
+    #[inline]
+    pub(crate) fn with_budgets(
+        &mut self,
+        consumer: u32,
+    ) -> Option<(&mut Consumer, &mut Conn, &mut Budgets)> {
         let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
         let conn = self.conns.get_mut(it.conn as usize)?.as_mut()?;
         // The connection may have closed and its slot been reused.
-        (conn.id == it.sub.conn).then_some((it, conn))
+        (conn.id == it.sub.conn).then_some((it, conn, &mut self.budgets))
+    }
+
+    /// Counts a delivery that no consumer's turn produced.
+    pub(crate) fn charge(&mut self, conn: ConnId, budget_bytes: u64, body: Body<'_>) {
+        let number = self.by_conn.get(&conn);
+        if let Some(Some(conn)) = number.and_then(|it| self.conns.get_mut(*it as usize)) {
+            let outbound = &mut self.budgets.outbound;
+            outbound.charge(&mut conn.outbound, budget_bytes, body);
+        }
+    }
+
+    /// Releases written or withdrawn deliveries. Returns whether a shared content was freed.
+    pub(crate) fn release(&mut self, conn: ConnId, budget_bytes: u64) -> bool {
+        let number = self.by_conn.get(&conn);
+        let conn = number.and_then(|it| self.conns.get_mut(*it as usize)?.as_mut());
+        let outbound = &mut self.budgets.outbound;
+        conn.is_some_and(|conn| outbound.release(&mut conn.outbound, budget_bytes))
+    }
+
+    /// Notes that one of a consumer's leases has ended.
+    #[inline]
+    pub(crate) fn on_lease_ended(&mut self, number: u64) -> Option<(u32, &mut Consumer)> {
+        let consumer = self.index_of(number)?;
+        let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
+        it.timed = it.timed.saturating_sub(1);
+        if it.shortage == Some(Shortage::Leases) {
+            self.budgets.waiters.on_settled(number);
+        }
+        Some((consumer, it))
+    }
+
+    /// Whether a consumer that was taken from the line of waiters must return to it.
+    pub(crate) fn keeps_waiting(&mut self, consumer: u32, queues: &Queues<Queue>) -> bool {
+        let Some((it, conn, budgets)) = self.with_budgets(consumer) else {
+            return false;
+        };
+        let waits = it.shortage.is_some() && it.can_take(conn);
+        let queue = queues.get(it.queue).filter(|_| waits);
+        it.shortage = queue.and_then(|queue| budgets.shortage(queue, it, conn));
+        conn.has_waiters |= it.shortage == Some(Shortage::Connection);
+        it.is_waiter = it.shortage.is_some();
+        it.is_waiter
+    }
+
+    pub(crate) fn assert_invariants<'a>(&self, queues: impl Iterator<Item = &'a Queue>) {
+        self.budgets.leases.assert_invariants(queues);
+        let conns = self.conns.iter().flatten().map(|it| &it.outbound);
+        self.budgets.outbound.assert_invariants(conns);
+        for it in self.slots.iter().flatten() {
+            let is_checked = it.is_waiter && !it.is_ready;
+            let number = it.number;
+            assert!(it.shortage.is_none() || is_checked, "{number} never wakes");
+        }
     }
 
     /// Returns a scheduled consumer's delivery parameters, or marks it not ready if it cannot take
-    /// a message.
-    pub(crate) fn ready(&mut self, consumer: u32) -> Option<Recipient> {
-        let (it, conn) = self.with_conn(consumer)?;
+    /// the queue's next message.
+    pub(crate) fn ready(&mut self, now: Millis, consumer: u32, queue: &Queue) -> Option<Recipient> {
+        let (it, conn, budgets) = self.with_budgets(consumer)?;
         if !it.can_take(conn) {
             it.is_ready = false;
+            return None;
+        }
+        if let Some(shortage) = budgets.shortage(queue, it, conn) {
+            (it.is_ready, it.shortage) = (false, Some(shortage));
+            conn.has_waiters |= shortage == Shortage::Connection;
+            if !core::mem::replace(&mut it.is_waiter, true) {
+                budgets.waiters.push(now, it.number);
+            }
             return None;
         }
         Some(Recipient {
@@ -219,6 +306,9 @@ impl Consumers {
             is_ready: false,
             batch: u32::MAX,
             holds: Unacked::default(),
+            timed: 0,
+            shortage: None,
+            is_waiter: false,
             ack_timer: None,
             last_delivery: 0,
         };
@@ -309,6 +399,11 @@ impl Consumer {
         self.state == ConsumerState::Live
     }
 
+    /// The number of messages that the consumer has not settled.
+    pub(crate) const fn unacked(&self) -> u32 {
+        self.holds.len() + self.timed
+    }
+
     /// Whether the consumer has credit and its connection has capacity.
     pub(crate) fn can_take(&self, conn: &Conn) -> bool {
         self.credit != Some(0)
@@ -344,7 +439,7 @@ impl Consumer {
 impl Conn {
     /// Whether the outbound budget allows more deliveries.
     pub(crate) const fn has_room(&self) -> bool {
-        self.outbound_bytes < self.limits.outbound_bytes_max
+        self.outbound.bytes() < self.limits.outbound_bytes_max
     }
 
     pub(crate) fn pool_has_room(&self, pool: u32) -> bool {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::budget::Shortage;
 use super::consumers::{Conn, Consumer, ConsumerState, Consumers};
 use crate::LeaseMode;
 use crate::api::ids::QueueIndex;
@@ -143,7 +144,12 @@ fn capacity(it: &Consumer, conn: &Conn) -> ConsumerStatus {
     } else if it.options.pool.is_some_and(|it| !conn.pool_has_room(it)) {
         ConsumerStatus::AtSharedPrefetch
     } else if conn.has_room() {
-        ConsumerStatus::Ready
+        match it.shortage {
+            None => ConsumerStatus::Ready,
+            Some(Shortage::Leases) => ConsumerStatus::AtUnackedShare,
+            Some(Shortage::Connection) => ConsumerStatus::NotReading,
+            Some(Shortage::Body) => ConsumerStatus::WaitsForMemory,
+        }
     } else {
         ConsumerStatus::NotReading
     }

@@ -4,6 +4,7 @@
 //! exists while it holds any.
 
 use super::batch::{add_item, new_batch};
+use super::budget::outbound::Body;
 use super::consumers::{ConsumerOptions, ConsumerState};
 use super::pop::Pop;
 use super::{Delivery, PassScratch, Picked, Recipient};
@@ -117,14 +118,9 @@ impl Engine {
         };
         let mut pass = core::mem::take(&mut self.pass);
         pass.allow_reads();
-        let batch = self.get_one(cx, index, recipient, &mut pass);
+        let batch = self.get_one(cx, index, reply.conn, recipient, &mut pass);
         let after = self.write_leases(cx, index, &mut pass);
         self.pass = pass;
-        if let (Some(batch), Some(conn)) = (&batch, self.consumers.conn_mut(reply.conn)) {
-            // Sent regardless of the outbound budget, but charged to it until the session reports
-            // it drained.
-            conn.outbound_bytes += batch.budget_bytes();
-        }
         let queue = self.state.queues.at_mut(index);
         match (&batch, spec.take) {
             (None, _) => self.monitor.count(queue, Counter::GetEmpty, 1),
@@ -139,11 +135,13 @@ impl Engine {
         (after, Got { batch, remaining })
     }
 
-    /// Takes the next deliverable message.
+    /// Takes the next deliverable message, if the memory budgets allow it. The connection's own
+    /// outbound limit does not apply, because a get cannot wait.
     fn get_one(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
+        conn: ConnId,
         recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Option<DeliveryBatch> {
@@ -154,6 +152,9 @@ impl Engine {
             return None;
         }
         for _ in 0..STEPS_MAX {
+            if !self.may_get(index, recipient) {
+                return None;
+            }
             match self.pick_for(cx, index, recipient, pass) {
                 Picked::Again => {}
                 Picked::InPage(lane) if pass.reads > 0 => {
@@ -169,7 +170,8 @@ impl Engine {
                     let queue = self.state.queues.at(index);
                     let mut batch = new_batch(queue, recipient.number, cx.now, expires_at);
                     batch.throttled = permit != 0;
-                    add_item(queue, slot, permit, &mut batch);
+                    let bytes = add_item(queue, slot, permit, &mut batch).budget_bytes();
+                    self.consumers.charge(conn, bytes, Body::of(queue, slot));
                     let entry = queue.entries.at(slot);
                     if entry.location != Location::Leased {
                         pass.gone.push(slot);
@@ -184,6 +186,14 @@ impl Engine {
             }
         }
         None
+    }
+
+    fn may_get(&self, index: QueueIndex, recipient: Recipient) -> bool {
+        let (queue, budgets) = (self.state.queues.at(index), &self.consumers.budgets);
+        let getter = self.consumers.index_of(recipient.number);
+        let own = getter.and_then(|it| Some(self.consumers.at(it)?.unacked()));
+        (recipient.lease == LeaseMode::NoAck || budgets.leases.allows(queue, own))
+            && budgets.admits_next(queue, recipient.frame_limit)
     }
 
     /// Finds or creates the pseudo-consumer for a connection and queue.

@@ -5,6 +5,7 @@
 //! record, which its deliveries wait for.
 
 pub(crate) mod batch;
+pub(crate) mod budget;
 pub(crate) mod consumers;
 pub(crate) mod describe;
 pub(crate) mod expire;
@@ -19,6 +20,7 @@ pub(crate) mod unacked;
 pub(crate) mod unsubscribe;
 
 use self::batch::{add_item, new_batch};
+use self::budget::outbound::Body;
 use self::settle::SettleScratch;
 use super::Cx;
 use super::paging::READS_MAX;
@@ -187,7 +189,7 @@ impl Engine {
         let Some(turn) = queue.next_turn() else {
             return Served::Nothing;
         };
-        let Some(recipient) = self.consumers.ready(turn.consumer) else {
+        let Some(recipient) = self.consumers.ready(cx.now, turn.consumer, queue) else {
             queue.turns.pop(turn);
             return Served::One;
         };
@@ -258,12 +260,13 @@ impl Engine {
     ) {
         let queue = self.state.queues.at_mut(index);
         let consumer = turn.consumer;
-        let Some((it, conn)) = self.consumers.with_conn(consumer) else {
+        let Some((it, conn, budgets)) = self.consumers.with_budgets(consumer) else {
             return;
         };
         let entry = queue.entries.at(slot);
         let mut ack_timer = None;
         let durable = !entry.flags.has(Flags::TRANSIENT);
+        it.timed += u32::from(it.options.lease == LeaseMode::Timed);
         match it.options.lease {
             LeaseMode::Timed if durable && it.options.once.is_some() => {
                 pass.custom_leases.push((expires_at, entry.position));
@@ -296,7 +299,8 @@ impl Engine {
         if let Some(open) = pass.batches.get_mut(it.batch as usize) {
             open.batch.throttled |= permit != 0;
             let item = add_item(queue, slot, permit, &mut open.batch);
-            conn.outbound_bytes += item.budget_bytes();
+            let (bytes, body) = (item.budget_bytes(), Body::of(queue, slot));
+            budgets.outbound.charge(&mut conn.outbound, bytes, body);
         }
         it.take_credit(conn);
         if it.can_take(conn) {

@@ -4,6 +4,7 @@
 //! waiting is fair in arrival order, also relative to subscriptions.
 
 use super::batch::{add_item, new_batch};
+use super::budget::Shortage;
 use super::consumers::{ConsumerOptions, ConsumerState, Once};
 use super::settle::LEASE_MS_MAX;
 use crate::api::ids::QueueIndex;
@@ -80,7 +81,9 @@ impl Engine {
             return;
         }
         let conn = self.consumers.conn(sub.conn);
+        let shortage = self.consumers.at(consumer).and_then(|it| it.shortage);
         let held_up = conn.is_some_and(|conn| !conn.has_room())
+            || matches!(shortage, Some(Shortage::Connection | Shortage::Body))
             || self.state.queues.at(index).has_expired(cx.now);
         let wait_ms = if held_up {
             wait_ms.max(HELD_UP_MS)

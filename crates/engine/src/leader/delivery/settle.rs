@@ -338,6 +338,7 @@ impl Engine {
                 queue.requeue(slot, None);
                 continue;
             }
+            self.consumers.on_lease_ended(lease.consumer);
             if queue.decides_failures() {
                 queue.defer_failure_to_script(Failing {
                     slot,

@@ -1,6 +1,6 @@
 //! Handles subscribe requests, credit and outbound budget.
 
-use super::consumers::{ConsumerOptions, ConsumerState};
+use super::consumers::{Conn, ConsumerOptions, ConsumerState};
 use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
@@ -115,7 +115,7 @@ impl Engine {
         if !queue.may_serve(consumer) {
             return;
         }
-        it.is_ready = true;
+        (it.is_ready, it.shortage) = (true, None);
         let index = it.queue;
         queue
             .turns
@@ -137,9 +137,12 @@ impl Engine {
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;
         };
-        let had_room = it.has_room();
-        it.outbound_bytes = it.outbound_bytes.saturating_sub(bytes);
-        if !had_room && it.has_room() {
+        let was_full = core::mem::take(&mut it.has_waiters) || !it.has_room();
+        if self.consumers.release(conn, bytes) {
+            // Others go first, or this connection would keep the freed memory for itself.
+            self.wake_waiters();
+        }
+        if was_full && self.consumers.conn(conn).is_some_and(Conn::has_room) {
             self.refresh_consumers_of(conn);
         }
     }
@@ -158,9 +161,7 @@ impl Engine {
     }
 
     pub(crate) fn on_undelivered(&mut self, cx: &mut Cx<'_>, conn: ConnId, batch: &DeliveryBatch) {
-        if let Some(it) = self.consumers.conn_mut(conn) {
-            it.outbound_bytes = it.outbound_bytes.saturating_sub(batch.budget_bytes());
-        }
+        self.consumers.release(conn, batch.budget_bytes());
         let permits = batch.items.iter().map(|item| item.permit);
         let mut buckets = self
             .throttles

@@ -152,10 +152,7 @@ impl Engine {
 
     /// Stops tracking a settled message.
     pub(crate) fn on_settled(&mut self, number: u64, slot: Slot) {
-        let Some(consumer) = self.consumers.index_of(number) else {
-            return;
-        };
-        let Some(it) = self.consumers.at_mut(consumer) else {
+        let Some((consumer, it)) = self.consumers.on_lease_ended(number) else {
             return;
         };
         if it.options.lease == LeaseMode::Timed {

@@ -4,6 +4,7 @@ use super::Inspector;
 use super::details::VISITS_MAX;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::delivery::budget::Shortage;
 use crate::leader::delivery::consumers::Conn;
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
@@ -28,7 +29,11 @@ impl Inspector<'_> {
         for consumer in serving.filter_map(|index| self.consumers.at(*index)) {
             let conn = self.consumers.conn(consumer.sub.conn);
             if conn.is_some_and(|conn| consumer.can_take(conn)) {
-                ready += 1;
+                match consumer.shortage {
+                    None => ready += 1,
+                    Some(Shortage::Leases) => without_credit += 1,
+                    Some(Shortage::Connection | Shortage::Body) => full += 1,
+                }
             } else if consumer.credit == Some(0) || conn.is_some_and(Conn::has_room) {
                 without_credit += 1;
             } else {

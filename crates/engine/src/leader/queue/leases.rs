@@ -24,6 +24,9 @@ pub(crate) struct Lease {
 
 /// Chunks of `ends` swept per step; more than one step can settle.
 const SWEEP_CHUNKS: usize = 4;
+/// A table of more than this size is rebuilt once it holds so few leases.
+const SPARSE_BYTES_MAX: usize = 1 << 20;
+const SPARSE_LEASES: usize = 1024;
 
 /// A queue's leases, by message id and by expiry time.
 ///
@@ -113,6 +116,10 @@ impl Leases {
                 ends.sweep_some(|end| self.is_live(entries, *end));
             }
             self.ends = ends;
+        }
+        // The table frees memory only when it is empty, and one lease may stay for long.
+        if self.by_id.memory_bytes() > SPARSE_BYTES_MAX && self.by_id.len() <= SPARSE_LEASES {
+            self.by_id.shrink();
         }
     }
 

@@ -127,6 +127,8 @@ pub(crate) struct Queue {
     /// Whether `memory_counted` is included in the occupied memory of the virtual host.
     pub(crate) is_counted_occupied: bool,
     pub(crate) charge: Charge,
+    /// The number of leases included in the budget of unacknowledged messages.
+    pub(crate) leases_counted: u32,
     lane_hot: u32,
     /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
@@ -177,6 +179,7 @@ impl QueueRole for Queue {
             throttled: Lazy::default(),
             stalled: Lazy::default(),
             memory_counted: 0,
+            leases_counted: 0,
             is_counted_occupied: false,
             charge: Charge::NONE,
             lane_hot: engine.lane_hot.max(1),

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use self::index::{WatchId, WatchIndex, WatchMatch};
 use super::Cx;
+use super::delivery::budget::outbound::Body;
 use super::delivery::consumers::{Conn, Consumers};
 use crate::api::ids::ExchangeId;
 use crate::state::topology::Topology;
@@ -195,14 +196,15 @@ impl Watches {
             let Some(watch) = self.at_mut(*id) else {
                 continue;
             };
-            let conn = consumers.conn_mut(watch.sub.conn);
-            let conn = conn.filter(|conn| conn.has_room());
-            let Some(conn) = conn.filter(|_| watch.in_flight < watch.buffer) else {
+            let (conn, outbound) = (consumers.conn(watch.sub.conn), &consumers.budgets.outbound);
+            let has_room = conn.is_some_and(|it| it.has_room() && outbound.has_room(&it.outbound));
+            let copy = || Bytes::copy_from_slice(content.without_attributes());
+            let bytes = (has_room && watch.in_flight < watch.buffer)
+                .then(|| &*shared.get_or_insert_with(copy));
+            let Some(bytes) = bytes.filter(|it| outbound.admits(Body::in_memory(it))) else {
                 watch.dropped = watch.dropped.saturating_add(1);
                 continue;
             };
-            let bytes =
-                shared.get_or_insert_with(|| Bytes::copy_from_slice(content.without_attributes()));
             let channel = keys.get(*key as usize).copied().unwrap_or_default();
             let message = WatchedMessage {
                 content: bytes.clone(),
@@ -211,7 +213,11 @@ impl Watches {
                 published_at: cx.now,
                 dropped: core::mem::take(&mut watch.dropped),
             };
-            conn.outbound_bytes = conn.outbound_bytes.saturating_add(message.budget_bytes());
+            consumers.charge(
+                watch.sub.conn,
+                message.budget_bytes(),
+                Body::in_memory(bytes),
+            );
             watch.in_flight += 1;
             taken += 1;
             let event = Event::Watch(watch.sub.token, WatchEvent::Message(Box::new(message)));

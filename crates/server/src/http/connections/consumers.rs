@@ -172,6 +172,8 @@ impl Row for ConsumerRow {
                 ConsumerStatus::AtPrefetch => ConsumerState::AtPrefetch,
                 ConsumerStatus::AtSharedPrefetch => ConsumerState::AtSharedPrefetch,
                 ConsumerStatus::NotReading => ConsumerState::NotReading,
+                ConsumerStatus::AtUnackedShare => ConsumerState::AtMemoryShare,
+                ConsumerStatus::WaitsForMemory => ConsumerState::WaitingForMemory,
                 ConsumerStatus::Cancelled | ConsumerStatus::Fetching => ConsumerState::Cancelled,
             },
             prefetch_count: info.prefetch.unwrap_or(0),

@@ -655,3 +655,29 @@ fn server_info_is_reported() {
     );
     assert_eq!(peer.answer(token, AdminReply::RebalancingSet), [told]);
 }
+
+#[test]
+fn a_large_payload_of_any_type_is_not_copied_into_the_connection() {
+    let body = crate::test_replies::large_body();
+    let text = String::from_utf8(body.clone()).unwrap();
+    let json = format!("[\"{}\"]", "x".repeat(body.len()));
+    for payload in [
+        Payload::Bytes(body.into()),
+        Payload::Text(text.into()),
+        Payload::Json(json.into()),
+    ] {
+        let mut peer = Peer::open();
+        peer.ask(5, r#"{"command":"queue.pop","queue":"q"}"#);
+        let (token, _) = peer.get_request();
+        let (batch, remaining) = (Some(popped(Form::Amqp, content(&payload, &[]))), 0);
+        peer.event(Event::Queue(
+            token,
+            QueueEvent::Got(Ok(Got { batch, remaining })),
+        ));
+        assert!(peer.session.held_bytes() < 1_000);
+        let mut field = br#""payload":"#.to_vec();
+        payload.write(&mut tanda_wire::amaquet::json::Writer::new(&mut field));
+        let field = String::from_utf8(field).unwrap() + r#","headers":{}"#;
+        assert!(peer.read()[0].contains(&field));
+    }
+}

@@ -532,3 +532,38 @@ fn input_pauses_while_get_replies_are_unread() {
     peer.bytes();
     assert!(Session::wants_input(&peer.session));
 }
+
+#[test]
+fn a_large_body_is_not_copied_into_the_connection() {
+    let mut peer = Peer::open();
+    let token = peer.consume_q();
+    let body = crate::test_replies::large_body();
+    let contents = [&body[..], b"next"].map(|it| envelope("", "q", &[0, 0], it));
+    let batch = deliveries_of(1, Form::Amqp, &contents);
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    assert!(peer.session.held_bytes() < 1_000);
+    let mut expected = vec![
+        deliver(1, false, "", "q"),
+        format!("1 header {} \\x00\\x00", body.len()),
+    ];
+    let frames = body.chunks(131_072 - 8);
+    expected.extend(frames.flat_map(|part| super::shown(&super::raw_frame(3, 1, part))));
+    expected.push(deliver(2, false, "", "q"));
+    assert!(peer.lines().starts_with(&expected));
+}
+
+#[test]
+fn a_peer_that_is_not_read_for_lack_of_memory_does_not_miss_heartbeats() {
+    let mut peer = Peer::open();
+    let message = super::plain(1, "q", &vec![0; 300_000]);
+    peer.send(&message[..200_000]);
+    let buffers = peer.session.buffers();
+    assert!(buffers.partial_bytes > 0 && buffers.partial_bytes + buffers.missing_bytes > 300_000);
+    peer.session.pause_reading(peer.now, true);
+    assert!(!peer.session.wants_read());
+    (0..20).for_each(|_| peer.pass_ms(30_000));
+    peer.session.pause_reading(peer.now, false);
+    peer.send(&message[200_000..]);
+    assert!(peer.session.buffers().unanswered_bytes > 300_000);
+    peer.published();
+}

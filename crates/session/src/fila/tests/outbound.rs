@@ -1,12 +1,14 @@
 //! Reporting written deliveries to the engine.
 
-use tanda_engine::{ConnRequest, Event, QueueEvent, Request};
+use tanda_engine::{ConnRequest, Event, Form, QueueEvent, Request};
+use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::{Peer, config, deliveries};
 use crate::Session;
 use crate::fila::SessionConfig;
+use crate::test_replies::{deliveries_of, envelope, large_body};
 
 fn peer_with_budget(outbound_bytes_max: u64) -> Peer {
     let limits = SessionConfig {
@@ -145,4 +147,29 @@ fn an_idle_connection_releases_its_buffers() {
         "{}",
         peer.session.output().capacity()
     );
+}
+
+#[test]
+fn a_large_body_of_any_protocol_is_not_copied_into_the_connection() {
+    let body = large_body();
+    let payloads = [b"before", &body[..], b"after"];
+    let envelopes = payloads.map(|it| envelope("", "q", &[0, 0], it));
+    for batch in [
+        deliveries(&payloads),
+        deliveries_of(1, Form::Amqp, &envelopes),
+    ] {
+        let limits = SessionConfig {
+            max_frame_size: 100_000,
+            ..config()
+        };
+        let mut peer = Peer::open_with(limits, Capabilities::NONE);
+        let token = peer.subscribe(1);
+        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        assert!(peer.session.held_bytes() < 1_000);
+        let frames = peer.frames();
+        let messages = frames
+            .iter()
+            .flat_map(|it| DeliveryBatch::decode_header(&it.body).unwrap());
+        assert!(messages.map(|it| it.unwrap().payload).eq(payloads));
+    }
 }

@@ -402,3 +402,18 @@ fn keys_of_stored_headers_are_delivered_as_strings() {
     peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert!(peer.bytes().ends_with(strings));
 }
+
+#[test]
+fn a_large_body_is_not_copied_into_the_connection() {
+    let mut peer = Peer::open();
+    let token = peer.subscribe_q();
+    let body = crate::test_replies::large_body();
+    let contents = [&body[..], b"next"].map(|it| envelope("", "q", &[0, 0], it));
+    let batch = deliveries_of(1, Form::Amqp, &contents);
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    assert!(peer.session.held_bytes() < 1_000);
+    let bytes = peer.bytes();
+    let first_end = 4 + u32::from_be_bytes(*bytes.first_chunk().unwrap()) as usize;
+    assert!(bytes[..first_end].ends_with(&body));
+    assert!(super::shown(&bytes[first_end..])[0].ends_with("| next"));
+}

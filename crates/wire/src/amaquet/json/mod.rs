@@ -15,7 +15,7 @@ use core::fmt;
 pub use indexed::IndexedObject;
 pub use number::Number;
 pub use read::{Array, Object};
-pub use write::Writer;
+pub use write::{Writer, escape, escaped_len};
 
 // Names from earlier releases.
 pub use indexed::IndexedObject as NotedObject;

@@ -151,34 +151,44 @@ impl<'a> Writer<'a> {
     #[inline]
     pub fn str(&mut self, text: &str) {
         self.put(b"\"");
-        let mut left = text.as_bytes();
-        while let Some((plain, rest)) = left.split_at_checked(plain_bytes(left)) {
-            self.out.extend_from_slice(plain);
-            let Some((byte, rest)) = rest.split_first() else {
-                break;
-            };
-            self.escape(*byte);
-            left = rest;
-        }
+        escape(self.out, text.as_bytes());
         self.out.push(b'"');
     }
+}
 
-    fn escape(&mut self, byte: u8) {
-        let short = match byte {
-            b'"' | b'\\' => byte,
-            0x08 => b'b',
-            0x0c => b'f',
-            b'\n' => b'n',
-            b'\r' => b'r',
-            b'\t' => b't',
+/// Appends `text` as the contents of a string. A long text may be cut at any byte.
+#[inline]
+pub fn escape(out: &mut Vec<u8>, text: &[u8]) {
+    for_escaped(text, |part| out.extend_from_slice(part));
+}
+
+/// The number of bytes that [`escape`] appends.
+#[must_use]
+pub fn escaped_len(text: &[u8]) -> usize {
+    let mut len = 0;
+    for_escaped(text, |part| len += part.len());
+    len
+}
+
+#[inline]
+fn for_escaped(mut left: &[u8], mut put: impl FnMut(&[u8])) {
+    while let Some((plain, rest)) = left.split_at_checked(plain_bytes(left)) {
+        put(plain);
+        let Some((&byte, rest)) = rest.split_first() else {
+            break;
+        };
+        match byte {
+            b'"' | b'\\' => put(&[b'\\', byte]),
+            0x08 => put(b"\\b"),
+            0x0c => put(b"\\f"),
+            b'\n' => put(b"\\n"),
+            b'\r' => put(b"\\r"),
+            b'\t' => put(b"\\t"),
             _ => {
                 let digit = |half: u8| half + if half < 10 { b'0' } else { b'a' - 10 };
-                let (high, low) = (digit(byte >> 4), digit(byte & 15));
-                self.out
-                    .extend_from_slice(&[b'\\', b'u', b'0', b'0', high, low]);
-                return;
+                put(&[b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 15)]);
             }
-        };
-        self.out.extend_from_slice(&[b'\\', short]);
+        }
+        left = rest;
     }
 }
