@@ -204,7 +204,7 @@ impl Server {
             memory: protocols::ConnectionMemory::new(
                 memory_bytes,
                 settings::usize_of(config.memory_limit),
-                Arc::default(),
+                self.shard.connection_bytes(),
             ),
             authenticator: Arc::clone(&authenticator),
             audit: Arc::default(),

@@ -7,7 +7,10 @@
 //! a single request is committed immediately. Small flushes may run on this thread (`pace`).
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -45,12 +48,14 @@ pub(super) struct Helpers<D: Disk> {
     pub(super) scripts: ScriptHost,
 }
 
-/// State that the shard publishes to all connections.
+/// State that the shard shares with all connections.
 #[derive(Debug)]
 pub(super) struct Watches {
     /// The durable API keys and users.
     pub(super) principals: watch::Sender<Principals>,
     pub(super) alarms: watch::Sender<Alarms>,
+    /// The size of their buffers.
+    pub(super) connection_bytes: Arc<AtomicUsize>,
     pub(super) ledger: Arc<Ledger>,
     /// The table that the ledger has.
     pub(super) quotas: Arc<QuotaTable>,
@@ -149,6 +154,8 @@ impl<D: Disk> Driver<D> {
     fn work(&mut self, now: Millis, began: Instant) {
         let scripts = self.helpers.scripts.memory_bytes();
         self.node.note_script_memory(scripts as u64);
+        let connections = self.watches.connection_bytes.load(Ordering::Relaxed);
+        self.node.note_connection_memory(connections as u64);
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);

@@ -29,7 +29,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     thread::JoinHandle,
     time::Duration,
@@ -110,6 +110,7 @@ pub(crate) struct Shard {
     deleted_vhosts: watch::Sender<DeletedVhosts>,
     broadcaster: Broadcaster,
     next_conn: Arc<AtomicU64>,
+    connection_bytes: Arc<AtomicUsize>,
 }
 
 #[derive(Debug)]
@@ -121,6 +122,11 @@ pub(crate) struct Threads {
 }
 
 impl Shard {
+    /// The counter of all connections' buffers, which count toward `memory.limit`.
+    pub(crate) fn connection_bytes(&self) -> Arc<AtomicUsize> {
+        Arc::clone(&self.connection_bytes)
+    }
+
     /// Starts the threads.
     ///
     /// # Errors
@@ -140,7 +146,6 @@ impl Shard {
             background: jobs,
             scripts: script_host,
         };
-        // The write backlog gets the same byte limit as the inbox.
         let (publisher, principals) = watch::channel(Principals {
             keys: Arc::clone(node.keys()),
             users: Arc::clone(node.users()),
@@ -149,7 +154,9 @@ impl Shard {
         let (deleted_vhosts, _) = watch::channel(DeletedVhosts::default());
         let quotas = Arc::<Ledger>::default();
         quotas.set_table(Arc::clone(node.quotas()));
+        let connection_bytes = Arc::<AtomicUsize>::default();
         let watches = Watches {
+            connection_bytes: Arc::clone(&connection_bytes),
             ledger: Arc::clone(&quotas),
             quotas: Arc::clone(node.quotas()),
             principals: publisher,
@@ -176,6 +183,7 @@ impl Shard {
                 deleted_vhosts,
                 broadcaster: Broadcaster::default(),
                 next_conn,
+                connection_bytes,
             },
             Threads {
                 shard,

@@ -47,6 +47,7 @@ impl Bench {
         let (principals, _) = tokio::sync::watch::channel(Principals::default());
         let (alarms, _) = tokio::sync::watch::channel(Alarms::default());
         let watches = Watches {
+            connection_bytes: Arc::default(),
             principals,
             alarms,
             ledger: Arc::default(),
