@@ -112,6 +112,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn shrinking_keeps_the_elements_and_frees_the_rest() {
+        let mut map = IncrementalMap::new(RandomState::with_seeds(1, 2, 3, 4));
+        (0..10_000_u32).for_each(|key| _ = map.insert(key, key));
+        (2..10_000).for_each(|key| _ = map.remove(&key));
+        map.shrink();
+        assert_eq!((map.get(&0), map.get(&1)), (Some(&0), Some(&1)));
+        assert!(map.len() == 2 && map.memory_bytes() < 100);
+    }
+
+    #[test]
     fn it_is_a_map() {
         let mut map = IncrementalMap::new(RandomState::with_seeds(1, 2, 3, 4));
         assert_eq!((map.remove(&1), map.memory_bytes()), (None, 0));

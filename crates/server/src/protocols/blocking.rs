@@ -1,13 +1,20 @@
 //! Thresholds for encoding and decoding work that would block other tasks for too long.
 
-use tanda_engine::{AdminReply, Event, QueueEvent};
+use tanda_engine::{AdminReply, Event, QueueEvent, WatchEvent};
 
-/// Input above this size is decoded with `block_in_place`.
+/// Input and contents above this size are converted with `block_in_place`.
 pub(super) const LONG_INPUT_BYTES: usize = 4 << 20;
 /// Responses with more items are encoded with `block_in_place`.
 const LONG_ANSWER_ITEMS: usize = 16 << 10;
 
 pub(super) fn is_long(event: &Event) -> bool {
+    // Amaquet validates a whole payload before it sends the first piece.
+    if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
+        let mut items = got.batch.iter().flat_map(|batch| &batch.items);
+        return items.any(|item| item.len as usize > LONG_INPUT_BYTES);
+    } else if let Event::Watch(_, WatchEvent::Message(message)) = event {
+        return message.content.len() > LONG_INPUT_BYTES;
+    }
     let items = if let Event::Admin { reply, .. } = event {
         if let AdminReply::Stats(Ok(stats)) = &**reply {
             stats.keys.len()
