@@ -11,7 +11,6 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
 use crate::background::CopyWork;
 use crate::backup::Backup;
 use crate::buffers::Buffers;
-use crate::delivery::resolve;
 use crate::delivery_journal::DeliveryJournal;
 use crate::effects::{EffectQueue, failed_answer, is_ordered};
 use crate::keys::PublishedTables;
@@ -46,7 +45,7 @@ pub struct Node<D: Disk> {
     pub(crate) undelivered: Vec<crate::effects::Undelivered>,
     /// Leased messages whose content could not be read, in order of `due_at`.
     pub(crate) unreadable: VecDeque<Unreadable>,
-    shared_bodies: SharedBodies,
+    pub(crate) shared_bodies: SharedBodies,
     pub(crate) buffers: Buffers,
     pub(crate) upkeep: Upkeep,
     pub(crate) counters: Counters,
@@ -455,24 +454,6 @@ impl<D: Disk> Node<D> {
             self.engine.released(self.now, batch);
         }
         self.counters.released_messages += batch.items.len() as u64;
-    }
-
-    /// Reads the contents of a delivery and defers the unreadable items.
-    fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
-        let (log, counters) = (&mut self.log, &mut self.counters);
-        let (shared, mut damaged) = (&mut self.shared_bodies, true);
-        let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
-            Ok(chunk) => Some(chunk),
-            Err(error) => {
-                damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
-                counters.read_errors += 1;
-                counters.last_read_error = Some(error.to_string());
-                None
-            }
-        });
-        if let Some(batch) = lost {
-            self.defer_unreadable(sub, batch, damaged);
-        }
     }
 
     /// Fails all waiting requests after a log failure: the engine is ahead of the disk, and nothing

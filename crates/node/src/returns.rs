@@ -6,6 +6,7 @@ use tanda_engine::{
 use tanda_wal::Disk;
 
 use crate::Node;
+use crate::delivery::resolve;
 use crate::effects::{Undelivered, is_delivery_to, undelivered_of};
 
 /// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
@@ -68,8 +69,26 @@ impl<D: Disk> Node<D> {
         }
     }
 
+    /// Reads the contents of a delivery and defers the unreadable items.
+    pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
+        let (log, counters) = (&mut self.log, &mut self.counters);
+        let (shared, mut damaged) = (&mut self.shared_bodies, true);
+        let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
+            Ok(chunk) => Some(chunk),
+            Err(error) => {
+                damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
+                counters.read_errors += 1;
+                counters.last_read_error = Some(error.to_string());
+                None
+            }
+        });
+        if let Some(batch) = lost {
+            self.defer_unreadable(sub, batch, damaged);
+        }
+    }
+
     /// Holds an unreadable delivery until its retry is due.
-    pub(crate) fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
+    fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
         let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
         let unreadable = Unreadable {
             due_at: self.now.after_ms(pause_ms),

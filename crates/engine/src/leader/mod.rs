@@ -277,13 +277,8 @@ impl Engine {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let kv = self.state.keyspaces.next_time();
-        let waiters = self.consumers.budgets.waiters.next_deadline();
-        let times = [
-            self.agenda.next_timer(),
-            self.throttles.next_time(),
-            kv,
-            waiters,
-        ];
+        let (agenda, waiters) = (&self.agenda, self.consumers.budgets.waiters.next_deadline());
+        let times = [agenda.next_timer(), self.throttles.next_time(), kv, waiters];
         times.into_iter().flatten().min()
     }
 
@@ -296,13 +291,6 @@ impl Engine {
         let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
         (parts + throttles + self.routes.traffic.memory_bytes()) as u64
-    }
-
-    /// The large contents that connections are sending, each counted once. They are not part of
-    /// [`Self::memory_bytes`].
-    #[must_use]
-    pub const fn outbound_bytes(&self) -> u64 {
-        self.consumers.budgets.outbound.shared_bytes()
     }
 
     /// Reverts a delivery that was never released because its subscription is ending or its content

@@ -7,10 +7,7 @@
 //! a single request is committed immediately. Small flushes may run on this thread (`pace`).
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, atomic},
     time::{Duration, Instant},
 };
 
@@ -55,7 +52,7 @@ pub(super) struct Watches {
     pub(super) principals: watch::Sender<Principals>,
     pub(super) alarms: watch::Sender<Alarms>,
     /// The size of their buffers.
-    pub(super) connection_bytes: Arc<AtomicUsize>,
+    pub(super) connection_bytes: Arc<atomic::AtomicUsize>,
     pub(super) ledger: Arc<Ledger>,
     /// The table that the ledger has.
     pub(super) quotas: Arc<QuotaTable>,
@@ -154,8 +151,9 @@ impl<D: Disk> Driver<D> {
     fn work(&mut self, now: Millis, began: Instant) {
         let scripts = self.helpers.scripts.memory_bytes();
         self.node.note_script_memory(scripts as u64);
-        let connections = self.watches.connection_bytes.load(Ordering::Relaxed);
-        self.node.note_connection_memory(connections as u64);
+        let connections = &self.watches.connection_bytes;
+        let bytes = connections.load(atomic::Ordering::Relaxed);
+        self.node.note_connection_memory(bytes as u64);
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);

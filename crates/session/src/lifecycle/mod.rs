@@ -15,6 +15,7 @@
 mod closing;
 mod link;
 mod protocol;
+mod reading;
 mod state;
 
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use bytes::{Buf, BytesMut};
 use tanda_engine::{Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
-use crate::heartbeat::{Due, Heartbeat};
+use crate::heartbeat::Heartbeat;
 use crate::login::{Identity, Login, LoginError};
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
@@ -32,10 +33,8 @@ use crate::{Buffers, Session, earlier};
 use closing::Closing;
 pub(crate) use link::{Limits, Link};
 pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
+use reading::Reading;
 use state::State;
-
-/// Bytes to read ahead while blocked, to detect that the peer closes.
-const READ_AHEAD_BYTES: usize = 256 << 10;
 
 /// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
@@ -44,31 +43,22 @@ pub struct Lifecycle<P: Protocol> {
     state: State<P>,
     /// The deadline of the preamble and the handshake together.
     open_by: Millis,
-    /// Used only while the connection is open.
-    heartbeat: Heartbeat,
-    /// After the peer's `close`: the deadline for answering its earlier requests.
-    closes_at: Option<Millis>,
-    /// Why complete frames may remain in the input.
-    stall: Stall<P::Blocker>,
-    /// Input bytes left over from the previous call.
-    seen_bytes: usize,
-    /// See [`Session::pause_reading`].
-    lacks_memory: bool,
+    reading: Reading<P>,
 }
 
 impl<P: Protocol> Session for Lifecycle<P> {
     /// See [`crate::Session::on_bytes`]. Bodies are copied once, into the request.
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
         self.tell(now);
-        if input.len() > self.seen_bytes && self.state.is_open() {
-            self.heartbeat.on_received(self.link.now);
+        if input.len() > self.reading.seen_bytes && self.state.is_open() {
+            self.reading.heartbeat.on_received(self.link.now);
         }
         if matches!(self.state, State::Preamble) {
             let turn = P::take_preamble(&mut self.link, input);
             self.on_turn(turn);
         }
         self.take_frames(input);
-        self.seen_bytes = input.len();
+        self.reading.seen_bytes = input.len();
         self.after_input();
     }
 
@@ -129,10 +119,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn next_deadline(&self) -> Option<Millis> {
         let state = match &self.state {
             State::Preamble | State::Handshake(_) => Some(self.open_by),
-            State::Open(_) => {
-                let own = earlier(self.heartbeat.deadline(), self.closes_at);
-                earlier(own, self.paused_until())
-            }
+            State::Open(_) => self.reading.deadline(self.link.now),
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
             State::Gone => None,
         };
@@ -140,31 +127,11 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn wants_read(&self) -> bool {
-        if self.lacks_memory && self.state.is_open() {
-            return false;
-        }
-        self.state.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
-            || self.wants_input()
+        self.reading.wants_read(&self.state, &self.link)
     }
 
     fn wants_input(&self) -> bool {
-        match &self.state {
-            State::Preamble | State::Closing(_) => true,
-            // A client pipelines at most one frame here, which can wait in the socket.
-            State::Handshake(handshake) => handshake.takes_frames(),
-            // Input after a `close` is discarded.
-            State::Open(_) if self.closes_at.is_some() => true,
-            State::Open(open) => {
-                self.link.has_capacity()
-                    && match self.stall {
-                        Stall::None | Stall::Capacity => true,
-                        Stall::Engine(blocker) => !open.is_blocked_by(blocker),
-                        Stall::Alarm => !self.link.is_paused(),
-                        Stall::Rate(until) => until <= self.link.now,
-                    }
-            }
-            State::Gone => false,
-        }
+        self.reading.wants_input(&self.state, &self.link)
     }
 
     fn announced_bytes(&self, input: &[u8]) -> Option<usize> {
@@ -194,7 +161,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {
         self.tell(now);
-        self.lacks_memory = is_paused;
+        self.reading.lacks_memory = is_paused;
         self.after_input();
     }
 
@@ -219,7 +186,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.tell(now);
         match &self.state {
             // The peer still gets the reply to its `close`.
-            State::Open(_) if self.closes_at.is_some() => {}
+            State::Open(_) if self.reading.closes_at.is_some() => {}
             State::Preamble | State::Handshake(_) | State::Open(_) => {
                 self.send_rest();
                 self.end();
@@ -278,7 +245,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.tell(now);
         match &self.state {
             State::Preamble | State::Handshake(_) => self.end(),
-            State::Open(_) if self.closes_at.is_some() => self.finish_close(),
+            State::Open(_) if self.reading.closes_at.is_some() => self.finish_close(),
             State::Open(_) => {
                 self.send_rest();
                 P::write_forced_close(&mut self.link, reason);
@@ -302,7 +269,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn status(&self) -> Status {
         let mut status = self.link.status();
-        status.heartbeat_ms = self.heartbeat.interval_ms;
+        status.heartbeat_ms = self.reading.heartbeat.interval_ms;
         if let State::Open(open) = &self.state {
             open.describe_channels(&self.link, &mut status);
         }
@@ -321,7 +288,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn is_blocked(&self) -> bool {
-        self.state.is_open() && self.stall == Stall::Alarm && self.link.is_paused()
+        self.state.is_open() && self.reading.is_blocked(&self.link)
     }
 
     fn probe(&mut self) {
@@ -342,11 +309,7 @@ impl<P: Protocol> Lifecycle<P> {
         Self {
             state: handshake.map_or(State::Preamble, State::Handshake),
             open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
-            heartbeat: Heartbeat::new(link.now, 0),
-            closes_at: None,
-            stall: Stall::None,
-            seen_bytes: 0,
-            lacks_memory: false,
+            reading: Reading::new(link.now),
             link,
         }
     }
@@ -369,7 +332,7 @@ impl<P: Protocol> Lifecycle<P> {
                 State::Preamble => return,
                 State::Handshake(handshake) if !handshake.takes_frames() => return,
                 State::Handshake(_) | State::Closing(_) => self.take_frame(input),
-                State::Open(open) if self.closes_at.is_none() => {
+                State::Open(open) if self.reading.closes_at.is_none() => {
                     let mut at = 0;
                     self.link.quota.refresh();
                     let stop = open.read_frames(&mut self.link, input, &mut at);
@@ -429,7 +392,7 @@ impl<P: Protocol> Lifecycle<P> {
             Turn::Continue => {}
             Turn::Started(handshake) => self.state = State::Handshake(handshake),
             Turn::Opened(heartbeat_ms) => {
-                self.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
+                self.reading.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
                 let mut open = P::Open::default();
                 open.on_alarm(&mut self.link);
                 self.state = State::Open(open);
@@ -443,14 +406,9 @@ impl<P: Protocol> Lifecycle<P> {
     /// Returns whether the rest of `input` is read now.
     fn on_stop(&mut self, stop: Stop<P>, input: &mut BytesMut) -> bool {
         match stop {
-            Stop::Stalled(stall) => {
-                if stall == Stall::None {
-                    self.link.quota.on_input_used();
-                }
-                self.stall = stall;
-            }
+            Stop::Stalled(stall) => self.reading.on_stalled(&mut self.link, stall),
             Stop::Closed => self.finish_close(),
-            Stop::Draining => self.closes_at = Some(self.link.close_deadline()),
+            Stop::Draining => self.reading.closes_at = Some(self.link.close_deadline()),
             Stop::Failed(fault) => self.fail(&fault),
             Stop::Aborted(fault) => {
                 input.clear();
@@ -462,20 +420,11 @@ impl<P: Protocol> Lifecycle<P> {
     }
 
     fn check_heartbeat(&mut self) {
-        let link = &mut self.link;
-        match self.heartbeat.due(link.now, link.outbound.queued()) {
-            Due::Nothing => {}
-            Due::Send => {
-                link.outbound.on_idle();
-                P::write_heartbeat(link);
-                self.heartbeat.on_sent(link.outbound.queued());
-            }
+        if !self.reading.check_heartbeat(&mut self.link) {
             // Closes without flushing, because the peer is unresponsive.
-            Due::Dead => {
-                self.send_rest();
-                self.link.outbound.shut();
-                self.end();
-            }
+            self.send_rest();
+            self.link.outbound.shut();
+            self.end();
         }
     }
 
@@ -486,14 +435,11 @@ impl<P: Protocol> Lifecycle<P> {
         };
         let now = self.link.now;
         let is_answered = || self.link.pending.len() == 0 && !open.has_unanswered();
-        if self.closes_at.is_some_and(|at| at <= now || is_answered()) {
+        let closes_at = self.reading.closes_at;
+        if closes_at.is_some_and(|at| at <= now || is_answered()) {
             return self.finish_close();
         }
-        if P::TRACKS_OUTPUT_TIME {
-            self.heartbeat.on_output(now, self.link.outbound.queued());
-        }
-        let reading = self.wants_read();
-        self.heartbeat.on_reading(now, reading);
+        self.reading.update_heartbeat(&self.state, &self.link);
     }
 
     /// Forwards the complete messages and settlements to the engine.
@@ -529,13 +475,5 @@ impl<P: Protocol> Lifecycle<P> {
     fn begin_closing(&mut self, closing: Closing) {
         self.link.quota.release();
         self.state = State::Closing(closing);
-    }
-
-    /// When the publish rate lets the peer continue, unless that time has come.
-    fn paused_until(&self) -> Option<Millis> {
-        let Stall::Rate(until) = self.stall else {
-            return None;
-        };
-        (until > self.link.now).then_some(until)
     }
 }

@@ -14,7 +14,7 @@ use self::waiters::Waiters;
 use super::consumers::{Conn, Consumer};
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
-use crate::{EngineConfig, FrameLimit, LeaseMode};
+use crate::{Engine, EngineConfig, FrameLimit, LeaseMode};
 
 /// The budget that stops a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +33,15 @@ pub(crate) struct Budgets {
     pub(crate) leases: LeaseBudget,
     pub(crate) outbound: OutboundBudget,
     pub(crate) waiters: Waiters,
+}
+
+impl Engine {
+    /// The large contents that connections are sending, each counted once. They are not part of
+    /// [`Self::memory_bytes`].
+    #[must_use]
+    pub const fn outbound_bytes(&self) -> u64 {
+        self.consumers.budgets.outbound.shared_bytes()
+    }
 }
 
 impl Budgets {
