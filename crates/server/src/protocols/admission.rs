@@ -115,10 +115,10 @@ impl Admission {
 
 impl Reservation {
     /// `mailbox` is called when a paused connection should update its reservation.
-    pub(super) fn new(admission: Arc<Admission>, mailbox: Arc<Mailbox>) -> Self {
+    pub(super) fn new(admission: &Arc<Admission>, mailbox: &Arc<Mailbox>) -> Self {
         Self {
-            admission,
-            mailbox,
+            admission: Arc::clone(admission),
+            mailbox: Arc::clone(mailbox),
             claim: None,
             wanted_bytes: 0,
             partial_bytes: 0,
@@ -126,8 +126,9 @@ impl Reservation {
         }
     }
 
-    pub(super) const fn is_held(&self) -> bool {
-        self.claim.is_some()
+    /// The size of the large requests in flight; small ones are not worth counting.
+    pub(super) fn unanswered_bytes(&self, buffers: &Buffers) -> usize {
+        self.claim.map_or(0, |_| buffers.unanswered_bytes)
     }
 
     /// Whether the connection must not read.
@@ -167,9 +168,12 @@ impl Reservation {
         let held = buffers.partial_bytes + buffers.unanswered_bytes;
         let wanted = (held + buffers.missing_bytes).next_multiple_of(UNIT_BYTES);
         let is_stalled = self.progress_at + STALL <= now;
+        // Frame headers make the size vary a little while a message arrives.
+        let has_shrunk = wanted + UNIT_BYTES < self.wanted_bytes;
+        let is_same = !has_shrunk && wanted <= self.wanted_bytes;
         let is_unchanged = match self.stage() {
-            Some(Stage::Small | Stage::Large) => !is_stalled && wanted == self.wanted_bytes,
-            Some(Stage::Stalled) => is_stalled && wanted == self.wanted_bytes,
+            Some(Stage::Small | Stage::Large) => !is_stalled && is_same,
+            Some(Stage::Stalled) => is_stalled && is_same,
             Some(Stage::Waiting | Stage::Deferred) | None => false,
         };
         if held <= UNIT_BYTES {
@@ -181,7 +185,7 @@ impl Reservation {
         let mut ledger = admission.lock();
         before.inspect(|claim| ledger.remove(claim));
         // A connection that has completed a request goes behind those that wait.
-        let kept = before.filter(|_| wanted >= self.wanted_bytes);
+        let kept = before.filter(|_| !has_shrunk);
         let ticket = kept.map_or_else(|| ledger.next_ticket(), |claim| claim.ticket);
         let is_first = ledger.waiting.keys().next().is_none_or(|it| *it > ticket);
         let (stage, bytes) = if is_stalled {
@@ -218,6 +222,10 @@ impl Reservation {
             ledger.remove(&claim);
             self.admission.wake(&ledger);
         }
+    }
+
+    const fn is_held(&self) -> bool {
+        self.claim.is_some()
     }
 
     fn stage(&self) -> Option<Stage> {

@@ -15,7 +15,6 @@ mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
-use bytes::Buf;
 use tanda_engine::{Event, Millis, Request};
 use tanda_session::{Buffers, Session, earlier};
 use tokio::{
@@ -31,6 +30,7 @@ use super::{
     input::Input,
     login::{self, LoginCheck},
     memory::Share,
+    output::Output,
     protocol::{Protocol, ProtocolService},
     registration::Registration,
 };
@@ -81,8 +81,7 @@ pub(super) struct Connection<P: Protocol> {
     now: Millis,
     /// When bytes last arrived.
     read_at: Instant,
-    /// Since when the socket has accepted none of the pending output.
-    blocked_at: Option<Instant>,
+    output: Output,
     /// When the peer is probed next; `None` unless an alarm blocks it.
     probe_at: Option<Instant>,
     /// Reused buffers; empty between rounds.
@@ -134,8 +133,7 @@ impl<P: Protocol> Connection<P> {
         let transport = stream.transport(P::NAME);
         let presence = Presence::new(&service.registry, conn, transport, &mailbox, now);
         let share = Share::new(Arc::clone(&service.memory));
-        let admission = Arc::clone(&service.memory.admission);
-        let reservation = Reservation::new(admission, Arc::clone(&mailbox));
+        let reservation = Reservation::new(&service.memory.admission, &mailbox);
         Self {
             service,
             registration,
@@ -159,7 +157,7 @@ impl<P: Protocol> Connection<P> {
             woke_at: Instant::now(),
             now,
             read_at: Instant::now(),
-            blocked_at: None,
+            output: Output::default(),
             probe_at: None,
             events: Vec::new(),
             requests: Vec::new(),
@@ -362,7 +360,8 @@ impl<P: Protocol> Connection<P> {
             }
             let sent = self.send_requests();
             self.presence.follow(&self.session, self.now);
-            let wrote = self.write()?;
+            let (session, sent_bytes) = (&mut self.session, &mut self.presence.sent_bytes);
+            let wrote = self.output.write(session, &mut self.stream, sent_bytes)?;
             let decodes = self.undecoded && self.session.wants_input();
             if decodes {
                 // The broker held up the input, so the frame timeout starts again.
@@ -406,49 +405,12 @@ impl<P: Protocol> Connection<P> {
         self.session.output().is_empty() && self.stream.is_flushed()
     }
 
-    /// Writes until done or the socket would block. Returns whether anything was written.
-    fn write(&mut self) -> io::Result<bool> {
-        let mut wrote = false;
-        loop {
-            let output = self.session.output();
-            let outcome = if output.is_empty() {
-                self.stream.try_flush().map(|()| None)
-            } else {
-                self.stream.try_write(output).map(Some)
-            };
-            match outcome {
-                Ok(None) => {
-                    self.blocked_at = None;
-                    return Ok(wrote);
-                }
-                Ok(Some(0)) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(Some(count)) => {
-                    self.session.output().advance(count);
-                    self.session.on_written(count);
-                    self.presence.sent_bytes += count as u64;
-                    wrote = true;
-                }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    if wrote || self.blocked_at.is_none() {
-                        self.blocked_at = Some(Instant::now());
-                    }
-                    return Ok(wrote);
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
     /// Records the connection's memory use, and closes the connection if it exceeds its share.
     fn enforce_memory_limit(&mut self) -> io::Result<()> {
         let buffers = self.session.buffers();
         self.reserve_input(buffers)?;
-        let mut held = self.input.len() + self.stream.unfinished_bytes();
-        held += self.session.held_bytes();
-        if self.reservation.is_held() {
-            held += buffers.unanswered_bytes;
-        }
+        let read = self.input.len() + self.stream.unfinished_bytes();
+        let held = read + self.session.held_bytes() + self.reservation.unanswered_bytes(&buffers);
         if self.share.note(held, buffers.delivery_bytes) {
             return Ok(());
         }
@@ -468,13 +430,8 @@ impl<P: Protocol> Connection<P> {
         if self.handshake_done.is_none() {
             return Ok(());
         }
-        if !self.input.is_empty() {
-            let frame = self.session.announced_bytes(self.input.bytes());
-            let frame = frame.unwrap_or_default();
-            buffers.partial_bytes += frame.min(self.input.len());
-            let missing = frame.saturating_sub(self.input.len());
-            buffers.missing_bytes = buffers.missing_bytes.max(missing);
-        }
+        let frame = self.session.announced_bytes(self.input.bytes());
+        self.input.count_frame(frame, &mut buffers);
         buffers.partial_bytes += self.stream.unfinished_bytes();
         let was_paused = self.reservation.is_paused();
         self.reservation.update(self.woke_at, &buffers);
@@ -502,7 +459,7 @@ impl<P: Protocol> Connection<P> {
     /// Once a peer's unread responses reach their limit, the broker stops reading from it too, so a
     /// missing pong cannot detect that it is gone.
     fn write_deadline(&self) -> Option<Instant> {
-        let since = self.blocked_at?;
+        let since = self.output.blocked_at?;
         Some(match self.presence.close_reason() {
             Some(_) => since + FORCED_WRITE_TIMEOUT,
             None => since + self.service.frame_timeout,

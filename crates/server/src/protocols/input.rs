@@ -1,6 +1,7 @@
 //! A connection's read buffer.
 
 use bytes::BytesMut;
+use tanda_session::Buffers;
 use tokio::io::AsyncReadExt;
 
 use crate::listen::Stream;
@@ -46,6 +47,15 @@ impl Input {
 
     pub(super) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
+    }
+
+    /// Adds the first frame, whose length is `announced`, to the incomplete requests of a session.
+    pub(super) fn count_frame(&self, announced: Option<usize>, buffers: &mut Buffers) {
+        let frame = announced.unwrap_or_default();
+        let received = frame.min(self.len());
+        buffers.partial_bytes += received;
+        // The frame may be a part of a message whose size is announced too.
+        buffers.missing_bytes = buffers.missing_bytes.max(frame) - received;
     }
 
     pub(super) fn release_if_empty(&mut self) {

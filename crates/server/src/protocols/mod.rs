@@ -11,6 +11,7 @@ mod fire;
 mod input;
 mod login;
 mod memory;
+mod output;
 mod protocol;
 mod registration;
 

@@ -12,7 +12,7 @@ struct Peer {
 fn peers<const N: usize>() -> [Peer; N] {
     let (admission, now) = (Admission::new(256 * MIB), Instant::now());
     std::array::from_fn(|_| Peer {
-        reservation: Reservation::new(Arc::clone(&admission), Arc::default()),
+        reservation: Reservation::new(&admission, &Arc::default()),
         now,
     })
 }
@@ -88,4 +88,20 @@ fn stalled_peers_keep_only_what_they_sent_and_are_named_once_that_is_too_much() 
     drop(a);
     assert!(waiting.is_woken() && waiting.holds(1, 49, 0));
     assert_eq!(b.reservation.obstructs_since(), None);
+}
+
+#[test]
+fn a_request_keeps_its_turn_while_frame_headers_come_and_go() {
+    let [mut first, mut second] = peers();
+    assert!(first.holds(1, 49, 0));
+    assert!(!second.holds(1, 49, 0));
+    for (step, header_bytes) in (2..50).zip([8, 0].into_iter().cycle()) {
+        let buffers = Buffers {
+            partial_bytes: step * MIB + header_bytes,
+            missing_bytes: (50 - step) * MIB,
+            ..Buffers::default()
+        };
+        first.reservation.update(first.now, &buffers);
+        assert!(!first.reservation.is_paused() && !second.is_woken());
+    }
 }
