@@ -113,6 +113,6 @@ pub use replica::expand::expand_state;
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
 pub use replica::{ReadPage, Replica};
 pub use storage::PageErrors;
-pub use storage::journal::{ContentRead, Journal, NullJournal};
+pub use storage::journal::{ContentRead, Journal, NullJournal, PageStore};
 pub use storage::page::page_bytes;
 pub use storage::segments::SegmentUse;

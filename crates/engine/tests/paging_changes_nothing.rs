@@ -6,14 +6,15 @@
     reason = "a test stops at what it does not expect"
 )]
 
+use crate::harness::replica::saving_memory;
 use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, LeaseMode,
-    MaxLength, MessageId, Output, Overflow, QueueChanges, QueueCounts, QueueEvent, QueueRequest,
-    QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, Settlement, Span, SubId, SubRequest,
-    VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, KeyKind,
+    KeyPart, LeaseMode, MaxLength, MessageId, MissingOrderingKey, Ordering, Output, Overflow,
+    QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request,
+    ScriptFailure, Settlement, Span, SubId, SubRequest, VhostId,
 };
 
 struct Random(SplitMix64);
@@ -24,7 +25,7 @@ impl Random {
     }
 }
 
-const QUEUES: [&str; 3] = ["plain", "bounded", "refusing"];
+const QUEUES: [&str; 4] = ["plain", "bounded", "refusing", "ordered"];
 /// A queue whose script returns attributes or fails.
 const CLASSIFIED: &str = "classified";
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
@@ -46,7 +47,9 @@ enum Step {
     Redrive(String, u64),
     Purge(String),
     Advance(u64),
-    Restart,
+    /// Replay can write pages if this is set.
+    Restart(bool),
+    Snapshot,
 }
 
 struct Twins {
@@ -59,8 +62,6 @@ struct Twins {
     subs: Vec<SubId>,
     held: Vec<(String, MessageId)>,
     next_conn: u64,
-    /// Keeps due times unique, because ties are broken by slot order.
-    next_delay_ms: u64,
     /// Peak page count.
     pages_most: usize,
 }
@@ -73,7 +74,7 @@ impl Twins {
             has_script_host: true,
             ..EngineConfig::default()
         };
-        let mut small = config.clone();
+        let mut small = saving_memory(seed, config.clone());
         small.page_messages = 1 + u32::try_from(random.below(6)).unwrap();
         small.lane_hot = 1 + u32::try_from(random.below(6)).unwrap();
         let sliced = random.below(2) == 0;
@@ -94,6 +95,10 @@ impl Twins {
                     "bounded" => Some(overflow(Overflow::DropHead)),
                     "refusing" => Some(overflow(Overflow::Reject)),
                     _ => None,
+                },
+                ordering: match name {
+                    "ordered" => by_header("group"),
+                    _ => Ordering::None,
                 },
                 ..QueueSpec::default()
             };
@@ -118,13 +123,12 @@ impl Twins {
             subs: Vec::new(),
             held: Vec::new(),
             next_conn: 10,
-            next_delay_ms: 0,
             pages_most: 0,
         }
     }
 
     fn queue(&mut self) -> String {
-        let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(4)];
+        let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(5)];
         match self.random.below(4) {
             0 => format!("{name}.dlq"),
             _ => name.to_owned(),
@@ -133,21 +137,26 @@ impl Twins {
 
     fn publish(&mut self) -> Step {
         let count = 1 + self.random.below(20);
-        let mut delays = self.next_delay_ms..;
-        let mut message = |random: &mut Random| Msg {
-            key: ["", "a", "b"][random.below(3)].to_owned(),
-            weight: u32::try_from(random.below(4)).unwrap(),
-            priority: u8::try_from(random.below(8) / 6).unwrap(),
-            payload: vec![b'x'; random.below(30)],
-            delay_ms: match random.below(10) {
-                0 => delays.next().unwrap_or(0),
-                _ => 0,
-            },
-            transient: random.below(8) == 0,
-            ..Msg::to(QUEUES[random.below(3)])
+        // A restart forgets the weight that a transient message set, unless the message spilled.
+        let spills = self.paged.config.hot_bytes == 0;
+        let message = |random: &mut Random| {
+            let (key, weight) = (random.below(3), random.below(4));
+            let message = Msg {
+                key: ["", "a", "b"][key].to_owned(),
+                weight: u32::try_from(if spills { key } else { weight }).unwrap(),
+                priority: u8::try_from(random.below(8) / 6).unwrap(),
+                payload: vec![b'x'; random.below(30)],
+                delay_ms: match random.below(5) {
+                    0 => random.below(4) as u64 * 700,
+                    _ => 0,
+                },
+                ttl_ms: (random.below(6) == 0).then(|| 1 + random.below(5_000) as u64),
+                transient: random.below(8) == 0,
+                ..Msg::to(QUEUES[random.below(4)])
+            };
+            message.header("group", &random.below(5).to_string())
         };
         let messages = (0..count).map(|_| message(&mut self.random)).collect();
-        self.next_delay_ms = delays.start;
         Step::Publish(messages)
     }
 
@@ -168,11 +177,6 @@ impl Twins {
         Step::Classify(messages)
     }
 
-    fn delay_ms(&mut self) -> u64 {
-        self.next_delay_ms += 1;
-        self.next_delay_ms
-    }
-
     fn settle(&mut self) -> Option<Step> {
         if self.held.is_empty() {
             return None;
@@ -191,7 +195,7 @@ impl Twins {
                 0..=3 => Settlement::Ack,
                 4 => Settlement::Fail {
                     error: Span::default(),
-                    retry_after_ms: Some(self.delay_ms()),
+                    retry_after_ms: Some(self.random.below(1_000) as u64),
                 },
                 5 => Settlement::Requeue,
                 _ => Settlement::Reject,
@@ -236,13 +240,14 @@ impl Twins {
                 Step::Grant(self.subs[at], credit)
             }
             88..=90 if !self.sliced || self.subs.is_empty() => {
-                let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(4)];
+                let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(5)];
                 // Few enough to fit one slice, even with paging.
                 Step::Redrive(format!("{name}.dlq"), 1 + self.random.below(8) as u64)
             }
             // Paging can shorten slices, which changes what is delivered between them.
             91 if self.subs.is_empty() => Step::Purge(self.queue()),
-            92 => Step::Restart,
+            92 => Step::Restart(self.random.below(3) > 0),
+            93 => Step::Snapshot,
             _ => Step::Advance(self.random.below(400) as u64),
         })
     }
@@ -253,7 +258,7 @@ impl Twins {
             let seen = see(&mut self.paged, &step);
             let expected = see(&mut self.plain, &step);
             assert_eq!(seen, expected, "step {number}: {step:?}");
-            if let Step::Restart | Step::DisconnectAndRestart(..) = step {
+            if let Step::Restart(_) | Step::DisconnectAndRestart(..) = step {
                 self.subs.clear();
                 self.held.clear();
             }
@@ -265,6 +270,14 @@ impl Twins {
             self.pages_most = self.pages_most.max(pages);
             assert!(self.plain.journal.pages.is_empty());
         }
+    }
+}
+
+fn by_header(name: &str) -> Ordering {
+    let (kind, name) = (KeyKind::Header, name.to_owned());
+    Ordering::Key {
+        key: vec![KeyPart { kind, name }],
+        missing: MissingOrderingKey::Reject,
     }
 }
 
@@ -376,7 +389,12 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
             out = h.advance(*ms);
             String::new()
         }
-        Step::Restart => {
+        Step::Snapshot => {
+            h.take_snapshot();
+            String::new()
+        }
+        Step::Restart(writes_pages) => {
+            h.replay_writes_pages = *writes_pages;
             h.restart(0);
             String::new()
         }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, Msg, delivered_ids, deliveries};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
@@ -92,12 +93,15 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut h = Harness::with_config(EngineConfig {
-            segment_shift: 12,
-            page_messages: 3,
-            lane_hot: 2,
-            ..EngineConfig::default()
-        });
+        let mut h = Harness::with_config(saving_memory(
+            seed,
+            EngineConfig {
+                segment_shift: 12,
+                page_messages: 3,
+                lane_hot: 2,
+                ..EngineConfig::default()
+            },
+        ));
         for spec in specs() {
             h.create(spec);
         }

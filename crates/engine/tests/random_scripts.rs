@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::harness::replica::saving_memory;
 use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
@@ -89,13 +90,16 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut h = Harness::with_config(tanda_engine::EngineConfig {
-            segment_shift: 12,
-            has_script_host: true,
-            lane_hot: 4,
-            page_messages: 2,
-            ..tanda_engine::EngineConfig::default()
-        });
+        let mut h = Harness::with_config(saving_memory(
+            seed,
+            tanda_engine::EngineConfig {
+                segment_shift: 12,
+                has_script_host: true,
+                lane_hot: 4,
+                page_messages: 2,
+                ..tanda_engine::EngineConfig::default()
+            },
+        ));
         h.journal.pages_kept = true;
         for name in QUEUES {
             h.create(spec(name));

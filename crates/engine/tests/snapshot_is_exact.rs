@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::harness::replica::saving_memory;
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
@@ -157,17 +158,20 @@ impl World {
         // Fast queues deliver paged messages immediately after a restart, so the two are not
         // combined.
         let fast = seed.is_multiple_of(3);
-        let config = EngineConfig {
-            segment_shift: 12,
-            has_script_host: true,
-            page_messages: 1 + u32::try_from(random.below(4)).unwrap(),
-            lane_hot: if fast {
-                1_000_000
-            } else {
-                1 + u32::try_from(random.below(4)).unwrap()
+        let config = saving_memory(
+            if fast { 0 } else { seed },
+            EngineConfig {
+                segment_shift: 12,
+                has_script_host: true,
+                page_messages: 1 + u32::try_from(random.below(4)).unwrap(),
+                lane_hot: if fast {
+                    1_000_000
+                } else {
+                    1 + u32::try_from(random.below(4)).unwrap()
+                },
+                ..EngineConfig::default()
             },
-            ..EngineConfig::default()
-        };
+        );
         let mut h = Harness::with_config(config);
         h.journal.pages_kept = true;
         for name in QUEUES {

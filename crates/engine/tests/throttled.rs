@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, Msg};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryDurability, EngineConfig,
@@ -85,13 +86,16 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let config = EngineConfig {
-            segment_shift: 12,
-            page_messages: 3,
-            lane_hot: 6,
-            throttled_hot: 12,
-            ..EngineConfig::default()
-        };
+        let config = saving_memory(
+            seed,
+            EngineConfig {
+                segment_shift: 12,
+                page_messages: 3,
+                lane_hot: 6,
+                throttled_hot: 12,
+                ..EngineConfig::default()
+            },
+        );
         let mut h = Harness::with_config(config);
         h.holds_deliveries = true;
         for name in QUEUES {

@@ -69,6 +69,7 @@ fn config(bits: u8) -> EngineConfig {
         segment_shift: 12,
         page_messages: 1 + u32::from(bits % 4) * 2,
         lane_hot: u32::from(bits >> 2 & 3) * 4 + 2,
+        pageable_hot: u64::from(bits >> 4 & 3) * 3,
         ..EngineConfig::default()
     }
 }

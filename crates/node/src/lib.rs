@@ -30,6 +30,7 @@ mod open;
 mod pages;
 mod reclaim;
 mod reject;
+mod replay_pages;
 mod restore;
 mod returns;
 mod salvage;

@@ -10,8 +10,9 @@ use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
 use crate::delivery_journal::DeliveryJournal;
 use crate::node::Recovered;
-use crate::pages::{PageError, PageFile};
+use crate::pages::{PageError, PageFile, PageReader};
 use crate::reclaim::Rates;
+use crate::replay_pages::ReplayPages;
 use crate::snapshot::files::{Found, scan};
 use crate::snapshot::reserve::SnapshotReserve;
 use crate::snapshot::{Published, Schedule, Snapshots};
@@ -154,9 +155,12 @@ impl<D: Disk> Node<D> {
             found.sync(&*disk).map_err(disk_failed)?;
         }
         let loaded = match &scanned.found {
-            Some(found) => load(found, &mut replica, &mut |bytes| {
-                replay.note(found.header.at, bytes, progress);
-            })?,
+            Some(found) => {
+                let pages = PageReader::open(&*disk, log_id, page_bytes).map_err(disk_failed)?;
+                load(found, &mut replica, &pages, &mut |bytes| {
+                    replay.note(found.header.at, bytes, progress);
+                })?
+            }
             None => Loaded::default(),
         };
         let used = replica.pages_in_use();
@@ -170,10 +174,9 @@ impl<D: Disk> Node<D> {
         let mut pages = pages.map_err(pages_failed)?;
         let mut records = Records {
             replica: &mut replica,
-            pages: &mut pages,
+            pages: ReplayPages::new(&mut pages),
             snapshot: loaded.sequence,
             newest_named: 0,
-            unread: None,
         };
         let from = loaded.at;
         let log = Log::open(Arc::clone(&disk), config.log, from, &mut |at, record| {
@@ -214,13 +217,11 @@ impl<D: Disk> Node<D> {
 /// Applies the log records after the loaded snapshot.
 struct Records<'a, D: Disk> {
     replica: &'a mut Replica,
-    pages: &'a mut PageFile<D>,
+    pages: ReplayPages<'a, D>,
     /// The number of the loaded snapshot.
     snapshot: u64,
     /// The newest snapshot that a record refers to.
     newest_named: u64,
-    /// An I/O error reading a page, which must not be reported as corruption.
-    unread: Option<DiskError>,
 }
 
 impl<D: Disk> Records<'_, D> {
@@ -230,16 +231,7 @@ impl<D: Disk> Records<'_, D> {
         if self.newest_named > self.snapshot {
             return Err(tanda_wal::ReplayError("its snapshot is missing".into()));
         }
-        let (pages, unread) = (&mut *self.pages, &mut self.unread);
-        let read = &mut |slot, into: &mut Vec<u8>| match pages.read(slot, into) {
-            Ok(()) => true,
-            Err(PageError::Disk(error)) => {
-                *unread = Some(error);
-                false
-            }
-            Err(PageError::Damaged(_)) => false,
-        };
-        let applied = self.replica.replay_with_pages(at, record, read);
+        let applied = self.replica.replay_with_pages(at, record, &mut self.pages);
         applied.map_err(refusal)
     }
 
@@ -252,7 +244,8 @@ impl<D: Disk> Records<'_, D> {
         if self.newest_named > self.snapshot {
             return snapshot_missing(self.newest_named, invalid);
         }
-        self.unread
+        self.pages
+            .unread
             .map_or_else(|| refused(error, invalid), disk_failed)
     }
 }
@@ -281,6 +274,7 @@ impl Loaded {
 fn load<D: Disk>(
     found: &Found<D>,
     replica: &mut Replica,
+    pages: &PageReader<D::File>,
     note: &mut dyn FnMut(usize),
 ) -> Result<Loaded, OpenError> {
     let failed = |problem: String| OpenError::Snapshot {
@@ -302,9 +296,19 @@ fn load<D: Disk>(
         bytes: 0,
     };
     while let Some(record) = stream.next_record().map_err(unreadable)? {
-        replica
-            .replay(header.at, record)
-            .map_err(|error| failed(error.problem))?;
+        let mut unread = None;
+        let read = &mut |slot, into: &mut Vec<u8>| {
+            unread = pages.read(slot, into).err();
+            unread.is_none()
+        };
+        let applied = replica.replay_with_pages(header.at, record, read);
+        applied.map_err(|error| match unread {
+            None => failed(error.problem),
+            Some(PageError::Disk(error)) => disk_failed(error),
+            Some(error @ PageError::Damaged(_)) => OpenError::Pages {
+                problem: error.to_string(),
+            },
+        })?;
         loaded.bytes += record.len() as u64;
         note(record.len());
     }

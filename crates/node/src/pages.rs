@@ -296,6 +296,25 @@ pub(crate) struct PageReader<F> {
 }
 
 impl<F: DiskFile> PageReader<F> {
+    /// Opens the file, if it exists, without changing it.
+    pub(crate) fn open(
+        disk: &impl Disk<File = F>,
+        log_id: u128,
+        page_bytes: usize,
+    ) -> Result<Self, DiskError> {
+        let file = match disk.open(PAGE_FILE) {
+            Ok(file) => Some(Arc::new(file)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(DiskError::new(DiskCall::Open, PAGE_FILE, error)),
+        };
+        let slot_bytes = slot_len(page_bytes);
+        Ok(Self {
+            file,
+            log_id,
+            slot_bytes,
+        })
+    }
+
     /// Reads the page of a slot into `into`, replacing what is there.
     ///
     /// # Errors

@@ -18,11 +18,12 @@ use crate::{
     users::Rules,
 };
 
-/// One queue's ready messages that are not paged out take about 1/N of the memory limit.
+/// Queues save memory once they take 1/N of the memory limit.
 const HOT_OF_LIMIT: u64 = 4;
 
-/// Index memory per message.
-const MESSAGE_BYTES: u64 = 64;
+/// Messages that may move to mixed pages take about 1/N of the memory limit, at this size each.
+const PAGEABLE_OF_LIMIT: u64 = 8;
+const PAGEABLE_BYTES: u64 = 128;
 
 /// The log's read cache takes at most 1/N of the memory limit.
 const READ_CACHE_OF_LIMIT: u64 = 16;
@@ -60,7 +61,9 @@ pub(crate) fn node(config: &Config, log_id: u128) -> NodeConfig {
     let limit = config.memory_limit.0;
     node.memory_limit_bytes = limit;
     if limit > 0 {
-        node.engine.queue_hot = limit / HOT_OF_LIMIT / MESSAGE_BYTES;
+        node.engine.hot_bytes = usize_of(ByteSize(limit / HOT_OF_LIMIT));
+        let pageable = limit / PAGEABLE_OF_LIMIT / PAGEABLE_BYTES;
+        node.engine.pageable_hot = node.engine.pageable_hot.min(pageable);
         let throttled = limit / HOT_OF_LIMIT / THROTTLED_BYTES;
         let throttled = u32::try_from(throttled).unwrap_or(u32::MAX);
         node.engine.throttled_hot = node.engine.throttled_hot.min(throttled);

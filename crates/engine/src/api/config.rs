@@ -25,9 +25,11 @@ pub struct EngineConfig {
     /// Messages per queue that may wait individually for header or attribute throttles. At this
     /// limit no more are paged in.
     pub throttled_hot: u32,
-    /// Ready messages in memory per queue above which each fairness key keeps only one page, so
-    /// that memory does not grow as keys × `lane_hot`.
-    pub queue_hot: u64,
+    /// Memory of all queues above which transient messages spill to the log and new messages
+    /// become eligible for mixed pages. One queue reaches that point at a quarter of it.
+    pub hot_bytes: usize,
+    /// Messages of all queues that are eligible for mixed pages and stay in memory.
+    pub pageable_hot: u64,
     /// The node's `memory.limit`, from which the engine derives its budgets; 0 = no limit.
     pub memory_limit_bytes: u64,
     /// The most that the buffers of all connections may hold, of which deliveries get about half.
@@ -52,7 +54,8 @@ impl Default for EngineConfig {
             page_messages: 512,
             lane_hot: 8192,
             throttled_hot: 1 << 20,
-            queue_hot: 4 << 20,
+            hot_bytes: usize::MAX,
+            pageable_hot: 1 << 20,
             memory_limit_bytes: 0,
             connections_bytes_max: u64::MAX,
             unacked_message_bytes: 320,
@@ -67,6 +70,16 @@ impl EngineConfig {
     pub(crate) const fn hasher(&self) -> RandomState {
         let [a, b, c, d] = self.seed;
         RandomState::with_seeds(a, b, c, d)
+    }
+
+    /// Whether a queue with this much memory must save it; see [`Self::hot_bytes`].
+    pub(crate) const fn is_hot(&self, queue_bytes: usize, total_bytes: usize) -> bool {
+        queue_bytes > self.hot_bytes / 4 || total_bytes > self.hot_bytes
+    }
+
+    /// The fewest messages that are worth a page.
+    pub(crate) fn page_messages_min(&self) -> u32 {
+        (self.page_messages / 8).max(1)
     }
 
     /// Messages per slice; at least one.

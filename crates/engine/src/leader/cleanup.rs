@@ -78,6 +78,7 @@ impl Engine {
             .queue_bytes
             .saturating_sub(deleted.queue.memory_counted);
         self.consumers.budgets.leases.forget(&deleted.queue);
+        (self.agenda.paging).forget(deleted.queue.pageable_counted, deleted.index);
         self.state.queues.free_index(deleted.index);
         self.deleted_queues.garbage.push(deleted);
     }

@@ -14,7 +14,10 @@ pub(crate) mod inspect;
 pub(crate) mod kv;
 pub(crate) mod manage;
 pub(crate) mod monitor;
+mod page_recovery;
+pub(crate) mod pager;
 pub(crate) mod paging;
+mod paging_agenda;
 pub(crate) mod policy;
 pub(crate) mod pressure;
 pub(crate) mod publish;
@@ -43,6 +46,7 @@ use self::emptied::Emptied;
 use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
+use self::paging_agenda::PagingAgenda;
 use self::policy::Policies;
 use self::pressure::Pressure;
 use self::publish::blocked::Blocked;
@@ -120,8 +124,7 @@ pub(crate) struct Agenda {
     /// Queues with messages that expire unless they are delivered in this step, and the time
     /// until which other messages expire before them.
     instant: Vec<(QueueIndex, Millis)>,
-    /// Queues with a lane that is long enough for a page.
-    to_page: Vec<QueueIndex>,
+    paging: PagingAgenda,
     jobs: VecDeque<Job>,
     returns: VecDeque<Return>,
     emptied: Emptied,
@@ -141,7 +144,7 @@ impl Agenda {
         self.next_timer().is_some_and(|at| at <= now)
             || !self.runnable.is_empty()
             || !self.instant.is_empty()
-            || !self.to_page.is_empty()
+            || self.paging.has_work()
             || !self.jobs.is_empty()
             || !self.returns.is_empty()
     }
@@ -234,7 +237,7 @@ impl Engine {
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.apply_pending_policies(cx);
-        self.write_pages(cx, WRITES_MAX);
+        self.run_paging(cx, WRITES_MAX);
         self.follow_pressure(cx);
     }
 
@@ -261,7 +264,7 @@ impl Engine {
         self.run_waiters(now);
         self.deliver(cx);
         self.apply_pending_policies(cx);
-        self.write_pages(cx, WRITES_MAX);
+        self.run_paging(cx, WRITES_MAX);
         self.follow_pressure(cx);
         self.agenda.has_work(now)
             || self.throttles.has_work(now)
@@ -390,10 +393,7 @@ impl Engine {
         if queue.policy.awaits_empty && queue.messages() == 0 {
             self.policies.emptied.insert(queue.identity().id);
         }
-        if queue.lanes.has_full() && !queue.fills_pages {
-            queue.fills_pages = true;
-            self.agenda.to_page.push(index);
-        }
+        self.agenda.paging.note(index, queue);
         if queue.hooks.is_some() {
             self.list_for_scripts(index);
         }
@@ -408,6 +408,7 @@ impl Engine {
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
         self.pressure.usage.recount(index, queue, before);
+        queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
         if queue.can_deliver() && !queue.runnable {
             queue.runnable = true;
             self.agenda.runnable.push_back(index);
@@ -453,6 +454,8 @@ impl Engine {
                 self.agenda.runnable.contains(&index),
                 "{name}: scheduling state"
             );
+            let awaits_page = queue.awaits_page || !queue.groups.wants_page();
+            assert!(awaits_page, "{name} needs a page but is not listed");
             let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
             assert!(
                 listed || !queue.wants_script(),

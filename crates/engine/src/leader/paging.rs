@@ -1,17 +1,14 @@
-//! Pages long backlogs out to disk, and back in when they are next for delivery.
+//! Pages long backlogs out to disk, and back in when they are needed.
 //!
-//! Paging out is not logged: until a snapshot references the page, a restart finds its messages in
-//! the log. Paging in is logged before the messages can change.
+//! Both directions are logged, so that replay needs no more memory than the leader did.
 
 use super::Cx;
-use super::queue::Queue;
+use super::pager::Pager;
+use super::queue::oldest::Subset;
 use super::queue::picks::{LaneWalk, Taken};
 use super::queue::wait_lists::WaitListCursor;
 use crate::api::ids::QueueIndex;
-use crate::record::image::encode_page_loaded;
-use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
-use crate::storage::page_ref::PageRef;
 use crate::{Engine, PageErrors, PageSlot};
 
 /// Maximum pages read per step; each is one disk read.
@@ -19,9 +16,6 @@ pub(crate) const READS_MAX: u32 = 16;
 
 /// Maximum pages written per step.
 pub(crate) const WRITES_MAX: u32 = 32;
-
-/// Retry delay for an unreadable page.
-const RETRY_MS: u64 = 1_000;
 
 /// Selects the next message to take from a queue's lanes.
 pub(crate) enum Next<'a> {
@@ -40,13 +34,6 @@ pub(crate) enum TakeResult<T = Slot> {
     OutOfReads,
 }
 
-/// The messages of a page that was loaded out of turn, with their positions.
-#[derive(Debug)]
-pub(crate) struct LoadedPage {
-    lane: u32,
-    messages: Vec<(Slot, u64)>,
-}
-
 impl Engine {
     /// Failed page reads since startup.
     #[must_use]
@@ -58,9 +45,16 @@ impl Engine {
     pub fn page_slots(&self) -> impl Iterator<Item = PageSlot> {
         let queues = self.state.queues.iter().map(|(_, queue)| queue);
         let queues = queues.chain(self.deleted_queues.queues());
-        queues
-            .flat_map(|queue| queue.keys.pages())
-            .map(|(_, page)| page.slot)
+        queues.flat_map(|queue| queue.page_slots())
+    }
+
+    pub(crate) const fn pager(&mut self) -> Pager<'_> {
+        Pager {
+            config: &self.config,
+            state: &mut self.state,
+            storage: &mut self.storage,
+            record: &mut self.record,
+        }
     }
 
     /// Takes a message with a position below `limit` from its lane, reading a page if needed.
@@ -103,157 +97,57 @@ impl Engine {
         }
     }
 
-    /// Loads the first page of a lane whose front is empty. If the page cannot be read, the lane
-    /// loses its turns for a while.
+    /// Loads the page with the next message of a lane.
     pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) {
-        if self.state.queues.at(index).keys.at(lane).pages().is_empty() {
+        self.pager().load_next(cx, index, lane, Subset::All);
+    }
+
+    /// Loads the pages that ordering groups wait for, and writes at most `most` pages. The caller
+    /// must have finished the open `Stored` record, because a page holds log addresses.
+    #[inline]
+    pub(crate) fn run_paging(&mut self, cx: &mut Cx<'_>, most: u32) {
+        if !self.agenda.paging.has_work() {
             return;
         }
-        let slots = self.page_in(cx, index, lane, 0);
-        let queue = self.state.queues.at_mut(index);
-        match slots {
-            Some(slots) => queue.lanes.take_page(&mut queue.state, lane, &slots),
-            None => queue.stall(lane, cx.now.after_ms(RETRY_MS)),
+        let mut reads = READS_MAX;
+        while reads > 0
+            && let Some(index) = self.agenda.paging.to_load.pop_front()
+        {
+            if let Some(queue) = self.state.queues.get_mut(index) {
+                queue.awaits_page = false;
+                self.pager().load_for_groups(cx, index, &mut reads);
+                self.touch(index);
+            }
         }
-    }
-
-    /// Loads the page with the message at `position`, wherever it is in its lane. `None` if the
-    /// page cannot be read or the lane is stalled.
-    pub(crate) fn load_page_of(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        lane: u32,
-        position: u64,
-    ) -> Option<LoadedPage> {
-        let queue = self.state.queues.at(index);
-        if queue.lanes.at(lane).is_stalled() {
-            return None;
-        }
-        let pages = queue.keys.at(lane).pages();
-        let number = pages.partition_point(|page| page.last < position);
-        let slots = self.page_in(cx, index, lane, number)?;
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
-        lanes.take_any_page(state, lane, &slots);
-        let messages = slots.iter().map(|it| (*it, state.entries.at(*it).position));
-        let messages = messages.collect();
-        Some(LoadedPage { lane, messages })
-    }
-
-    /// Brings the messages of a lane's page `number` into memory. The caller adds them to the lane.
-    fn page_in(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        lane: u32,
-        number: usize,
-    ) -> Option<Vec<Slot>> {
-        let queue = self.state.queues.at(index);
-        let (id, page) = (
-            queue.identity().id,
-            queue.keys.at(lane).pages().get(number)?,
-        );
-        let messages = &self.storage.read_page(cx.journal, id, page)?;
-        let (page, page_slot, mut slots) = (page.id, page.slot, Vec::new());
-        encode_page_loaded(&mut self.record, id, cx.now, page);
-        let end = self.append(cx);
-        self.apply(
-            index,
-            MessageChange::PageLoaded {
-                lane,
-                page,
-                messages,
-                slots: &mut slots,
-            },
-        );
-        let queue = self.state.queues.at_mut(index);
-        // Even a delivery that needs no recorded lease waits for this record. A restart would
-        // otherwise find its message in the page again.
-        (queue.stored_lsn, queue.last_lsn) = (end, end);
-        queue.windows.on_paged_in(&queue.state.entries, &slots);
-        cx.journal.free_page(page_slot);
-        Some(slots)
-    }
-
-    /// Pages out what remains of a page from [`Self::load_page_of`], if its lane allows that.
-    pub(crate) fn page_out_rest(&mut self, cx: &mut Cx<'_>, index: QueueIndex, it: &LoadedPage) {
-        let queue = self.state.queues.at(index);
-        let slots = queue.lanes.rest_of_page(queue, it.lane, &it.messages);
-        // Throttles refer to the messages that they have woken by slot.
-        if slots.is_empty() || queue.throttled.has_woken() {
-            return;
-        }
-        let Some(page) = self.write_page(cx, index, it.lane, &slots) else {
-            return;
-        };
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
-        lanes.release_rest(&state.entries, it.lane, &slots);
-        state.page_out(it.lane, &slots, page);
-        lanes.attach_rest(state, it.lane, &slots);
-    }
-
-    /// Writes at most `most` pages of long lanes. The caller must have finished the open `Stored`
-    /// record, because a page holds log addresses.
-    pub(crate) fn write_pages(&mut self, cx: &mut Cx<'_>, most: u32) {
         let mut left = most;
         while left > 0
-            && let Some(index) = self.agenda.to_page.pop()
+            && let Some(index) = self.agenda.paging.long_lanes.pop()
         {
-            let Some(queue) = self.state.queues.get_mut(index) else {
-                continue;
-            };
-            queue.fills_pages = false;
-            while left > 0
-                && let Some(lane) = self.state.queues.at_mut(index).lanes.pop_full()
+            if let Some(queue) = self.state.queues.get_mut(index) {
+                queue.fills_pages = false;
+                self.pager().write_lane_pages(cx, index, &mut left);
+                self.touch(index);
+            }
+        }
+        // Long lanes must not use up the budget of the other queues.
+        let mut left = most;
+        while left > 0
+            && let Some((size, index)) = self.agenda.paging.largest_if_over()
+        {
+            let is_there = self.state.queues.get(index).is_some();
+            match is_there
+                .then(|| self.pager().write_mixed(cx, index))
+                .flatten()
             {
-                while left > 0 && self.page_out(cx, index, lane) {
-                    left -= 1;
+                Some(cost) => {
+                    left = left.saturating_sub(cost);
+                    self.touch(index);
                 }
-                if left == 0 {
-                    self.state.queues.at_mut(index).lanes.push_full(lane);
+                None => {
+                    left -= 1;
+                    self.agenda.paging.forget(size, index);
                 }
             }
-            self.touch(index);
         }
-    }
-
-    /// Writes one page from a lane's back. False if that is too short or the write fails.
-    fn page_out(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
-        let Some(slots) = lanes.next_page(&state.entries, lane) else {
-            return false;
-        };
-        if slots.is_empty() {
-            lanes.add_page(&state.entries, lane, None);
-            return true;
-        }
-        let Some(page) = self.write_page(cx, index, lane, &slots) else {
-            return false;
-        };
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
-        lanes.add_page(&state.entries, lane, Some(&page));
-        state.page_out(lane, &slots, page);
-        true
-    }
-
-    /// Writes messages of a lane to a page. The caller replaces them by it.
-    fn write_page(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        lane: u32,
-        slots: &[Slot],
-    ) -> Option<PageRef> {
-        // The last id may come from a record.
-        let id = self.storage.last_page_id.checked_add(1)?;
-        let Queue { state, windows, .. } = self.state.queues.at_mut(index);
-        let messages: Vec<_> = slots
-            .iter()
-            .map(|it| state.entries.at(*it).into())
-            .collect();
-        let queue = state.identity().id;
-        let page = self.storage.write_page(cx.journal, queue, id, &messages)?;
-        windows.on_paged_out(lane, &messages);
-        Some(page)
     }
 }

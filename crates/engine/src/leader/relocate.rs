@@ -7,12 +7,15 @@
 use std::collections::BTreeSet;
 
 use super::queue::Queue;
+use super::queue::found::PageReader;
 use crate::api::ids::QueueIndex;
-use crate::state::queue::entries::{Flags, Slot};
+use crate::record::image::ImageContent;
+use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::keys::PageCursor;
+use crate::state::queue::mixed;
 use crate::state::queues::Queues;
 use crate::storage::Storage;
-use crate::storage::page_ref::PageRef;
+use crate::storage::page_ref::{NewPage, PageRef};
 use crate::{Engine, Journal, Lsn, QueueId};
 
 /// A message whose content is in a segment being emptied.
@@ -31,7 +34,7 @@ pub struct Survivor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SurvivorLocation {
     Memory(Slot),
-    /// In the page with this id and first position.
+    /// In the page with this id and first position. The lane is `NIL` for a mixed page.
     Page {
         lane: u32,
         id: u64,
@@ -157,12 +160,10 @@ impl Relocator<'_> {
             let Some(queue) = self.queues.get_mut(cursor.queue) else {
                 return true;
             };
-            let id = queue.identity().id;
             let mut visits = left.saturating_add(1);
             let before = visits;
             let is_wanted = |page: &PageRef| page.segments.iter().any(|it| victims.contains(&it.0));
             let found = queue
-                .keys
                 .next_page(&mut cursor.page, &mut visits, is_wanted)
                 .cloned();
             *left = left.saturating_sub(before - visits);
@@ -171,7 +172,7 @@ impl Relocator<'_> {
             };
             *left = left.saturating_sub(page.count);
             let lane = cursor.page.lane;
-            self.page_survivors(id, lane, &page, victims, out);
+            self.page_survivors(cursor.queue, lane, &page, victims, out);
             if *left == 0 {
                 return false;
             }
@@ -180,7 +181,7 @@ impl Relocator<'_> {
 
     fn page_survivors(
         &mut self,
-        queue: QueueId,
+        index: QueueIndex,
         lane: u32,
         page: &PageRef,
         victims: &BTreeSet<u64>,
@@ -192,11 +193,16 @@ impl Relocator<'_> {
             first: page.first,
         };
         // An unreadable page keeps its segments alive.
-        for message in self
-            .storage
-            .read_page(self.journal, queue, page)
-            .unwrap_or_default()
-        {
+        let (state, storage, journal) = (
+            self.queues.at(index),
+            &mut *self.storage,
+            &mut *self.journal,
+        );
+        let (queue, found) = (
+            state.identity().id,
+            PageReader { storage, journal }.read(state, lane, page),
+        );
+        for message in found.into_iter().flatten().map(|it| it.message) {
             if victims.contains(&self.storage.segments.segment_of(message.at)) {
                 out.push(Survivor {
                     queue,
@@ -224,8 +230,11 @@ impl Relocator<'_> {
             };
             match of.1 {
                 SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
+                SurvivorLocation::Page { lane: NIL, id, .. } => {
+                    _ = self.relocate_mixed_page(index, id, these)
+                }
                 SurvivorLocation::Page { lane, id, first } => {
-                    self.relocate_page(index, lane, id, first, these);
+                    _ = self.relocate_page(index, lane, id, first, these)
                 }
             }
         }
@@ -243,6 +252,7 @@ impl Relocator<'_> {
         }
     }
 
+    /// `None` if the page is gone or cannot be rewritten.
     fn relocate_page(
         &mut self,
         index: QueueIndex,
@@ -250,36 +260,71 @@ impl Relocator<'_> {
         id: u64,
         first: u64,
         moved: &[Moved],
-    ) {
+    ) -> Option<()> {
+        let queue = &mut self.queues.at_mut(index).state;
+        let (queue_id, old) = (
+            queue.identity().id,
+            queue.keys.page_of(lane, id, first)?.clone(),
+        );
+        let mut messages = self.storage.read_page(self.journal, queue_id, &old)?;
+        repoint(
+            messages.iter_mut().map(|it| (it.position, &mut it.at)),
+            moved,
+        );
+        let page = NewPage::of_lane(queue_id, id, &messages, &self.storage.segments)?;
+        let page = self.replace(&old, page)?;
+        self.queues.at_mut(index).state.replace_page(lane, page);
+        Some(())
+    }
+
+    fn relocate_mixed_page(&mut self, index: QueueIndex, id: u64, moved: &[Moved]) -> Option<()> {
         let queue = self.queues.at(index);
-        let queue_id = queue.identity().id;
-        let Some(page) = queue.keys.page_of(lane, id, first).cloned() else {
-            return;
-        };
-        let Some(mut messages) = self.storage.read_page(self.journal, queue_id, &page) else {
-            return;
-        };
-        let mut moves = moved.iter().peekable();
-        let mut places = Vec::with_capacity(moved.len());
-        for message in &mut messages {
-            let of = (message.position, message.at);
-            let here = |it: &&Moved| (it.survivor.position, it.survivor.at) == of;
-            if let Some(it) = moves.next_if(here) {
-                places.push((message.at, it.new_at, message.len));
-                message.at = it.new_at;
-            }
+        let (queue_id, old, mut bytes) = (
+            queue.identity().id,
+            queue.mixed.get(id)?.clone(),
+            Vec::new(),
+        );
+        let mut images = mixed::read(self.storage, self.journal, queue_id, &old, &mut bytes)?;
+        let contents = images
+            .iter_mut()
+            .filter_map(|image| match &mut image.content {
+                ImageContent::At { at, .. } => Some((image.position, at)),
+                ImageContent::Here { .. } => None,
+            });
+        repoint(contents, moved);
+        // Addresses have a fixed size, so the page keeps its size.
+        let page = mixed::encode(
+            old.head(queue_id),
+            images.into_iter(),
+            usize::MAX,
+            &self.storage.segments,
+        )?;
+        let page = self.replace(&old, page)?;
+        self.queues.at_mut(index).state.replace_mixed_page(page);
+        Some(())
+    }
+
+    /// Writes a page, and moves the slot and segment references of `old` to it.
+    fn replace(&mut self, old: &PageRef, page: NewPage) -> Option<PageRef> {
+        let page = page.write(|bytes| self.journal.write_page(bytes))?;
+        self.journal.free_page(old.slot);
+        for (segment, needed) in &page.segments {
+            self.storage.segments.add_many(*segment, *needed);
         }
-        let Some(fresh) = self
-            .storage
-            .write_page(self.journal, queue_id, id, &messages)
-        else {
-            return;
-        };
-        self.queues.at_mut(index).state.replace_page(lane, fresh);
-        self.journal.free_page(page.slot);
-        for (old, new, len) in places {
-            self.storage.segments.add(new, len);
-            self.storage.segments.remove(old, len);
+        for (segment, needed) in &old.segments {
+            self.storage.segments.remove_many(*segment, *needed);
+        }
+        Some(page)
+    }
+}
+
+/// Changes the addresses of a page's messages. Both sequences are in the order of the page.
+fn repoint<'a>(messages: impl Iterator<Item = (u64, &'a mut Lsn)>, moved: &[Moved]) {
+    let mut moves = moved.iter().peekable();
+    for (position, at) in messages {
+        let here = |it: &&Moved| (it.survivor.position, it.survivor.at) == (position, *at);
+        if let Some(it) = moves.next_if(here) {
+            *at = it.new_at;
         }
     }
 }

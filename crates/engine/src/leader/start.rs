@@ -7,6 +7,8 @@ use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
 use super::monitor::Monitor;
+use super::page_recovery::PageRecovery;
+use super::paging_agenda::PagingAgenda;
 use super::policy::Policies;
 use super::pressure::Pressure;
 use super::publish::blocked::Blocked;
@@ -21,15 +23,17 @@ use super::script::Scripts;
 use super::watch::Watches;
 use super::{Agenda, Cx, Space};
 use crate::api::ids::QueueIndex;
+use crate::record::page::encode_page_loaded;
 use crate::state::lazy::Lazy;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{Entry, Slot};
 use crate::{DeliveryDurability, Engine, Journal, Millis, ReplayError, Replica};
 
 impl Engine {
     /// Makes a replica that has replayed its whole log the leader.
     ///
     /// # Errors
-    /// The log contradicts itself, or holds messages of a queue that it does not describe.
+    /// The log contradicts itself, or holds messages of a queue that it does not describe, or a
+    /// mixed page cannot be read.
     pub fn start(
         mut replica: Replica,
         now: Millis,
@@ -37,6 +41,7 @@ impl Engine {
     ) -> Result<Self, ReplayError> {
         let end = journal.end();
         replica.end_replay(end)?;
+        let skipped_pages = replica.skipped_pages();
         let monitor = Monitor::new(now, replica.config.hasher());
         let [a, _, _, d] = replica.config.seed;
         let mut ids = MessageIds::new(a ^ d.rotate_left(32));
@@ -49,7 +54,10 @@ impl Engine {
             key_limits: KeyLimits::default(),
             state: replica.state.into_role(),
             storage: replica.storage,
-            agenda: Agenda::default(),
+            agenda: Agenda {
+                paging: PagingAgenda::new(&replica.config),
+                ..Agenda::default()
+            },
             consumers: Consumers::new(&replica.config),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
@@ -83,14 +91,15 @@ impl Engine {
             journal,
             out: &mut Vec::new(),
         };
+        // Their messages may change from now on, and a later replay may manage to write them.
+        for (queue, page) in skipped_pages {
+            encode_page_loaded(&mut engine.record, queue, now, page);
+            engine.append(cx);
+        }
         engine.match_exchanges();
         for index in 0..engine.state.queues.end() {
-            if let Some(queue) = engine.state.queues.get_mut(index) {
-                engine.quotas.add_queue(queue, &engine.state.topology);
-                engine.match_queue(cx, index);
-                schedule_all(engine.state.queues.at_mut(index), now);
-                engine.set_scripts(index);
-                engine.touch(index);
+            if engine.state.queues.get(index).is_some() {
+                engine.start_queue(cx, index)?;
             }
         }
         for slot in replica.freed {
@@ -101,8 +110,22 @@ impl Engine {
         engine.run_timers(cx);
         engine.run_kv(cx);
         engine.drop_overflows(cx);
-        engine.write_pages(cx, u32::MAX);
+        engine.run_paging(cx, u32::MAX);
         Ok(engine)
+    }
+
+    fn start_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Result<(), ReplayError> {
+        (self.quotas).add_queue(self.state.queues.at_mut(index), &self.state.topology);
+        self.match_queue(cx, index);
+        self.state.queues.at_mut(index).body_lens = Lazy::default();
+        let pager = self.pager();
+        PageRecovery { pager, index }.run(cx)?;
+        let (config, others) = (&self.config, self.queue_bytes);
+        let is_hot = |bytes| config.is_hot(bytes, others + bytes);
+        schedule_all(self.state.queues.at_mut(index), cx.now, is_hot);
+        self.set_scripts(index);
+        self.touch(index);
+        Ok(())
     }
 
     /// Suspends `x-expires` deletion until [`Self::on_serving`], since no client can connect yet.
@@ -138,22 +161,29 @@ impl Engine {
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get
 /// their turns in the order of their first messages.
-fn schedule_all(queue: &mut Queue, now: Millis) {
+fn schedule_all(queue: &mut Queue, now: Millis, is_hot: impl Fn(usize) -> bool) {
     queue.used_at = now;
-    queue.body_lens = Lazy::default();
     let mut pages = Vec::new();
     for (lane, page) in queue.state.keys.pages() {
         queue.lanes.open(lane, queue.state.keys.at(lane));
         queue.lanes.attach(lane, page);
         pages.push((page.first, lane, page.count));
     }
+    let lanes = queue.lanes.some(0, u32::MAX).0.map(|(lane, _)| lane);
+    pages.extend(lanes.filter_map(|lane| Some((queue.lanes.first_in_mixed_page(lane)?, lane, 0))));
     pages.sort_unstable();
     let mut pages = pages.into_iter().peekable();
-    for slot in queue.slots_in_order() {
+    let schedule_page = |queue: &mut Queue, (_, lane, count)| {
+        queue.lanes.count_paged(lane, count);
+        queue.lanes.schedule_paged(&queue.state.entries, lane);
+    };
+    for (scheduled, slot) in queue.slots_in_order().into_iter().enumerate() {
         let position = queue.entries.at(slot).position;
-        while let Some((_, lane, count)) = pages.next_if(|(first, ..)| *first < position) {
-            queue.lanes.page_is_ready(&queue.state.entries, lane, count);
+        while let Some(page) = pages.next_if(|(first, ..)| *first < position) {
+            schedule_page(queue, page);
         }
+        // As before the restart, later messages stay eligible for pages.
+        queue.saves_memory = is_hot(scheduled * size_of::<Entry>());
         if queue
             .due(slot)
             .is_some_and(|due| queue.resume_waiting(slot, due, now))
@@ -165,9 +195,7 @@ fn schedule_all(queue: &mut Queue, now: Millis) {
             None => queue.schedule(slot, now),
         }
     }
-    for (_, lane, count) in pages {
-        queue.lanes.page_is_ready(&queue.state.entries, lane, count);
-    }
+    pages.for_each(|page| schedule_page(queue, page));
 }
 
 /// The lease that a consumer of the previous leader may still hold.

@@ -40,8 +40,8 @@ impl Engine {
         if self.delete_if_unused(cx, index) {
             return;
         }
+        let instant = self.pager().release_due(cx, index, TIMER_STEPS);
         let queue = self.state.queues.at_mut(index);
-        let instant = queue.release_due(cx.now, TIMER_STEPS);
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         queue.end_holds(cx.now);

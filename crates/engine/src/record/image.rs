@@ -1,10 +1,10 @@
-//! Snapshot records: messages, pages and deduplication keys as of one log position.
+//! Snapshot records: messages and deduplication keys as of one log position.
 
 use super::classified::UnclassifiedFields;
+use super::page::PagedLane;
 use super::reader::{Reader, decode_form, decode_narrow};
 use super::{Kind, begin, put_len, put_short, put_varint};
-use crate::storage::page_ref::PageRef;
-use crate::{Form, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
+use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 /// Flags for the optional fields of a message image.
 mod has {
@@ -27,7 +27,9 @@ mod has {
     pub(super) const FORM: u16 = 4096;
     /// The body length follows.
     pub(super) const BODY: u16 = 8192;
-    pub(super) const ALL: u16 = 2047 | EXPIRES | FORM | BODY;
+    /// No field follows.
+    pub(super) const SPILLED: u16 = 16384;
+    pub(super) const ALL: u16 = 2047 | EXPIRES | FORM | BODY | SPILLED;
 }
 
 /// Where an image's content is.
@@ -66,6 +68,8 @@ pub(crate) struct Image<'a> {
     pub(crate) form: Form,
     /// Only in queues with a byte limit.
     pub(crate) body_len: Option<u32>,
+    /// See [`super::stored::StoredMessage::is_spilled`].
+    pub(crate) is_spilled: bool,
 }
 
 /// Offset of the entry count.
@@ -77,7 +81,7 @@ pub(crate) fn begin_counted(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: 
     put_len(out, 0);
 }
 
-/// Sets the count of an `Image` or `Remembered` record.
+/// Sets the count of a record that [`begin_counted`] started.
 pub(crate) fn finish_counted(out: &mut [u8], count: u32) {
     if let Some(place) = out.get_mut(COUNT..COUNT + 4) {
         place.copy_from_slice(&count.to_be_bytes());
@@ -152,6 +156,7 @@ impl Image<'_> {
             (self.expires.is_some(), has::EXPIRES),
             (self.form != Form::Fila, has::FORM),
             (self.body_len.is_some(), has::BODY),
+            (self.is_spilled, has::SPILLED),
         ];
         let there = fields.into_iter().filter(|(is_there, _)| *is_there);
         there.fold(0, |flags, (_, bit)| flags | bit)
@@ -164,48 +169,6 @@ impl Image<'_> {
     const fn has_counts(&self) -> bool {
         self.deliveries != 0 || self.failures != 0 || self.redrives != 0
     }
-}
-
-/// The lane that pages belong to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PagedLane<'a> {
-    pub(crate) key: &'a str,
-    pub(crate) priority: u8,
-    pub(crate) weight: u32,
-}
-
-/// Writes a `Pages` record.
-pub(crate) fn encode_pages(
-    out: &mut Vec<u8>,
-    queue: QueueId,
-    lane: PagedLane<'_>,
-    pages: &[&PageRef],
-) {
-    begin(out, Kind::Pages, queue, Millis(0));
-    put_short(out, lane.key.as_bytes());
-    out.push(lane.priority);
-    out.extend_from_slice(&lane.weight.to_be_bytes());
-    put_len(out, pages.len());
-    for page in pages {
-        out.extend_from_slice(&page.id.to_be_bytes());
-        out.extend_from_slice(&page.slot.0.to_be_bytes());
-        out.extend_from_slice(&page.count.to_be_bytes());
-        for number in [page.first, page.last, page.bytes] {
-            out.extend_from_slice(&number.to_be_bytes());
-        }
-        put_len(out, page.segments.len());
-        for (segment, needed) in &*page.segments {
-            for number in [*segment, needed.messages, needed.bytes] {
-                out.extend_from_slice(&number.to_be_bytes());
-            }
-        }
-    }
-}
-
-/// Writes a `PageLoaded` record.
-pub(crate) fn encode_page_loaded(out: &mut Vec<u8>, queue: QueueId, now: Millis, page: u64) {
-    begin(out, Kind::PageLoaded, queue, now);
-    out.extend_from_slice(&page.to_be_bytes());
 }
 
 /// A deduplication key.
@@ -232,6 +195,14 @@ impl KeyImage {
 }
 
 impl<'a> Image<'a> {
+    pub(crate) const fn lane(&self) -> PagedLane<'a> {
+        PagedLane {
+            key: self.key,
+            priority: self.priority,
+            weight: self.key_weight,
+        }
+    }
+
     /// One message of an `Image` record.
     pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<Self, ReplayError> {
         let flags = reader.u16()?;
@@ -262,6 +233,7 @@ impl<'a> Image<'a> {
             expires: None,
             form: Form::Fila,
             body_len: None,
+            is_spilled: has(has::SPILLED),
         };
         if has(has::WEIGHTS) {
             (image.weight, image.key_weight) = (reader.u32()?, reader.u32()?);
@@ -304,50 +276,6 @@ impl<'a> Image<'a> {
         };
         Ok(image)
     }
-}
-
-impl<'a> PagedLane<'a> {
-    /// The lane of a `Pages` record and how many pages follow.
-    pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<(Self, u32), ReplayError> {
-        let lane = Self {
-            key: reader.short()?,
-            priority: reader.u8()?,
-            weight: reader.u32()?,
-        };
-        Ok((lane, reader.u32()?))
-    }
-}
-
-/// Reads one page of a `Pages` record and checks that its segment usage adds up.
-pub(crate) fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
-    let (id, slot, count) = (reader.u64()?, PageSlot(reader.u32()?), reader.u32()?);
-    let (first, last, bytes) = (reader.u64()?, reader.u64()?, reader.u64()?);
-    let mut segments = Vec::new();
-    let (mut messages, mut content) = (0_u64, 0_u64);
-    for _ in 0..reader.u32()? {
-        let segment = reader.u64()?;
-        let needed = SegmentUse {
-            messages: reader.u64()?,
-            bytes: reader.u64()?,
-        };
-        messages = messages.saturating_add(needed.messages);
-        content = content.saturating_add(needed.bytes);
-        segments.push((segment, needed));
-    }
-    let whole = messages == u64::from(count) && content == bytes;
-    if !whole || count == 0 || first > last || last == u64::MAX {
-        return Err(reader.problem(&format!("page {id} is inconsistent")));
-    }
-    Ok(PageRef {
-        id,
-        slot,
-        count,
-        first,
-        last,
-        bytes,
-        segments: segments.into(),
-        is_odd: false,
-    })
 }
 
 impl KeyImage {

@@ -8,6 +8,7 @@ pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod image;
+pub(crate) mod page;
 pub(crate) mod parameter;
 pub(crate) mod policy;
 pub(crate) mod queue;
@@ -86,6 +87,12 @@ pub(crate) enum Kind {
     Keys = tanda_kv::RECORD_KIND,
     /// A policy or another parameter was set or cleared.
     Parameter = 29,
+    /// Messages were moved to a page.
+    PageWritten = 30,
+    /// Mixed pages: in snapshots.
+    MixedPages = 31,
+    /// The weights of a queue's fairness keys: in snapshots and backups.
+    Weights = 32,
 }
 
 impl Kind {
@@ -120,6 +127,9 @@ impl Kind {
             27 => Self::Atomic,
             tanda_kv::RECORD_KIND => Self::Keys,
             29 => Self::Parameter,
+            30 => Self::PageWritten,
+            31 => Self::MixedPages,
+            32 => Self::Weights,
             _ => return None,
         })
     }

@@ -27,7 +27,8 @@ mod more {
     pub(super) const EXPIRES: u8 = 4;
     pub(super) const FORM: u8 = 8;
     pub(super) const BODY: u8 = 16;
-    pub(super) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY;
+    pub(super) const SPILLED: u8 = 32;
+    pub(super) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED;
 }
 
 /// The first fields of the record.
@@ -87,6 +88,8 @@ pub(crate) struct StoredMessage<'a> {
     pub(crate) form: Form,
     /// The length of the body, in a queue with a limit on bytes.
     pub(crate) body_len: Option<u32>,
+    /// The message is transient, and is logged only to save memory. The next leader removes it.
+    pub(crate) is_spilled: bool,
     /// The length of the content, with attributes.
     pub(crate) len: u32,
 }
@@ -159,6 +162,7 @@ impl<'a> StoredMessage<'a> {
             (self.expires.is_some(), more::EXPIRES),
             (self.form != Form::Fila, more::FORM),
             (self.body_len.is_some(), more::BODY),
+            (self.is_spilled, more::SPILLED),
         ];
         let set = flags.into_iter().filter(|(is_set, _)| *is_set);
         let more = set.fold(0, |all, (_, flag)| all | flag);
@@ -212,6 +216,7 @@ impl<'a> StoredMessage<'a> {
         }
         let has = |flag: u8| flags & flag != 0;
         self.attributes = has(more::ATTRIBUTES);
+        self.is_spilled = has(more::SPILLED);
         self.unclassified = has(more::UNCLASSIFIED)
             .then(|| UnclassifiedFields::decode(reader))
             .transpose()?;

@@ -1,10 +1,8 @@
 use super::classified::{
     Classified, ClassifiedFields, FailedTry, UnclassifiedFields, add_classified,
 };
-use super::image::{
-    Image, ImageContent, KeyImage, PagedLane, begin_counted, decode_page, encode_page_loaded,
-    encode_pages, finish_counted,
-};
+use super::image::{Image, ImageContent, KeyImage, begin_counted, finish_counted};
+use super::page::{PagedLane, decode_page, encode_page_loaded, encode_pages};
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
@@ -134,6 +132,7 @@ fn truncated_records_are_errors() {
         expires: Some(Millis(1_234_567)),
         form: Form::Amqp,
         body_len: Some(7),
+        is_spilled: true,
         len: 17,
     };
     let here = first.encode(&mut out, [b"content", b"attributes"], None);
@@ -235,6 +234,7 @@ fn image(n: u64) -> Image<'static> {
         dedup: !plain,
         attributes: !plain,
         body_len: (!plain).then_some(4),
+        is_spilled: !plain,
         unclassified: (!plain).then(known),
         expires: (!plain).then_some(Millis(77)),
         form: if plain { Form::Fila } else { Form::Fire },
@@ -290,6 +290,7 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
         bytes: messages * 100,
     };
     let page = |id| PageRef {
+        kind: crate::storage::page::PageKind::Lane,
         id,
         slot: PageSlot(3),
         count: 12,
@@ -309,7 +310,7 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
         let header = Header::decode(&mut reader)?;
-        let (lane, count) = PagedLane::decode(&mut reader)?;
+        let (lane, count) = (PagedLane::decode(&mut reader)?, reader.u32()?);
         let lane = (lane.key.to_owned(), lane.priority, lane.weight);
         Ok::<_, crate::ReplayError>((
             header,

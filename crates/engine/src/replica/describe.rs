@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::parameter::definition::Definition;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, ImageContent, KeyImage};
+use crate::record::page::PagedLane;
 use crate::record::parameter::ParameterRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
@@ -38,7 +39,7 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
         }
     }
     let policy_window_ms = shortest_dedup_window_ms(&parameters);
-    let mut lines = Vec::new();
+    let (mut lines, mut weights) = (Vec::new(), BTreeMap::new());
     for record in records {
         let reader = &mut Reader::new(record);
         let Header { kind, queue, .. } = Header::decode(reader)?;
@@ -47,11 +48,15 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
             (Kind::Image, Some(config)) => {
                 for _ in 0..reader.u32()? {
                     let image = Image::decode(reader)?;
-                    let (key, priority, weight) = (image.key, image.priority, image.key_weight);
-                    lines.push(format!(
-                        "{queue} key {key:?} at priority {priority} weighs {weight}"
-                    ));
+                    weights.insert((queue, image.key, image.priority), image.key_weight);
                     lines.push(format!("{queue} {:?}", logged_part(image, config, now)));
+                }
+            }
+            (Kind::Weights, _) => {
+                for _ in 0..reader.u32()? {
+                    let lane = PagedLane::decode(reader)?;
+                    let known = weights.entry((queue, lane.key, lane.priority));
+                    known.and_modify(|weight| *weight = lane.weight);
                 }
             }
             (Kind::Remembered, Some(config)) => {
@@ -72,6 +77,11 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
             (Kind::Vhost, _) if body.first() == Some(&VHOST_COUNTERS) => {}
             _ => lines.push(format!("{kind:?} {queue} {body:?}")),
         }
+    }
+    for ((queue, key, priority), weight) in weights {
+        lines.push(format!(
+            "{queue} key {key:?} at priority {priority} weighs {weight}"
+        ));
     }
     lines.sort_unstable();
     lines.dedup();

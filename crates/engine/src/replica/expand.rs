@@ -5,12 +5,13 @@
 
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
-use crate::record::image::{
-    Image, ImageContent, PagedLane, begin_counted, decode_page, finish_counted,
-};
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::page::{PagedLane, decode_mixed_page, decode_page};
 use crate::record::reader::{Header, Reader};
 use crate::state::queue::entries::Flags;
+use crate::state::queue::mixed;
 use crate::storage::page::{PagedMessage, read_page};
+use crate::storage::page_ref::PageRef;
 use crate::throttle::log::detach_state;
 use crate::{ReadPage, ReplayError};
 
@@ -42,22 +43,16 @@ pub fn expand_state(
         for _ in 0..reader.u32()? {
             splitter.push(&Image::decode(&mut reader)?);
         }
-    } else if header.kind == Kind::Pages {
-        let (lane, count) = PagedLane::decode(&mut reader)?;
-        let mut bytes = Vec::new();
-        for _ in 0..count {
-            let page = decode_page(&mut reader)?;
-            let messages = read(page.slot, &mut bytes)
-                .then(|| read_page(&bytes, page.head(header.queue)))
-                .flatten();
-            let Some(messages) = messages else {
-                let problem = format!("page {} in slot {} cannot be read", page.id, page.slot.0);
-                return Err(reader.problem(&problem));
-            };
-            for message in messages {
-                splitter.push(&Image::of_paged(lane, &message));
-            }
-        }
+    } else if matches!(header.kind, Kind::Pages | Kind::MixedPages) {
+        read_pages(header, &mut reader, read, |page, images| {
+            let (id, slot) = (page.id, page.slot.0);
+            let problem = format!("page {id} in slot {slot} cannot be read");
+            images
+                .ok_or(ReplayError { problem })?
+                .iter()
+                .for_each(|image| splitter.push(image));
+            Ok(())
+        })?;
     } else {
         let mut record = record.to_vec();
         if header.kind == Kind::Throttle {
@@ -66,6 +61,32 @@ pub fn expand_state(
         splitter.out.push(record);
     }
     splitter.end();
+    Ok(())
+}
+
+/// Passes each page of a `Pages` or `MixedPages` record to `visit`, with its messages if the page
+/// is readable.
+pub(super) fn read_pages(
+    header: Header,
+    reader: &mut Reader<'_>,
+    read: &mut ReadPage<'_>,
+    mut visit: impl FnMut(&PageRef, Option<Vec<Image<'_>>>) -> Result<(), ReplayError>,
+) -> Result<(), ReplayError> {
+    let lane = (header.kind == Kind::Pages).then(|| PagedLane::decode(reader));
+    let (lane, mut bytes) = (lane.transpose()?, Vec::new());
+    for _ in 0..reader.u32()? {
+        let page = match lane {
+            Some(_) => decode_page(reader)?,
+            None => decode_mixed_page(reader)?,
+        };
+        let images = match lane {
+            _ if !read(page.slot, &mut bytes) => None,
+            Some(lane) => read_page(&bytes, page.head(header.queue))
+                .map(|messages| messages.map(|it| Image::of_paged(lane, &it)).collect()),
+            None => mixed::decode(header.queue, &page, &bytes),
+        };
+        visit(&page, images)?;
+    }
     Ok(())
 }
 
@@ -104,8 +125,8 @@ impl Splitter<'_> {
 }
 
 impl<'a> Image<'a> {
-    /// Builds the image of a paged message.
-    pub(crate) const fn of_paged(lane: PagedLane<'a>, message: &PagedMessage) -> Self {
+    /// Builds the image of a message in a lane page, which holds only plain messages.
+    const fn of_paged(lane: PagedLane<'a>, message: &PagedMessage) -> Self {
         Self {
             position: message.position,
             id: message.id,
@@ -130,11 +151,10 @@ impl<'a> Image<'a> {
             } else {
                 None
             },
-            // Messages with their own TTL are never paged.
             expires: None,
             form: Flags::from_bits(message.flags).form(),
-            // Messages of a queue with a byte limit are never paged.
             body_len: None,
+            is_spilled: false,
         }
     }
 }

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
+use super::pages::PageOrigin;
 use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
-use crate::record::image::{Image, ImageContent, KeyImage, PagedLane, decode_page};
+use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::reader::{Header, Reader};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::Change;
@@ -19,15 +20,15 @@ use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queues::QueueRole;
 use crate::storage::Storage;
-use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReadPage, ReplayError};
+use crate::{EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 /// A queue of a replica.
 #[derive(Debug)]
 pub(crate) struct IndexedQueue {
     pub(crate) state: QueueState,
-    by_position: HashMap<u64, Slot, RandomState>,
-    /// The lane and first position of each page, by id.
-    pages: BTreeMap<u64, (u32, u64)>,
+    pub(super) by_position: HashMap<u64, Slot, RandomState>,
+    /// The pages that the log has not loaded, by id.
+    pub(super) pages: BTreeMap<u64, PageOrigin>,
 }
 
 impl IndexedQueue {
@@ -302,81 +303,5 @@ impl MessageReplay<'_> {
             self.apply(index, MessageChange::Remembered(image));
         }
         Ok(())
-    }
-
-    pub(super) fn pages(
-        &mut self,
-        queue: QueueId,
-        reader: &mut Reader<'_>,
-    ) -> Result<(), ReplayError> {
-        let index = self.state.queues.index_or_placeholder(queue);
-        let (key, count) = PagedLane::decode(reader)?;
-        for _ in 0..count {
-            let page = decode_page(reader)?;
-            let (id, first) = (page.id, page.first);
-            if self.state.queues.at(index).pages.contains_key(&id) {
-                return Err(reader.problem(&format!("page {id} is there twice")));
-            }
-            self.storage.last_page_id = self.storage.last_page_id.max(id);
-            let lane = self.apply(index, MessageChange::Page(key, page));
-            self.state
-                .queues
-                .at_mut(index)
-                .pages
-                .insert(id, (lane, first));
-        }
-        Ok(())
-    }
-
-    /// Loads a page that the snapshot names, and returns its slot. The messages of any other page
-    /// are in memory already: paging out is not recorded.
-    pub(super) fn page_loaded(
-        &mut self,
-        queue: QueueId,
-        id: u64,
-        read: &mut ReadPage<'_>,
-    ) -> Result<Option<PageSlot>, ReplayError> {
-        self.storage.last_page_id = self.storage.last_page_id.max(id);
-        let Some(index) = self.state.queues.index_of(queue) else {
-            return Ok(None);
-        };
-        let indexed = self.state.queues.at_mut(index);
-        let Some((lane, first)) = indexed.pages.remove(&id) else {
-            return Ok(None);
-        };
-        let page = indexed
-            .state
-            .keys
-            .page_of(lane, id, first)
-            .ok_or_else(|| ReplayError {
-                problem: format!("page {id} overlaps another one of its lane"),
-            })?;
-        let slot = page.slot;
-        let error = |problem: &str| ReplayError {
-            problem: format!("page {id} of queue {queue} in slot {} {problem}", slot.0),
-        };
-        let mut bytes = Vec::new();
-        if !read(slot, &mut bytes) {
-            return Err(error("cannot be read"));
-        }
-        let messages = page.decode(queue, &bytes, &self.storage.segments);
-        let messages = &messages.ok_or_else(|| error("is corrupt or not the expected page"))?;
-        let mut slots = Vec::new();
-        self.apply(
-            index,
-            MessageChange::PageLoaded {
-                lane,
-                page: id,
-                messages,
-                slots: &mut slots,
-            },
-        );
-        let by_position = &mut self.state.queues.at_mut(index).by_position;
-        for (message, slot) in messages.iter().zip(slots) {
-            if by_position.insert(message.position, slot).is_some() {
-                return Err(error("holds a message that is in memory"));
-            }
-        }
-        Ok(Some(slot))
     }
 }

@@ -6,11 +6,13 @@
 pub(crate) mod describe;
 pub(crate) mod expand;
 pub(crate) mod messages;
+pub(crate) mod pages;
 pub(crate) mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::messages::{Address, IndexedQueue, MessageReplay};
+use self::pages::{PageOrigin, PageReplay};
 use crate::api::ids::QueueIndex;
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
@@ -25,7 +27,10 @@ use crate::state::snapshot::SnapshotProgress;
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
-use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
+use crate::{
+    EngineConfig, Lsn, MessageId, Millis, PageSlot, PageStore, QueueId, ReplayError, SegmentUse,
+    page_bytes,
+};
 
 /// Reads the page in a slot; returns false if it is unreadable.
 pub type ReadPage<'a> = dyn FnMut(PageSlot, &mut Vec<u8>) -> bool + 'a;
@@ -85,11 +90,19 @@ impl Replica {
     #[must_use]
     pub fn pages_in_use(&self) -> BTreeSet<PageSlot> {
         let queues = self.state.queues.iter();
-        let pages = queues.flat_map(|(_, queue)| queue.state.keys.pages());
-        pages
-            .map(|(_, page)| page.slot)
-            .chain(self.freed.iter().copied())
-            .collect()
+        let slots = queues.flat_map(|(_, queue)| queue.state.page_slots());
+        slots.chain(self.freed.iter().copied()).collect()
+    }
+
+    /// The pages that the log describes and this replica could not write.
+    pub(crate) fn skipped_pages(&self) -> Vec<(QueueId, u64)> {
+        let queues = self.state.queues.iter();
+        let skipped = queues.flat_map(|(_, queue)| {
+            let pages = queue.pages.iter();
+            let skipped = pages.filter(|(_, origin)| **origin == PageOrigin::Skipped);
+            skipped.map(|(id, _)| (queue.state.identity().id, *id))
+        });
+        skipped.collect()
     }
 
     /// A snapshot of the state, taken in one step. `position` is the end of the replayed log.
@@ -116,10 +129,10 @@ impl Replica {
     /// # Errors
     /// The record is invalid or needs a page. Do not serve from this state.
     pub fn replay(&mut self, at: Lsn, record: &[u8]) -> Result<(), ReplayError> {
-        self.replay_with_pages(at, record, &mut |_, _| false)
+        self.replay_with_pages(at, record, &mut |_: PageSlot, _: &mut Vec<u8>| false)
     }
 
-    /// Like [`Self::replay`], after a snapshot whose pages `read` can read.
+    /// Like [`Self::replay`], with a page file.
     ///
     /// # Errors
     /// The record is invalid, or its page cannot be read. Do not serve from this state.
@@ -127,7 +140,7 @@ impl Replica {
         &mut self,
         at: Lsn,
         record: &[u8],
-        read: &mut ReadPage<'_>,
+        store: &mut dyn PageStore,
     ) -> Result<(), ReplayError> {
         self.replay_at(
             Address {
@@ -135,7 +148,7 @@ impl Replica {
                 atomic: None,
             },
             record,
-            read,
+            store,
         )
     }
 
@@ -179,7 +192,7 @@ impl Replica {
         &mut self,
         at: Address,
         record: &[u8],
-        read: &mut ReadPage<'_>,
+        store: &mut dyn PageStore,
     ) -> Result<(), ReplayError> {
         use LeaseChange::{Extended, Failed, Leased, Requeued, Returned};
 
@@ -225,9 +238,12 @@ impl Replica {
             Kind::Classified => self.messages().classified(at, queue, reader),
             Kind::Image => self.messages().images(at, queue, reader),
             Kind::Remembered => self.messages().remembered(queue, reader),
-            Kind::Pages => self.messages().pages(queue, reader),
+            Kind::Pages => self.pages(queue, store).lane_pages(reader),
+            Kind::MixedPages => self.pages(queue, store).mixed_pages(reader),
+            Kind::Weights => self.pages(queue, store).weights(reader),
+            Kind::PageWritten => self.pages(queue, store).written(reader),
             Kind::PageLoaded => {
-                let freed = self.messages().page_loaded(queue, reader.u64()?, read)?;
+                let freed = self.pages(queue, store).loaded(reader.u64()?)?;
                 self.freed.extend(freed);
                 Ok(())
             }
@@ -242,7 +258,7 @@ impl Replica {
                     record: at.of(offset),
                     atomic: Some(at.record),
                 };
-                self.replay_at(inner, next, read)
+                self.replay_at(inner, next, store)
             }),
         }
     }
@@ -299,6 +315,19 @@ impl Replica {
             state: &mut self.state,
             storage: &mut self.storage,
             newest_time: &mut self.newest_time,
+        }
+    }
+
+    const fn pages<'a>(
+        &'a mut self,
+        queue: QueueId,
+        store: &'a mut dyn PageStore,
+    ) -> PageReplay<'a> {
+        PageReplay {
+            page_bytes_max: page_bytes(self.config.page_messages),
+            messages: self.messages(),
+            store,
+            queue,
         }
     }
 

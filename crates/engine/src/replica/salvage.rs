@@ -8,14 +8,13 @@
 
 use std::collections::BTreeMap;
 
+use super::expand::read_pages;
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
-use crate::record::image::{
-    Image, ImageContent, PagedLane, begin_counted, decode_page, finish_counted,
-};
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
-use crate::storage::page::read_page;
+use crate::storage::page::PagedMessage;
 use crate::{Lsn, QueueId, QueueSpec, ReadPage, ReplayError, Replica, VhostId};
 
 /// Target size of an `Image` record.
@@ -46,13 +45,13 @@ impl Replica {
     ) -> Result<u64, ReplayError> {
         let mut reader = Reader::new(record);
         let header = Header::decode(&mut reader)?;
-        if header.kind == Kind::Pages {
-            return self.load_pages(header.queue, &mut reader, read);
+        if matches!(header.kind, Kind::Pages | Kind::MixedPages) {
+            return self.load_pages(header, &mut reader, read);
         }
         if header.kind == Kind::Queue {
             self.drop_namesake(&QueueRecord::decode(header.queue, &mut reader)?);
         }
-        if header.kind != Kind::PageLoaded {
+        if !matches!(header.kind, Kind::PageLoaded | Kind::PageWritten) {
             self.replay(at, record)?;
         }
         Ok(0)
@@ -84,25 +83,19 @@ impl Replica {
 
     fn load_pages(
         &mut self,
-        id: QueueId,
+        header: Header,
         reader: &mut Reader<'_>,
         read: &mut ReadPage<'_>,
     ) -> Result<u64, ReplayError> {
-        let (lane, count) = PagedLane::decode(reader)?;
-        let (mut lost, mut bytes) = (0, Vec::new());
-        for _ in 0..count {
-            let page = decode_page(reader)?;
-            let is_there = read(page.slot, &mut bytes);
-            let Some(messages) = is_there.then(|| read_page(&bytes, page.head(id))).flatten()
-            else {
-                lost += u64::from(page.count);
-                continue;
-            };
-            for message in messages {
+        let mut lost = 0;
+        read_pages(header, reader, read, |page, images| {
+            lost += images.as_ref().map_or(u64::from(page.count), |_| 0);
+            for image in images.iter().flatten() {
                 self.messages()
-                    .image(id, &Image::of_paged(lane, &message), message.at);
+                    .image(header.queue, image, PagedMessage::from(image).at);
             }
-        }
+            Ok(())
+        })?;
         Ok(lost)
     }
 
@@ -142,7 +135,7 @@ impl Replica {
 }
 
 /// Makes a record self-contained by inlining its messages' contents from `read`, omitting messages
-/// whose contents are unreadable. Other records pass through unchanged.
+/// that are transient or whose contents are unreadable. Other records pass through unchanged.
 ///
 /// # Errors
 /// `ReplayError` if the record is malformed.
@@ -164,6 +157,7 @@ pub fn inline_contents(
     for _ in 0..reader.u32()? {
         let image = Image::decode(&mut reader)?;
         let bytes = match image.content {
+            _ if image.is_spilled => continue,
             ImageContent::Here { bytes, .. } => bytes,
             ImageContent::At { at, len } => {
                 if !read(at, len, &mut content) {

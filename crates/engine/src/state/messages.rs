@@ -5,7 +5,8 @@ use super::queues::{QueueRole, Queues};
 use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
 use crate::record::classified::Classified;
-use crate::record::image::{Image, KeyImage, PagedLane};
+use crate::record::image::{Image, KeyImage};
+use crate::record::page::PagedLane;
 use crate::record::stored::StoredMessage;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
@@ -40,10 +41,20 @@ pub(crate) enum MessageChange<'a> {
         messages: &'a [PagedMessage],
         slots: &'a mut Vec<Slot>,
     },
+    /// A mixed page was read back. The slots of its messages are appended to `slots`.
+    MixedPageLoaded {
+        page: u64,
+        images: &'a [Image<'a>],
+        slots: &'a mut Vec<Slot>,
+    },
     /// From a snapshot. The caller then says where the content is.
     Image(&'a Image<'a>),
     /// From a snapshot: a page, whose messages stay on disk. Applying it returns its lane.
     Page(PagedLane<'a>, PageRef),
+    /// From a snapshot: a mixed page with its messages, which stay on disk.
+    MixedPage(PageRef, &'a [Image<'a>]),
+    /// From a snapshot: the weight of a lane.
+    Weight(PagedLane<'a>),
     /// From a snapshot: a deduplication key.
     Remembered(KeyImage),
     /// The part of `Removed` that replay defers while it does not know the queue's source.
@@ -118,6 +129,13 @@ impl MessageChange<'_> {
                 slots,
             } => queue.page_in(lane, page, messages, slots),
             Self::Page(lane, page) => return queue.restore_page(lane, page, segments),
+            Self::MixedPageLoaded {
+                page,
+                images,
+                slots,
+            } => queue.page_in_mixed(page, images, slots),
+            Self::MixedPage(page, images) => queue.restore_mixed_page(page, images, segments),
+            Self::Weight(lane) => queue.set_weight(lane),
             Self::Remembered(image) => {
                 queue.dedup.insert(image.key, image.id);
                 if let Some(time) = image.left {

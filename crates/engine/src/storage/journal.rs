@@ -95,3 +95,27 @@ impl Journal for NullJournal {
 
     fn free_page(&mut self, _slot: PageSlot) {}
 }
+
+/// The page file of a [`Replica`](crate::Replica). A closure that reads pages is one that is full.
+pub trait PageStore {
+    /// See [`Journal::read_page`].
+    fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool;
+
+    /// See [`Journal::write_page`].
+    fn write(&mut self, page: &[u8]) -> Option<PageSlot>;
+
+    /// Releases a page that [`Self::write`] stored.
+    fn free(&mut self, slot: PageSlot);
+}
+
+impl<F: FnMut(PageSlot, &mut Vec<u8>) -> bool> PageStore for F {
+    fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        self(slot, into)
+    }
+
+    fn write(&mut self, _page: &[u8]) -> Option<PageSlot> {
+        None
+    }
+
+    fn free(&mut self, _slot: PageSlot) {}
+}

@@ -7,7 +7,7 @@ pub(crate) mod page;
 pub(crate) mod page_ref;
 pub(crate) mod segments;
 
-use self::page::{PagedMessage, begin_page, put_paged};
+use self::page::PagedMessage;
 use self::page_ref::PageRef;
 use self::segments::SegmentRefs;
 use crate::{EngineConfig, Journal, QueueId};
@@ -19,7 +19,7 @@ pub(crate) struct Storage {
     /// The id of the newest page.
     pub(crate) last_page_id: u64,
     pub(crate) page_errors: PageErrors,
-    /// The page being read or written.
+    /// The lane page being read.
     buffer: Vec<u8>,
 }
 
@@ -42,7 +42,7 @@ impl Storage {
         }
     }
 
-    /// The messages of a page; `None` if it is unreadable, damaged or not the page described.
+    /// The messages of a lane page; `None` if it is unreadable, damaged or not the page described.
     pub(crate) fn read_page(
         &mut self,
         journal: &mut dyn Journal,
@@ -56,23 +56,5 @@ impl Storage {
         let messages = page.decode(queue, &self.buffer, &self.segments);
         self.page_errors.wrong += u64::from(messages.is_none());
         messages
-    }
-
-    /// Writes page `id`; `None` if the journal cannot take it.
-    pub(crate) fn write_page(
-        &mut self,
-        journal: &mut dyn Journal,
-        queue: QueueId,
-        id: u64,
-        messages: &[PagedMessage],
-    ) -> Option<PageRef> {
-        let mut page = PageRef::of(messages, id, &self.segments)?;
-        begin_page(&mut self.buffer, page.head(queue));
-        for message in messages {
-            put_paged(&mut self.buffer, message);
-        }
-        page.slot = journal.write_page(&self.buffer)?;
-        self.last_page_id = self.last_page_id.max(id);
-        Some(page)
     }
 }

@@ -1,36 +1,56 @@
-//! The page format: consecutive ready messages of one lane, stored on disk.
+//! The page format (docs/formats/pages.md): the header of all pages, and the entries of lane pages.
 //!
-//! A page is a header followed by fixed-size entries; all integers are big-endian:
-//!
-//! | offset | size | field |
-//! |---|---|---|
-//! | 0 | 4 | `TDPG` |
-//! | 4 | 2 | version, 1 |
-//! | 6 | 2 | 0 |
-//! | 8 | 8 | the page's id |
-//! | 16 | 4 | the queue's id |
-//! | 20 | 4 | number of entries |
-//!
-//! An entry is position (8), id (16), content location (8), content length (4), weight, deliveries,
-//! failures (4 each), redrives (2), flags (1) and a 0. The page file adds a checksum; this module
-//! checks only that a page is the expected one.
+//! The page file adds a checksum; this module checks only that a page is the expected one.
 
 use crate::{Lsn, MessageId, QueueId};
 
 const MAGIC: [u8; 4] = *b"TDPG";
-const VERSION: u16 = 1;
 const HEAD: usize = 24;
 const ENTRY: usize = 52;
 
-/// Size of a page with `messages` entries.
+/// What fits into one block of the page file.
+const BLOCK_BYTES: usize = 4088;
+
+/// The maximum size of a page, if lane pages have `messages` entries.
 #[must_use]
 pub const fn page_bytes(messages: u32) -> usize {
-    HEAD + messages as usize * ENTRY
+    let bytes = HEAD + messages as usize * ENTRY;
+    if bytes > BLOCK_BYTES {
+        bytes
+    } else {
+        BLOCK_BYTES
+    }
+}
+
+/// What the messages of a page wait for. All but `Lane` are *mixed pages*, whose messages may
+/// belong to any lanes of the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum PageKind {
+    /// Consecutive ready messages of one lane.
+    Lane = 0,
+    Ready = 1,
+    Delayed = 2,
+    /// Messages behind the heads of their ordering groups.
+    Behind = 3,
+}
+
+impl PageKind {
+    pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
+        Some(match byte {
+            0 => Self::Lane,
+            1 => Self::Ready,
+            2 => Self::Delayed,
+            3 => Self::Behind,
+            _ => return None,
+        })
+    }
 }
 
 /// A page header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PageHead {
+    pub(crate) kind: PageKind,
     pub(crate) id: u64,
     pub(crate) queue: QueueId,
     pub(crate) count: u32,
@@ -54,8 +74,8 @@ pub(crate) struct PagedMessage {
 pub(crate) fn begin_page(out: &mut Vec<u8>, head: PageHead) {
     out.clear();
     out.extend_from_slice(&MAGIC);
-    out.extend_from_slice(&VERSION.to_be_bytes());
-    out.extend_from_slice(&[0; 2]);
+    let version = if head.kind == PageKind::Lane { 1 } else { 2 };
+    out.extend_from_slice(&[0, version, head.kind as u8, 0]);
     out.extend_from_slice(&head.id.to_be_bytes());
     out.extend_from_slice(&head.queue.0.to_be_bytes());
     out.extend_from_slice(&head.count.to_be_bytes());
@@ -85,13 +105,17 @@ fn put<const N: usize>(rest: &mut &mut [u8], field: [u8; N]) {
     }
 }
 
-/// Decodes a page; `None` if it does not match `head` or is truncated.
-pub(crate) fn read_page(page: &[u8], head: PageHead) -> Option<impl Iterator<Item = PagedMessage>> {
+/// What follows the header; `None` if the header is not `head`.
+pub(crate) fn page_body(page: &[u8], head: PageHead) -> Option<&[u8]> {
     let mut expected = Vec::with_capacity(HEAD);
     begin_page(&mut expected, head);
-    let (found, entries) = page.split_at_checked(HEAD)?;
-    let entries = entries.get(..(head.count as usize).checked_mul(ENTRY)?)?;
-    (found == expected).then(|| entries.as_chunks::<ENTRY>().0.iter().map(paged_message))
+    page.strip_prefix(expected.as_slice())
+}
+
+/// Decodes a lane page; `None` if it does not match `head` or is truncated.
+pub(crate) fn read_page(page: &[u8], head: PageHead) -> Option<impl Iterator<Item = PagedMessage>> {
+    let entries = page_body(page, head)?.get(..(head.count as usize).checked_mul(ENTRY)?)?;
+    Some(entries.as_chunks::<ENTRY>().0.iter().map(paged_message))
 }
 
 fn paged_message(bytes: &[u8; ENTRY]) -> PagedMessage {
@@ -123,6 +147,7 @@ mod tests {
     #[test]
     fn a_page_reads_back_and_another_does_not() {
         let head = PageHead {
+            kind: PageKind::Lane,
             id: 77,
             queue: QueueId(3),
             count: 2,
@@ -143,7 +168,7 @@ mod tests {
         for message in &messages {
             put_paged(&mut page, message);
         }
-        assert_eq!(page.len(), page_bytes(2));
+        assert_eq!(page.len(), HEAD + 2 * ENTRY);
         let read: Vec<_> = read_page(&page, head).unwrap().collect();
         assert_eq!(read, messages);
         for other in [

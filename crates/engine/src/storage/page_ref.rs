@@ -1,17 +1,18 @@
 //! In-memory descriptors of pages.
 
-use super::page::{PageHead, PagedMessage, read_page};
+use super::page::{PageHead, PageKind, PagedMessage, begin_page, page_bytes, put_paged, read_page};
 use super::segments::SegmentRefs;
 use crate::{PageSlot, QueueId, SegmentUse};
 
 /// A page's location and summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PageRef {
+    pub(crate) kind: PageKind,
     /// Never reused.
     pub(crate) id: u64,
     pub(crate) slot: PageSlot,
     pub(crate) count: u32,
-    /// Positions of the first and last message.
+    /// The lowest and highest position.
     pub(crate) first: u64,
     pub(crate) last: u64,
     /// Total content bytes.
@@ -23,16 +24,22 @@ pub(crate) struct PageRef {
 }
 
 impl PageRef {
-    /// Describes a page of `messages`; `None` if they are empty or their positions do not increase.
-    pub(crate) fn of(messages: &[PagedMessage], id: u64, log: &SegmentRefs) -> Option<Self> {
-        let (first, last) = (messages.first()?.position, messages.last()?.position);
+    /// Describes a page of `messages`; `None` if they are empty, or if those of a lane page are
+    /// not in position order.
+    pub(crate) fn of(
+        kind: PageKind,
+        messages: &[PagedMessage],
+        id: u64,
+        log: &SegmentRefs,
+    ) -> Option<Self> {
+        if kind == PageKind::Lane && !messages.is_sorted_by(|a, b| a.position < b.position) {
+            return None;
+        }
+        let positions = messages.iter().map(|it| it.position);
+        let (first, last) = (positions.clone().min()?, positions.max()?);
         let mut segments: Vec<(u64, SegmentUse)> = Vec::new();
-        let (mut bytes, mut before) = (0, None);
+        let mut bytes = 0;
         for message in messages {
-            if before.is_some_and(|before| before >= message.position) {
-                return None;
-            }
-            before = Some(message.position);
             bytes += u64::from(message.len);
             let segment = log.segment_of(message.at);
             let known = segments.iter_mut().rev().find(|it| it.0 == segment);
@@ -44,6 +51,7 @@ impl PageRef {
             needed.bytes += u64::from(message.len);
         }
         Some(Self {
+            kind,
             id,
             slot: PageSlot(0),
             count: u32::try_from(messages.len()).ok()?,
@@ -62,13 +70,14 @@ impl PageRef {
     /// The header that the page must have in `queue`.
     pub(crate) const fn head(&self, queue: QueueId) -> PageHead {
         PageHead {
+            kind: self.kind,
             id: self.id,
             queue,
             count: self.count,
         }
     }
 
-    /// The messages in `bytes`; `None` if the bytes are not this page.
+    /// The messages of a lane page; `None` if `bytes` are not this page.
     pub(crate) fn decode(
         &self,
         queue: QueueId,
@@ -76,11 +85,50 @@ impl PageRef {
         log: &SegmentRefs,
     ) -> Option<Vec<PagedMessage>> {
         let messages: Vec<_> = read_page(bytes, self.head(queue))?.collect();
-        let found = Self {
-            slot: self.slot,
-            is_odd: self.is_odd,
-            ..Self::of(&messages, self.id, log)?
-        };
-        (found == *self).then_some(messages)
+        self.describes(&messages, log).then_some(messages)
+    }
+
+    /// Whether these are the messages of the page.
+    pub(crate) fn describes(&self, messages: &[PagedMessage], log: &SegmentRefs) -> bool {
+        Self::of(self.kind, messages, self.id, log).is_some_and(|found| {
+            let (slot, is_odd) = (self.slot, self.is_odd);
+            *self
+                == Self {
+                    slot,
+                    is_odd,
+                    ..found
+                }
+        })
+    }
+}
+
+/// A page that has been encoded but not yet written.
+#[derive(Debug)]
+pub(crate) struct NewPage {
+    pub(crate) page: PageRef,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl NewPage {
+    /// Encodes lane page `id`.
+    pub(crate) fn of_lane(
+        queue: QueueId,
+        id: u64,
+        messages: &[PagedMessage],
+        log: &SegmentRefs,
+    ) -> Option<Self> {
+        let page = PageRef::of(PageKind::Lane, messages, id, log)?;
+        let mut bytes = Vec::with_capacity(page_bytes(page.count));
+        begin_page(&mut bytes, page.head(queue));
+        for message in messages {
+            put_paged(&mut bytes, message);
+        }
+        Some(Self { page, bytes })
+    }
+
+    /// `None` if `write` cannot store the page.
+    pub(crate) fn write(self, write: impl FnOnce(&[u8]) -> Option<PageSlot>) -> Option<PageRef> {
+        let slot = write(&self.bytes)?;
+        Some(PageRef { slot, ..self.page })
     }
 }

@@ -21,6 +21,8 @@ use tanda_engine::{
     Span, SubId, SubRequest, SubscribeSpec,
 };
 
+use self::replica::ReplayPages;
+
 /// Records with their positions; a record's position is that of its first byte.
 #[derive(Clone, Debug)]
 pub(crate) struct MemJournal {
@@ -262,6 +264,8 @@ pub(crate) struct Harness {
     pub(crate) holds_deliveries: bool,
     /// Transient messages set the weights of fairness keys, which a replica cannot know.
     pub(crate) has_unlogged_weights: bool,
+    /// Whether replay can write pages at a restart.
+    pub(crate) replay_writes_pages: bool,
     next_token: u32,
 }
 
@@ -293,6 +297,7 @@ impl Harness {
             has_host: true,
             holds_deliveries: false,
             has_unlogged_weights: false,
+            replay_writes_pages: true,
             next_token: 1,
         }
     }
@@ -528,20 +533,15 @@ impl Harness {
     }
 
     /// A replica that has applied a snapshot and the journal from its position.
-    fn replica(&self, from: Lsn, snapshot: &[Vec<u8>]) -> Replica {
+    fn replica(&mut self, from: Lsn, snapshot: &[Vec<u8>], may_write: bool) -> Replica {
         let mut replica = Replica::new(self.config.clone());
         let tail = self.journal.records.iter().filter(|(at, _)| *at >= from);
         let tail: Vec<_> = tail.cloned().collect();
         let snapshot = snapshot.iter().map(|record| (from, record));
-        let pages = &self.journal.pages;
-        let mut read = |slot: PageSlot, into: &mut Vec<u8>| {
-            let page = pages.get(slot.0 as usize).and_then(Option::as_ref);
-            page.inspect(|page| page.as_slice().clone_into(into))
-                .is_some()
-        };
+        let journal = &mut self.journal;
+        let store = &mut ReplayPages { journal, may_write };
         for (at, record) in snapshot.chain(tail.iter().map(|(at, record)| (*at, record))) {
-            let result = replica.replay_with_pages(at, record, &mut read);
-            result.unwrap();
+            replica.replay_with_pages(at, record, store).unwrap();
         }
         replica
     }
@@ -549,7 +549,8 @@ impl Harness {
     /// Panics unless a replica of the journal holds the same state as the engine.
     pub(crate) fn assert_replicated(&mut self) {
         let (from, snapshot) = self.snapshot.clone().unwrap_or_default();
-        self.assert_replicated_by(&mut self.replica(from, &snapshot));
+        let mut replica = self.replica(from, &snapshot, false);
+        self.assert_replicated_by(&mut replica);
     }
 
     pub(crate) fn assert_replicated_by(&mut self, replica: &mut Replica) {
@@ -564,8 +565,8 @@ impl Harness {
     /// Restarts from a snapshot and replays the journal from its position.
     pub(crate) fn restart_from_snapshot(&mut self, from: Lsn, snapshot: &[Vec<u8>], down_ms: u64) {
         self.now = self.now.after_ms(down_ms);
-        let replica = self.replica(from, snapshot);
         self.journal.pages_freed.clear();
+        let replica = self.replica(from, snapshot, self.replay_writes_pages);
         self.now = self.now.max(replica.newest_time());
         self.engine = Engine::start(replica, self.now, &mut self.journal).unwrap();
         self.engine.assert_invariants();
@@ -573,19 +574,10 @@ impl Harness {
     }
 
     pub(crate) fn restart_from(&mut self, records: Vec<(Lsn, Vec<u8>)>, down_ms: u64) {
-        self.now = self.now.after_ms(down_ms);
         // Pages survive a restart only with a snapshot.
         self.journal.pages.clear();
-        self.journal.pages_freed.clear();
-        let mut replica = Replica::new(self.config.clone());
-        for (at, record) in &records {
-            replica.replay(*at, record).unwrap();
-        }
         self.journal.records = records;
-        self.now = self.now.max(replica.newest_time());
-        self.engine = Engine::start(replica, self.now, &mut self.journal).unwrap();
-        self.engine.assert_invariants();
-        self.connect(CONN);
+        self.restart_from_snapshot(Lsn::ZERO, &[], down_ms);
     }
 }
 

@@ -1,6 +1,49 @@
 //! Compares a leader with a replica that has only applied its records.
 
-use tanda_engine::{Engine, Journal, Millis, Replica, describe_snapshot, expand_state};
+use tanda_engine::{
+    Engine, EngineConfig, Journal, Millis, PageSlot, PageStore, Replica, describe_snapshot,
+    expand_state,
+};
+
+use super::MemJournal;
+
+/// For odd seeds, a configuration that spills transient messages and writes mixed pages early.
+pub(crate) fn saving_memory(seed: u64, config: EngineConfig) -> EngineConfig {
+    if seed.is_multiple_of(2) {
+        return config;
+    }
+    EngineConfig {
+        hot_bytes: 0,
+        pageable_hot: seed / 2 % 8,
+        ..config
+    }
+}
+
+/// The pages of a journal, for replay.
+pub(super) struct ReplayPages<'a> {
+    pub(super) journal: &'a mut MemJournal,
+    pub(super) may_write: bool,
+}
+
+impl PageStore for ReplayPages<'_> {
+    fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        let page = self
+            .journal
+            .pages
+            .get(slot.0 as usize)
+            .and_then(Option::as_ref);
+        page.inspect(|page| page.as_slice().clone_into(into))
+            .is_some()
+    }
+
+    fn write(&mut self, page: &[u8]) -> Option<PageSlot> {
+        self.may_write.then(|| self.journal.write_page(page))?
+    }
+
+    fn free(&mut self, slot: PageSlot) {
+        self.journal.free_page(slot);
+    }
+}
 
 /// Panics unless both hold the same replicated state. Completes a snapshot in progress.
 pub(crate) fn assert_same_state(

@@ -81,7 +81,7 @@ impl World {
     }
 
     /// Tolerates an inexact position for a message requeued into the middle of a page: the engine
-    /// does not read the page just to count.
+    /// does not read the page just to count. It counts a mixed page whole.
     fn allow_page(&self, seen: &QueueExplanation, expected: &mut QueueExplanation) {
         let page = u64::from(self.setup.page_messages);
         if self.setup.lane_hot < 100
@@ -90,7 +90,8 @@ impl World {
                 ..
             }) = seen.message
             && let Some(MessageStatus::Ready { ahead_in_key, .. }) = &mut expected.message
-            && counted <= *ahead_in_key
+            && (counted <= *ahead_in_key
+                || (self.setup.lane_hot <= 2 && counted <= seen.counts.ready))
             && counted + page > *ahead_in_key
         {
             *ahead_in_key = counted;

@@ -230,6 +230,8 @@ fn config(setup: &Setup) -> EngineConfig {
         quantum: setup.quantum,
         page_messages: setup.page_messages,
         lane_hot: setup.lane_hot,
+        hot_bytes: if setup.lane_hot == 1 { 0 } else { usize::MAX },
+        pageable_hot: if setup.lane_hot <= 2 { 1 } else { u64::MAX },
         segment_shift: SEGMENT_SHIFT,
         ..EngineConfig::default()
     }

@@ -77,9 +77,10 @@ fn a_restart_without_a_snapshot_finds_paged_messages_in_the_log() {
     b.worker("w", "jobs", Some(20));
     let taken = b.order();
     b.settle_all("jobs", &taken, Settlement::Ack);
+    let pages = b.pages();
     b.restart(0);
     assert_eq!(b.held("jobs"), (40, 0));
-    assert_eq!(b.pages(), 7, "pages are made at the start");
+    assert_eq!((pages, b.pages()), (9, 9), "replay writes the same pages");
     b.worker("w", "jobs", None);
     assert_eq!(b.order(), names(20, 60));
 }
@@ -154,16 +155,17 @@ fn many_short_lanes_are_paged_out() {
         segment_shift: 12,
         page_messages: 4,
         lane_hot: 64,
-        queue_hot: 100,
+        hot_bytes: 0,
+        pageable_hot: 100,
         ..EngineConfig::default()
     };
     let mut b = Broker::over(Harness::with_config(config));
     b.h.create(queue("jobs"));
     let keyed = |n: usize| job(&format!("m{n}")).key(&format!("k{}", n % 10));
     b.send(&(0..300).map(keyed).collect::<Vec<_>>());
-    // Beyond the first hundred, each key keeps one page at the front and less than two at the back.
+    // Beyond a hundred, each key keeps its first two messages.
     let in_memory = 300 - 4 * b.pages();
-    assert!(in_memory <= 100 + 10 * 12, "{in_memory}");
+    assert!(in_memory <= 100 + 10 * 2, "{in_memory}");
     b.worker("w", "jobs", Some(400));
     let order = b.order();
     assert_eq!(order.len(), 300);
@@ -322,7 +324,7 @@ fn a_paged_message_is_found() {
 }
 
 #[test]
-fn ordered_queues_are_not_paged() {
+fn ordered_queues_have_no_lane_pages() {
     let mut b = paged(QueueSpec {
         ordering: tanda_engine::Ordering::Queue,
         ..queue("jobs")

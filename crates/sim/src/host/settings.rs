@@ -121,6 +121,11 @@ impl Settings {
         config.snapshot_messages = random.between(50, 2000);
         config.engine.page_messages = u32::try_from(random.between(1, 12)).unwrap_or(1);
         config.engine.lane_hot = u32::try_from(random.between(1, 30)).unwrap_or(1);
+        let mut saving = Random::stream(seed, "mixed pages");
+        if saving.one_in(2) {
+            config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);
+            config.engine.pageable_hot = saving.below(24);
+        }
         if random.one_in(2) {
             config.reclaim = ReclaimThresholds {
                 dead_segments_min: random.below(4),

@@ -4,13 +4,10 @@ use super::jobs::SLICE_SLOTS;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
-use crate::leader::inspect::explain::AHEAD_MAX;
 use crate::leader::paging::READS_MAX;
-use crate::leader::queue::Queue;
+use crate::leader::queue::found::PageReader;
 use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::keys::PageCursor;
-use crate::storage::page::PagedMessage;
-use crate::storage::page_ref::PageRef;
 use crate::{AdminReply, DeadLetterCause, Engine, HeldGroup, MessageId, MessageStatus};
 
 /// Progress of a search.
@@ -87,7 +84,7 @@ impl Engine {
             (SearchScope::DeadLetters, Some(dead_letters)) => dead_letters,
             (SearchScope::Messages | SearchScope::DeadLetters, _) => index,
         };
-        if self.state.queues.at(searched).keys.paged() == 0
+        if self.state.queues.at(searched).paged() == 0
             && matches!(
                 search.stage,
                 Stage::Pages {
@@ -141,7 +138,12 @@ impl Engine {
             let entry = queue.entries.at(slot);
             search.cause = cause_in_memory(cx, queue, slot);
             search.group = (entry.location == Location::Behind)
-                .then(|| Box::new(self.inspector().held_group(cx, index, entry.group)));
+                .then(|| {
+                    self.inspector()
+                        .held_group(cx, index, entry.group)
+                        .map(Box::new)
+                })
+                .flatten();
             return Found::Location(self.inspector().status_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
@@ -168,9 +170,7 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let mut budget = SLICE_SLOTS;
         for _ in 0..READS_MAX {
-            let Some(page) = queue
-                .keys
-                .next_page(&mut next, &mut budget, |it| it.id > written_after)
+            let Some(page) = queue.next_page(&mut next, &mut budget, |it| it.id > written_after)
             else {
                 if budget == 0 {
                     break;
@@ -181,17 +181,16 @@ impl Engine {
                 search.stage = self.in_memory();
                 return Found::More;
             };
-            let messages = self
-                .storage
-                .read_page(cx.journal, queue.identity().id, page);
-            let mut messages = (0..).zip(messages.unwrap_or_default());
-            if let Some((at, it)) = messages.find(|(_, it)| it.id == search.id) {
-                search.cause = cause_in_page(cx, queue, &it);
-                let throttled =
-                    self.inspector()
-                        .throttled_status(cx, index, next.lane, None, it.failures);
-                let ready = || status_in_page(queue, next.lane, page, at, &it);
-                return Found::Location(throttled.unwrap_or_else(ready));
+            let (storage, journal) = (&mut self.storage, &mut *cx.journal);
+            let messages = PageReader { storage, journal }.read(queue, next.lane, page);
+            let messages = messages.unwrap_or_default();
+            if let Some(it) = messages.iter().find(|it| it.message.id == search.id) {
+                search.cause = cause_in_page(cx, queue, &it.message);
+                let group = it.group.and_then(|key| queue.groups.find(key));
+                search.group = group
+                    .and_then(|it| self.inspector().held_group(cx, index, it))
+                    .map(Box::new);
+                return Found::Location(self.inspector().paged_status(cx, index, it, &messages));
             }
         }
         search.stage = Stage::Pages {
@@ -199,26 +198,5 @@ impl Engine {
             written_after,
         };
         Found::More
-    }
-}
-
-/// The status of a paged message at index `at` of its page.
-fn status_in_page(
-    queue: &Queue,
-    lane: u32,
-    page: &PageRef,
-    at: u64,
-    message: &PagedMessage,
-) -> MessageStatus {
-    let ahead = queue
-        .lanes
-        .ahead_of_page(queue, lane, page, message.position, AHEAD_MAX);
-    MessageStatus::Ready {
-        fairness_key: queue.keys.at(lane).name.to_string(),
-        ahead_in_key: (ahead + at).min(AHEAD_MAX),
-        keys_in_ring: u64::from(queue.lanes.ring_lanes(lane)),
-        // Oversized messages are never paged.
-        is_oversized: false,
-        attempts: message.failures,
     }
 }

@@ -4,7 +4,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::dead_letter::origin::Origins;
 use crate::leader::queue::Queue;
 use crate::manage::browse::{DeadLetter, Filter, MessageState};
-use crate::state::queue::entries::{Location, Slot};
+use crate::state::queue::entries::Location;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterCause};
 
@@ -13,6 +13,14 @@ impl Filter {
         let key = self.fairness_key.as_deref();
         self.state.is_none_or(|it| it == state)
             && key.is_none_or(|key| *key == *queue.keys.at(lane).name)
+    }
+
+    /// Whether a message that is ready, delayed or behind can have the wanted state.
+    pub(super) fn may_match(&self, location: Location) -> bool {
+        self.state.is_none_or(|state| {
+            (state == MessageState::Delayed) == (location == Location::Delayed)
+                && (state == MessageState::Behind) == (location == Location::Behind)
+        })
     }
 
     pub(super) const fn needs_content(&self) -> bool {
@@ -41,9 +49,9 @@ impl Filter {
     }
 }
 
-/// The state of a message in `lane`; it is paged if it has no slot.
-pub(super) fn state_of(queue: &Queue, lane: u32, slot: Option<Slot>) -> MessageState {
-    match slot.map_or(Location::Ready, |slot| queue.entries.at(slot).location) {
+/// The state of a message in `lane`.
+pub(super) fn state_of(queue: &Queue, lane: u32, location: Location) -> MessageState {
+    match location {
         Location::Ready if queue.throttled.closed > 0 || queue.lanes.at(lane).blocked => {
             MessageState::Throttled
         }

@@ -5,7 +5,7 @@ use super::scan::{Scan, WINDOW_MESSAGES};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::windows::Found;
+use crate::leader::queue::found::Found;
 use crate::manage::browse::{MessageState, Page, Peek, Peeked, Reply};
 use crate::record::put_long;
 use crate::state::queue::entries::Flags;
@@ -95,7 +95,7 @@ impl Peeking {
         found: &Found,
     ) -> Option<Peeked> {
         let (queue, filter) = (queues.at(index), &self.request.filter);
-        let state = state_of(queue, found.lane, found.slot);
+        let state = state_of(queue, found.lane, found.location);
         if !filter.matches_metadata(queue, found.lane, state) {
             return None;
         }
@@ -107,7 +107,6 @@ impl Peeking {
             return None;
         }
         let (key, message) = (queue.keys.at(found.lane), &found.message);
-        let delayed = found.slot.filter(|_| state == MessageState::Delayed);
         let payload = content.and_then(|it| it.payload().ok());
         Some(Peeked {
             position: message.position,
@@ -119,8 +118,8 @@ impl Peeking {
             deliveries: message.deliveries,
             failures: message.failures,
             redrives: u32::from(message.redrives),
-            due_at: delayed.and_then(|slot| queue.due(slot)),
-            is_transient: flags.has(Flags::TRANSIENT),
+            due_at: found.due.filter(|_| state == MessageState::Delayed),
+            is_transient: found.is_transient,
             form: flags.form(),
             content: content.and_then(|it| truncated(it, self.request.payload_bytes_max)),
             payload_bytes: payload.map_or(0, |it| it.len() as u64),

@@ -11,10 +11,11 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SliceResult;
 use crate::leader::dead_letter::origin::Origins;
-use crate::leader::paging::{LoadedPage, READS_MAX};
+use crate::leader::pager::LoadedPage;
+use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::leader::queue::extract::{Extracted, Extractor};
-use crate::leader::queue::windows::Found;
+use crate::leader::queue::found::Found;
 use crate::leader::script::redrive::{Candidates, Redrive};
 use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip};
 use crate::state::queue::entries::{Flags, Location};
@@ -151,7 +152,11 @@ impl Redriving {
     fn visit(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<(), Stay> {
         let (queues, filter) = (&engine.state.queues, &self.request.filter);
         let queue = queues.at(self.from);
-        if !filter.matches_metadata(queue, found.lane, state_of(queue, found.lane, found.slot)) {
+        if !filter.matches_metadata(
+            queue,
+            found.lane,
+            state_of(queue, found.lane, found.location),
+        ) {
             return Err(Stay::Filtered);
         }
         let to = self.request.to.as_ref();
@@ -165,9 +170,8 @@ impl Redriving {
         if !filter.matches_content(queues, self.from, content) {
             return Err(Stay::Filtered);
         }
-        let location = found.slot.map(|slot| queue.entries.at(slot).location);
         let waits = [Location::Ready, Location::Delayed, Location::Behind];
-        if location.is_some_and(|it| !waits.contains(&it)) {
+        if !waits.contains(&found.location) {
             return Err(Stay::Skipped(Skip::InUse, None));
         }
         match parent {
@@ -289,7 +293,14 @@ impl Redriving {
                 return Err(Stay::EndOfStep);
             }
             self.scan.charge_disk();
-            let page = engine.load_page_of(cx, self.from, found.lane, found.message.position);
+            if let Some(page) = found.mixed_page {
+                let slots = engine.pager().load_mixed(cx, self.from, page);
+                return Err(slots.map_or(Stay::Skipped(Skip::Unreadable, None), |_| Stay::Again));
+            }
+            let page =
+                engine
+                    .pager()
+                    .load_page_of(cx, self.from, found.lane, found.message.position);
             let page = page.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
             self.loaded.push(page);
             return Err(Stay::Again);
@@ -323,7 +334,7 @@ impl Redriving {
                 self.progress.next = self.scan.close(engine.state.queues.at_mut(self.from));
                 return SliceResult::done(self.reply(None));
             };
-            engine.page_out_rest(cx, self.from, &page);
+            engine.pager().page_out_rest(cx, self.from, &page);
         }
         SliceResult::More
     }

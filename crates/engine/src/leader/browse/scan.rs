@@ -7,11 +7,13 @@ use crate::leader::Cx;
 use crate::leader::admin::jobs::SLICE_SLOTS;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
-use crate::leader::queue::windows::{Found, Place};
+use crate::leader::queue::found::{Found, PageReader, location_in};
+use crate::leader::queue::windows::Place;
 use crate::manage::browse::{BrowseError, Filter};
 use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
+use crate::storage::page::PageKind;
 use crate::{ContentRead, ReplyTo};
 
 /// The most messages that one request examines.
@@ -88,7 +90,7 @@ impl Scan {
         let slots = queue.entries.live_slots(from, SLICE_SLOTS);
         let wanted = slots.filter_map(|slot| {
             let entry = queue.entries.at(slot);
-            let state = state_of(queue, entry.lane, Some(slot));
+            let state = state_of(queue, entry.lane, entry.location);
             let is_wanted = filter.matches_metadata(queue, entry.lane, state);
             is_wanted.then_some((entry.position, slot))
         });
@@ -99,7 +101,7 @@ impl Scan {
             }
         }
         let next = from.saturating_add(SLICE_SLOTS);
-        self.stage = match (next < queue.entries.slots(), queue.keys.paged()) {
+        self.stage = match (next < queue.entries.slots(), queue.paged()) {
             (true, _) => Stage::Memory(next),
             (false, 0) => Stage::Filled,
             (false, _) => Stage::Pages(PageCursor::default()),
@@ -116,23 +118,34 @@ impl Scan {
     ) -> Result<Stage, BrowseError> {
         let (mut visits, mut reads) = (SLICE_SLOTS, READS_MAX);
         while reads > 0 {
-            let Some(page) = (queue.state.keys).next_page(&mut cursor, &mut visits, |_| true)
-            else {
+            let Some(page) = queue.state.next_page(&mut cursor, &mut visits, |_| true) else {
                 return Ok(match visits {
                     0 => Stage::Pages(cursor),
                     _ => Stage::Filled,
                 });
             };
-            let lane = cursor.lane;
-            let is_wanted = filter.matches_metadata(queue, lane, state_of(queue, lane, None));
-            let id = queue.identity().id;
-            if let Some(window) = queue.windows.of(self.owner)
-                && is_wanted
-                && window.overlaps(page.first, page.last)
-            {
-                reads -= 1;
-                let messages = storage.read_page(cx.journal, id, page);
-                window.offer_page(lane, &messages.ok_or(BrowseError::Unreadable)?);
+            let (lane, location) = (cursor.lane, location_in(page));
+            let is_wanted = match page.kind {
+                PageKind::Lane => {
+                    filter.matches_metadata(queue, lane, state_of(queue, lane, location))
+                }
+                PageKind::Ready | PageKind::Delayed | PageKind::Behind => {
+                    filter.may_match(location)
+                }
+            };
+            let window = queue.windows.of(self.owner);
+            if !is_wanted || !window.is_some_and(|it| it.overlaps(page.first, page.last)) {
+                continue;
+            }
+            reads -= 1;
+            let journal = &mut *cx.journal;
+            let found = PageReader { storage, journal }.read(queue, lane, page);
+            let mut found = found.ok_or(BrowseError::Unreadable)?;
+            found.retain(|it| {
+                filter.matches_metadata(queue, it.lane, state_of(queue, it.lane, it.location))
+            });
+            if let Some(window) = queue.windows.of(self.owner) {
+                found.into_iter().for_each(|it| window.offer_paged(it));
             }
         }
         Ok(Stage::Pages(cursor))
@@ -140,7 +153,7 @@ impl Scan {
 
     /// The message to visit; `None` after the last.
     pub(super) fn current(&self, queue: &mut Queue) -> Option<Found> {
-        queue.windows.of(self.owner)?.first(&queue.state.entries)
+        queue.windows.of(self.owner)?.first(&queue.state)
     }
 
     pub(super) fn advance(&mut self, queue: &mut Queue) {

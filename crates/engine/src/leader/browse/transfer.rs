@@ -6,9 +6,9 @@ use crate::leader::dead_letter::origin::Origins;
 use crate::leader::publish::incoming::{Incoming, MessageKeys};
 use crate::leader::publish::store::SharedBody;
 use crate::leader::queue::Queue;
-use crate::leader::queue::windows::Found;
+use crate::leader::queue::found::Found;
 use crate::manage::browse::Skip;
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::entries::Slot;
 use crate::{Content, Engine, Form, Millis};
 
 /// A message as its destination will store it.
@@ -47,9 +47,7 @@ impl Transfer {
                 header("amqp.priority").and_then(|it| it.parse().ok()),
             ),
         };
-        let is_in_memory = Flags::from_bits(found.message.flags).has(Flags::TRANSIENT);
-        let due = found.slot.and_then(|slot| source.due(slot));
-        let expiry = found.slot.and_then(|slot| source.own_expiry(slot));
+        let (due, expiry) = (found.due, found.expires);
         Self {
             to,
             form: content.form(),
@@ -57,7 +55,7 @@ impl Transfer {
             key,
             weight: found.message.weight,
             priority: priority.unwrap_or(lane.priority),
-            transient: is_in_memory && header("amqp.delivery_mode").as_deref() != Some("2"),
+            transient: found.is_transient && header("amqp.delivery_mode").as_deref() != Some("2"),
             delay_ms: due.map_or(0, |due| now.until(due)),
             // Only the message's own TTL follows it, not the one of the source queue.
             ttl_ms: expiry

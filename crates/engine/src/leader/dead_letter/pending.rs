@@ -371,11 +371,11 @@ impl Engine {
             content: Content::new(entry.flags.form(), &bytes),
             reason,
             // A transient queue may hold persistent messages.
-            transient: entry.flags.has(Flags::TRANSIENT) && !queue.is_transient(),
+            transient: queue.is_transient_message(slot) && !queue.is_transient(),
             priority: queue.keys.priority(entry.lane),
             is_stored: true,
             at_least_once: queue.keeps_dead_letters(),
-            stays_on_disk: queue.keeps_dead_letters() && !entry.flags.has(Flags::TRANSIENT),
+            stays_on_disk: queue.keeps_dead_letters() && !queue.is_transient_message(slot),
         };
         let addressed = self.address(cx, &source, room, work)?;
         self.count_sent(index, &addressed);

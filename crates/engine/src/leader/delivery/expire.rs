@@ -5,6 +5,7 @@ use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::expiry::Expired;
+use crate::leader::queue::oldest::Subset;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::{Engine, Millis};
 
@@ -36,10 +37,14 @@ impl Engine {
                 }
                 Expired::InPage(lane) if reads > 0 => {
                     reads -= 1;
-                    self.load_page(cx, index, lane);
+                    self.pager().load_next(cx, index, lane, Subset::QueueTtl);
+                }
+                Expired::InMixedPage(page) if reads > 0 => {
+                    reads -= 1;
+                    self.pager().load_expired(cx, index, page);
                 }
                 Expired::NotNow => {}
-                Expired::InPage(_) | Expired::Nothing => break,
+                Expired::InPage(_) | Expired::InMixedPage(_) | Expired::Nothing => break,
             }
         }
         self.state.queues.at_mut(index).expired += slots.len() as u64;

@@ -160,6 +160,9 @@ impl Engine {
                 Picked::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
                     self.load_page(cx, index, lane);
+                    if self.state.queues.at(index).has_expired(cx.now) {
+                        return None;
+                    }
                 }
                 Picked::InPage(_) | Picked::Nothing => return None,
                 Picked::Message(Delivery {

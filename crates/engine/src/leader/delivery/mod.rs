@@ -74,7 +74,7 @@ pub(crate) enum Picked {
     Message(Delivery),
     /// The next message was throttled; try again for another.
     Again,
-    /// The next message is in the first page of this lane.
+    /// The next message is in a page of this lane.
     InPage(u32),
     Nothing,
 }
@@ -84,7 +84,7 @@ pub(crate) enum Picked {
 enum Served {
     /// A message was delivered or throttled, or a consumer was descheduled.
     One,
-    /// The next message is in the first page of this lane.
+    /// The next message is in a page of this lane.
     InPage(u32),
     /// There is no message or no consumer.
     Nothing,
@@ -147,6 +147,9 @@ impl Engine {
                 Served::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
                     self.load_page(cx, index, lane);
+                    if self.state.queues.at(index).has_expired(expired_by) {
+                        break;
+                    }
                 }
                 Served::InPage(_) | Served::Nothing => break,
             }

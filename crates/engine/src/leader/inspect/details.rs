@@ -49,7 +49,8 @@ impl Inspector<'_> {
             exhausted_quotas: self.quotas.exhausted(queue),
             full_key: self.key_limits.full_key(queue),
             script_backlog: queue.hooks.as_ref().map_or(0, |it| it.held.messages as u64),
-            unreadable_page_retry_at: queue.stalled.front().map(|(at, _)| *at),
+            unreadable_page_retry_at: (queue.stalled.front().map(|(at, _)| *at))
+                .or_else(|| queue.paged.unreadable_until()),
             dead_letter_queue: dead_letters
                 .map(|it| (it.identity().name.to_string(), it.messages())),
             dead_letter_exchange: queue.dead_letters.as_ref().map(|it| it.exchange.clone()),
@@ -61,7 +62,9 @@ impl Inspector<'_> {
         if message.is_none() {
             details.oldest_lease = self.oldest_lease(cx, index);
             let groups = queue.groups.fullest(VISITS_MAX, NAMED_MAX);
-            let groups = groups.into_iter().map(|it| self.held_group(cx, index, it));
+            let groups = groups
+                .into_iter()
+                .filter_map(|it| self.held_group(cx, index, it));
             details.groups = groups.collect();
             details.buckets = self.fullest_buckets(cx, queue);
             details.dead_letter = recent_dead_letter(cx, dead_letters.unwrap_or(queue));
@@ -94,9 +97,14 @@ impl Inspector<'_> {
     }
 
     /// Only the hash of an ordering key is stored, so the values are read from the head.
-    pub(crate) fn held_group(&self, cx: &mut Cx<'_>, index: QueueIndex, group: u32) -> HeldGroup {
+    pub(crate) fn held_group(
+        &self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        group: u32,
+    ) -> Option<HeldGroup> {
         let queue = self.queues.at(index);
-        let head = queue.groups.head(group);
+        let head = queue.groups.head(group)?;
         let entry = queue.entries.at(head);
         let parts = match &queue.config().ordering {
             Ordering::Key { key, .. } => key.as_slice(),
@@ -117,12 +125,12 @@ impl Inspector<'_> {
             let value = value.get(..VALUE_BYTES_MAX).unwrap_or(&value);
             Some(String::from_utf8_lossy(value).into_owned())
         };
-        HeldGroup {
+        Some(HeldGroup {
             key: parts.iter().map(|it| (it.clone(), value(it))).collect(),
             waiting: queue.groups.behind(group),
             head: entry.id,
             head_status: self.status_of(cx, index, head),
-        }
+        })
     }
 
     fn fullest_buckets(&self, cx: &Cx<'_>, queue: &Queue) -> Vec<(String, BucketStats)> {

@@ -7,13 +7,14 @@ use crate::leader::Cx;
 use crate::leader::delivery::budget::Shortage;
 use crate::leader::delivery::consumers::Conn;
 use crate::leader::queue::Queue;
+use crate::leader::queue::found::Found;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
 
 /// Upper bound when counting the messages ahead of another.
-pub(crate) const AHEAD_MAX: u64 = 10_000;
+const AHEAD_MAX: u64 = 10_000;
 
 impl Inspector<'_> {
     pub(crate) fn explanation(
@@ -46,7 +47,7 @@ impl Inspector<'_> {
             consumers_ready: ready,
             consumers_without_credit: without_credit,
             consumers_with_full_buffer: full,
-            next_due_at: queue.delayed.first().map(|(due, _)| due),
+            next_due_at: queue.next_due_at(),
             next_lease_end_at: queue.leases.next_end(),
             groups_held: queue.groups.held(),
             last_script_error: queue.last_script_error(),
@@ -99,13 +100,7 @@ impl Inspector<'_> {
             Location::Ready | Location::Throttled => self
                 .throttled_status(cx, index, entry.lane, Some(slot), entry.failures)
                 .unwrap_or_else(|| self.ready_status(index, slot)),
-            Location::Behind => {
-                let head = queue.groups.head(entry.group);
-                MessageStatus::Behind {
-                    head: queue.entries.at(head).id,
-                    head_place: Box::new(self.status_of(cx, index, head)),
-                }
-            }
+            Location::Behind => self.behind_status(cx, index, entry.group),
             Location::Delayed => delayed_status(queue, slot),
             Location::Leased => leased_status(queue, slot),
             Location::Parked => parked_status(queue, slot),
@@ -131,6 +126,55 @@ impl Inspector<'_> {
         }
     }
 
+    /// Describes a message in a page, whose messages are `page`.
+    pub(crate) fn paged_status(
+        &self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        it: &Found,
+        page: &[Found],
+    ) -> MessageStatus {
+        let (queue, attempts) = (self.queues.at(index), it.message.failures);
+        let group = it.group.and_then(|key| queue.groups.find(key));
+        if let Some(group) = group.filter(|_| it.location == Location::Behind) {
+            return self.behind_status(cx, index, group);
+        }
+        if let Some(due_at) = it.due.filter(|_| it.location == Location::Delayed) {
+            return MessageStatus::Delayed { due_at, attempts };
+        }
+        if let Some(throttled) = self.throttled_status(cx, index, it.lane, None, attempts) {
+            return throttled;
+        }
+        let position = it.message.position;
+        let before = page
+            .iter()
+            .filter(|other| other.message.position < position);
+        // The lane counts a mixed page whole if it begins before the position.
+        let in_page = it.mixed_page.map_or_else(|| before.count(), |_| 0);
+        let ahead = queue.lanes.ahead(queue, it.lane, position, AHEAD_MAX);
+        MessageStatus::Ready {
+            fairness_key: queue.keys.at(it.lane).name.to_string(),
+            ahead_in_key: (ahead + in_page as u64).min(AHEAD_MAX),
+            keys_in_ring: u64::from(queue.lanes.ring_lanes(it.lane)),
+            // Oversized messages are never paged.
+            is_oversized: false,
+            attempts,
+        }
+    }
+
+    /// The head is unknown while the group waits for a page.
+    fn behind_status(&self, cx: &mut Cx<'_>, index: QueueIndex, group: u32) -> MessageStatus {
+        let queue = self.queues.at(index);
+        let head = queue.groups.head(group);
+        let place = head.map(|head| self.status_of(cx, index, head));
+        MessageStatus::Behind {
+            head: head
+                .map(|head| queue.entries.at(head).id)
+                .unwrap_or_default(),
+            head_place: Box::new(place.unwrap_or(MessageStatus::Unknown)),
+        }
+    }
+
     fn ready_status(&self, index: QueueIndex, slot: Slot) -> MessageStatus {
         let queue = self.queues.at(index);
         let entry = queue.entries.at(slot);
@@ -138,7 +182,9 @@ impl Inspector<'_> {
         let fits = limits.is_empty() || queue.lanes.fits_any(entry.lane, &limits);
         MessageStatus::Ready {
             fairness_key: queue.keys.at(entry.lane).name.to_string(),
-            ahead_in_key: queue.lanes.ahead(queue, slot, AHEAD_MAX),
+            ahead_in_key: queue
+                .lanes
+                .ahead(queue, entry.lane, entry.position, AHEAD_MAX),
             keys_in_ring: u64::from(queue.lanes.ring_lanes(entry.lane)),
             is_oversized: !fits,
             attempts: entry.failures,
@@ -196,7 +242,7 @@ impl Inspector<'_> {
 fn delayed_status(queue: &Queue, slot: Slot) -> MessageStatus {
     // The set is ordered by time. It differs from the recorded time only for short internal delays.
     let mut first = queue.delayed.after(None).take(VISITS_MAX as usize);
-    let due = first.find_map(|(due, other)| (other == slot).then_some(due));
+    let due = first.find_map(|((due, _), other)| (other == slot).then_some(due));
     MessageStatus::Delayed {
         due_at: due.or_else(|| queue.due(slot)).unwrap_or_default(),
         attempts: queue.entries.at(slot).failures,

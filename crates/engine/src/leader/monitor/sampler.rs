@@ -3,6 +3,8 @@
 use super::Monitor;
 use super::trend::Level;
 use crate::leader::queue::Queue;
+use crate::leader::queue::found::PageReader;
+use crate::leader::queue::oldest::Subset;
 use crate::manage::monitor::{Depths, QueueSample, Slice};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
@@ -120,8 +122,13 @@ impl<'a> Sampler<'a> {
         }
         // Only read the page: loading it would write a record.
         self.spent += PAGE_COST;
-        let page = queue.keys.at(lane).pages().front()?;
-        let messages = (self.storage).read_page(self.journal, queue.identity().id, page)?;
-        messages.first().map(|it| it.id.enqueued_at())
+        let page = match queue.lanes.next_mixed_page(lane, Subset::All) {
+            Some(id) => queue.mixed.get(id)?,
+            None => queue.keys.at(lane).pages().front()?,
+        };
+        let (storage, journal) = (&mut *self.storage, &mut *self.journal);
+        let found = PageReader { storage, journal }.read(queue, lane, page)?;
+        let of_lane = found.iter().filter(|it| it.lane == lane);
+        of_lane.map(|it| it.message.id.enqueued_at()).min()
     }
 }

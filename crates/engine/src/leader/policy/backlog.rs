@@ -4,8 +4,9 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SLICE_SLOTS;
 use crate::leader::queue::Queue;
+use crate::leader::queue::found::PageReader;
 use crate::leader::queue::limits::body_bytes;
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::storage::Storage;
 use crate::storage::page::PagedMessage;
 use crate::{Engine, Journal, Overflow};
@@ -28,6 +29,11 @@ enum Cursor {
     Pages {
         lane: u32,
         position: u64,
+    },
+    /// The mixed pages from this id on, without the first messages of that page.
+    MixedPages {
+        id: u64,
+        skipped: usize,
     },
     Slots(Slot),
 }
@@ -73,7 +79,7 @@ impl Engine {
 
     /// Drops one slice of the overflow. Returns true if nothing more can be dropped.
     fn trim(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
-        let progress = |queue: &Queue| (queue.depth(), queue.keys.paged());
+        let progress = |queue: &Queue| (queue.depth(), queue.paged());
         let before = progress(self.state.queues.at(index));
         self.drop_overflow(cx, index);
         let queue = self.state.queues.at(index);
@@ -99,6 +105,7 @@ impl BodyMeter<'_> {
             }
             cursor = match cursor {
                 Cursor::Pages { lane, position } => self.measure_page(lane, position),
+                Cursor::MixedPages { id, skipped } => self.measure_mixed_page(id, skipped),
                 Cursor::Slots(slot) if slot >= self.queue.entries.slots() => return None,
                 Cursor::Slots(slot) => {
                     self.measure_slot(slot);
@@ -111,7 +118,7 @@ impl BodyMeter<'_> {
 
     fn measure_page(&mut self, lane: u32, from: u64) -> Cursor {
         if self.queue.lanes.lane(lane).is_none() {
-            return Cursor::Slots(0);
+            return Cursor::MixedPages { id: 1, skipped: 0 };
         }
         let pages = self.queue.keys.get(lane).map(|key| key.pages());
         let page = pages.and_then(|it| it.get(it.partition_point(|page| page.last < from)));
@@ -133,6 +140,32 @@ impl BodyMeter<'_> {
             }
         }
         Cursor::Pages { lane, position }
+    }
+
+    fn measure_mixed_page(&mut self, from: u64, skipped: usize) -> Cursor {
+        let Some(page) = self.queue.mixed.after(from - 1).next() else {
+            return Cursor::Slots(0);
+        };
+        let (id, storage, journal) = (page.id, &mut *self.storage, &mut *self.journal);
+        let found = PageReader { storage, journal }.read(self.queue, NIL, page);
+        self.bytes_left = self.bytes_left.saturating_sub(READ_BYTES_MIN);
+        let skipped = if id == from { skipped } else { 0 };
+        for (skipped, it) in (1..).zip(found.iter().flatten()).skip(skipped) {
+            if !self
+                .queue
+                .counts_stored_body(it.message.position, it.body_len)
+            {
+                let len = it.body_len.unwrap_or_else(|| self.read(&it.message));
+                self.queue.note_body_len(it.message.position, len, None);
+            }
+            if self.bytes_left == 0 {
+                return Cursor::MixedPages { id, skipped };
+            }
+        }
+        Cursor::MixedPages {
+            id: id.saturating_add(1),
+            skipped: 0,
+        }
     }
 
     fn measure_slot(&mut self, slot: Slot) {

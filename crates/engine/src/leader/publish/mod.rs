@@ -66,6 +66,7 @@ impl Engine {
             return cx.emit(reply.conn, Lsn::ZERO, event);
         }
         let begin = cx.journal.end();
+        let before = (self.store.stored, self.store.spilled);
         let mut results = Vec::with_capacity(batch.items.len());
         let mut answer = ReplyBuilder::new(reply);
         let mut after = Lsn::ZERO;
@@ -119,6 +120,12 @@ impl Engine {
             // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };
+        }
+        let (stored, spilled) = (self.store.stored - before.0, self.store.spilled - before.1);
+        let is_stored = |result: &PublishResult| matches!(result, PublishResult::Stored(_));
+        if spilled > 0 && spilled == stored && results.iter().all(is_stored) {
+            // A restart removes spilled messages, so their confirms need no sync.
+            after = self.catalog_lsn;
         }
         let after = if batch.confirm { after } else { Lsn::ZERO };
         self.scripts
@@ -259,7 +266,7 @@ impl Engine {
         if self.store.large.is_some() {
             self.finish_store(cx);
         }
-        let is_transient = self.state.queues.at(index).keeps_in_memory(new);
+        let (is_transient, is_spilled) = self.place_transient(index, new);
         if is_transient && (self.store.head.count > 0 || self.store.queue != index) {
             // The message takes a position, and the positions of a record are consecutive.
             self.finish_store(cx);
@@ -284,6 +291,7 @@ impl Engine {
             expires: queue.expiry_of(id, new.ttl_ms, due),
             form: new.form,
             body_len: queue.measure_body(new.form, new.content),
+            is_spilled,
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         if new.delay_ms == 0 && [new.ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
@@ -319,6 +327,22 @@ impl Engine {
         let at = store.encode(message, new, shared);
         store.contents.push((slot, at));
         id
+    }
+
+    /// Whether a new message stays in memory only, and whether it is transient but goes to the log
+    /// to save memory.
+    #[inline]
+    fn place_transient(&mut self, index: QueueIndex, new: &Incoming<'_>) -> (bool, bool) {
+        let queue = self.state.queues.at(index);
+        if !queue.takes_as_transient(new) {
+            return (false, false);
+        }
+        let len = new.content.len();
+        let spills = self
+            .config
+            .is_hot(queue.memory_counted + len, self.queue_bytes + len);
+        self.store.spilled += u64::from(spills);
+        (!spills, spills)
     }
 }
 
@@ -377,8 +401,8 @@ impl Queue {
         }
     }
 
-    /// Whether a new message is kept in memory only. A quorum queue persists every message.
-    fn keeps_in_memory(&self, new: &Incoming<'_>) -> bool {
+    /// Whether a new message is transient. A quorum queue persists every message.
+    fn takes_as_transient(&self, new: &Incoming<'_>) -> bool {
         match &self.config().amqp {
             Some(policy) if policy.kind == QueueKind::Quorum => false,
             Some(policy) => new.transient || policy.is_transient(),

@@ -22,6 +22,8 @@ pub(crate) struct StoreScratch {
     pub(crate) head: StoredHead,
     /// Messages stored since startup.
     pub(crate) stored: u64,
+    /// Of those, transient messages that spilled to the log.
+    pub(crate) spilled: u64,
     /// The queue received transient messages and needs a `touch` when the record is finished.
     pub(crate) transient: bool,
     /// Messages with their content offsets, resolved once the record is appended.
@@ -45,6 +47,7 @@ impl Default for StoreScratch {
             large: None,
             head: StoredHead::default(),
             stored: 0,
+            spilled: 0,
             transient: false,
             contents: Vec::new(),
         }
@@ -240,17 +243,25 @@ impl Engine {
 
     /// Takes the oldest message that is ready or delayed.
     fn take_head(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) -> Option<Slot> {
-        let delayed = self.state.queues.at(index).oldest_delayed_position();
-        match self.take_ready(
-            cx,
-            index,
-            delayed.unwrap_or(u64::MAX),
-            &mut Next::Oldest,
-            reads,
-        ) {
-            TakeResult::Message(slot) => Some(slot),
-            TakeResult::Nothing => self.state.queues.at_mut(index).take_oldest_delayed(),
-            TakeResult::OutOfReads => None,
+        self.pager().load_for_groups(cx, index, reads);
+        loop {
+            let queue = self.state.queues.at(index);
+            let in_memory = queue.oldest_delayed_position().unwrap_or(u64::MAX);
+            let paged = queue
+                .paged
+                .oldest_delayed()
+                .filter(|(first, _)| *first < in_memory);
+            let limit = paged.map_or(in_memory, |(first, _)| first);
+            match self.take_ready(cx, index, limit, &mut Next::Oldest, reads) {
+                TakeResult::Message(slot) => return Some(slot),
+                TakeResult::OutOfReads => return None,
+                TakeResult::Nothing => {}
+            }
+            let Some((_, page)) = paged else {
+                return self.state.queues.at_mut(index).take_oldest_delayed();
+            };
+            *reads = reads.checked_sub(1)?;
+            self.pager().load_mixed(cx, index, page)?;
         }
     }
 }

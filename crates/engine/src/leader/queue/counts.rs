@@ -8,13 +8,13 @@ use crate::{MessageId, Millis, QueueCounts};
 impl Queue {
     /// The queue's next timer deadline.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let due = self.delayed.first().map(|(due, _)| due);
+        let due = self.next_due_at();
         let lease = self.leases.next_end();
         let dedup = self.dedup.next_end(self.config().dedup_window_ms);
         let page = self.stalled.front().map(|(at, _)| *at);
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);
-        let expiry = self.expiry.next();
+        let expiry = self.next_expiry();
         let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
         let waits = [due, lease, dedup, page, parked, held];
@@ -43,6 +43,10 @@ impl Queue {
         (self.leases.len() + self.deciding.len()) as u64
     }
 
+    fn delayed_len(&self) -> u64 {
+        self.delayed.len() as u64 + self.paged.delayed()
+    }
+
     /// Messages that are deliverable now.
     pub(crate) fn ready(&self) -> u64 {
         self.lanes.ready() + self.throttled.in_wait_lists - self.throttled()
@@ -52,7 +56,7 @@ impl Queue {
         QueueCounts {
             depth: self.depth(),
             in_flight: self.in_flight(),
-            delayed: self.delayed.len() as u64,
+            delayed: self.delayed_len(),
             behind: self.groups.waiting(),
             throttled: self.throttled(),
             ready: self.ready(),
@@ -95,13 +99,14 @@ impl Queue {
         self.groups.assert_invariants(&self.state.entries);
         self.leases.assert_invariants(&self.state.entries);
 
-        self.delayed.assert_invariants();
+        self.delayed.assert_invariants(&self.state.entries);
+        self.paged.assert_invariants(&self.state.mixed);
         self.assert_parking();
         self.assert_throttled();
         self.assert_expiry();
         let parked = self.parking.unclassified() + self.parking.stopped();
         let pending = self.lanes.ready()
-            + self.delayed.len() as u64
+            + self.delayed_len()
             + self.groups.waiting()
             + parked as u64
             + self.throttled.in_wait_lists

@@ -1,56 +1,68 @@
-//! A queue's delayed messages.
+//! A queue's delayed messages in memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
+use super::returned::is_pageable;
 use crate::Millis;
 use crate::state::queue::entries::{Entries, Slot};
 
-/// Approximate bytes of one element of a tree, including its share of the node.
-const ELEMENT_BYTES: usize = size_of::<(Millis, Slot)>() + 16;
+/// Approximate bytes of one element of a tree, with its share of a half-full node.
+const ELEMENT_BYTES: usize = 40;
+
+/// A due time and a position: the order in which delayed messages become ready.
+pub(crate) type DueKey = (Millis, u64);
 
 /// Delayed messages by due time.
 #[derive(Debug, Default)]
 pub(crate) struct Delayed {
-    by_due: BTreeSet<(Millis, Slot)>,
+    by_due: BTreeMap<DueKey, Slot>,
     /// Only for queues that drop their oldest messages on overflow.
     by_position: Option<BTreeMap<u64, (Millis, Slot)>>,
+    pageable: u64,
 }
 
 impl Delayed {
     /// Builds or drops the index used by [`Self::oldest`].
-    pub(super) fn track_oldest(&mut self, entries: &Entries, is_tracked: bool) {
-        if is_tracked == self.by_position.is_some() {
-            return;
+    pub(super) fn track_oldest(&mut self, is_tracked: bool) {
+        if is_tracked != self.by_position.is_some() {
+            self.by_position = is_tracked.then(|| self.positions().collect());
         }
-        let all = self.by_due.iter();
-        let positions = all.map(|it| (entries.at(it.1).position, *it));
-        self.by_position = is_tracked.then(|| positions.collect());
     }
 
     pub(super) fn insert(&mut self, entries: &Entries, due: Millis, slot: Slot) {
-        self.by_due.insert((due, slot));
+        let entry = entries.at(slot);
+        self.by_due.insert((due, entry.position), slot);
+        self.pageable += u64::from(is_pageable(entry));
         if let Some(index) = &mut self.by_position {
-            index.insert(entries.at(slot).position, (due, slot));
+            index.insert(entry.position, (due, slot));
         }
     }
 
     /// Returns whether the message was delayed until `due`.
     pub(super) fn remove(&mut self, entries: &Entries, due: Millis, slot: Slot) -> bool {
-        let found = self.by_due.remove(&(due, slot));
+        let entry = entries.at(slot);
+        let found = self.by_due.remove(&(due, entry.position)).is_some();
+        self.pageable -= u64::from(found && is_pageable(entry));
         if found && let Some(index) = &mut self.by_position {
-            index.remove(&entries.at(slot).position);
+            index.remove(&entry.position);
         }
         found
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.by_due.len()
     }
 
+    pub(super) const fn pageable(&self) -> u64 {
+        self.pageable
+    }
+
     /// The message that is due first.
-    pub(crate) fn first(&self) -> Option<(Millis, Slot)> {
-        self.by_due.first().copied()
+    pub(super) fn first(&self) -> Option<(DueKey, Slot)> {
+        self.by_due
+            .first_key_value()
+            .map(|(key, slot)| (*key, *slot))
     }
 
     /// The message that entered the queue first.
@@ -60,12 +72,11 @@ impl Delayed {
     }
 
     /// The messages after `cursor` in order of due time; all of them for `None`.
-    pub(crate) fn after(
-        &self,
-        cursor: Option<(Millis, Slot)>,
-    ) -> impl Iterator<Item = (Millis, Slot)> {
+    pub(crate) fn after(&self, cursor: Option<DueKey>) -> impl Iterator<Item = (DueKey, Slot)> {
         let from = cursor.map_or(Unbounded, Excluded);
-        self.by_due.range((from, Unbounded)).copied()
+        self.by_due
+            .range((from, Unbounded))
+            .map(|(key, slot)| (*key, *slot))
     }
 
     pub(super) fn is_unused(&self) -> bool {
@@ -77,10 +88,24 @@ impl Delayed {
         self.by_due.len() * ELEMENT_BYTES + indexed * (ELEMENT_BYTES + size_of::<u64>())
     }
 
-    pub(super) fn assert_invariants(&self) {
+    pub(super) fn assert_invariants(&self, entries: &Entries) {
+        let pageable = self
+            .by_due
+            .values()
+            .filter(|it| is_pageable(entries.at(**it)));
+        assert_eq!(
+            pageable.count() as u64,
+            self.pageable,
+            "delayed messages to page"
+        );
         if let Some(index) = &self.by_position {
-            let indexed: BTreeSet<_> = index.values().copied().collect();
-            assert_eq!(indexed, self.by_due, "delayed messages by position");
+            let expected: BTreeMap<_, _> = self.positions().collect();
+            assert_eq!(*index, expected, "delayed messages by position");
         }
+    }
+
+    fn positions(&self) -> impl Iterator<Item = (u64, (Millis, Slot))> {
+        self.after(None)
+            .map(|((due, position), slot)| (position, (due, slot)))
     }
 }

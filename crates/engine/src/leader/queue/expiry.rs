@@ -5,12 +5,13 @@
 //! lanes are ordered by position, so the next to expire is the first such message of some lane.
 //!
 //! All other pending messages are indexed: those with their own time and those outside their lane.
-//! A message with its own time is never paged or linked into a FIFO, so it can be removed from
-//! anywhere.
+//! A message with its own time is never linked into a FIFO, so it can be removed from anywhere.
+//! A mixed page is loaded when its first message expires.
 
 use std::collections::BTreeMap;
 
 use super::Queue;
+use super::delayed::DueKey;
 use super::oldest::Subset;
 use super::throttled::BucketRef;
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -42,7 +43,7 @@ type Index = BTreeMap<(Millis, Slot), ExpiryLocation>;
 /// The messages that are listed next.
 #[derive(Clone, Copy, Debug)]
 enum Indexing {
-    DelayedAfter(Option<(Millis, Slot)>),
+    DelayedAfter(Option<DueKey>),
     SlotsFrom(Slot),
 }
 
@@ -62,8 +63,10 @@ pub(crate) enum ExpiryLocation {
 pub(crate) enum Expired {
     /// This message was taken from its lane or list.
     Message(Slot),
-    /// The first page of this lane must be read.
+    /// The lane's next page must be read.
     InPage(u32),
+    /// This mixed page must be read.
+    InMixedPage(u64),
     /// The message is leased or cannot be removed now; it is checked again when requeued.
     NotNow,
     Nothing,
@@ -118,7 +121,7 @@ impl Expiry {
     }
 
     /// When the next message expires, or a page must be read to find out.
-    pub(super) fn next(&self) -> Option<Millis> {
+    fn next(&self) -> Option<Millis> {
         let listed = self.first().map(|(at, ..)| at);
         [listed, self.oldest].into_iter().flatten().min()
     }
@@ -189,10 +192,10 @@ impl Queue {
                     .after(after)
                     .take(budget as usize / 16)
                     .collect();
-                for (due, slot) in &some {
+                for ((due, _), slot) in &some {
                     self.list_delayed(*slot, *due);
                 }
-                let last = some.last().copied();
+                let last = some.last().map(|(key, _)| *key);
                 Some(last.map_or(Indexing::SlotsFrom(0), |_| Indexing::DelayedAfter(last)))
             }
             Some(Indexing::SlotsFrom(from)) => {
@@ -253,13 +256,28 @@ impl Queue {
         });
     }
 
+    /// When the next message expires, or a page must be read to find out.
+    pub(super) fn next_expiry(&self) -> Option<Millis> {
+        let paged = self.paged.next_expiry(self.expiry.ttl_ms).map(|(at, _)| at);
+        self.expiry.next().into_iter().chain(paged).min()
+    }
+
     /// Whether a pending message has expired at `now`, or a page must be read to find out.
     pub(crate) fn has_expired(&self, now: Millis) -> bool {
-        self.expiry.next().is_some_and(|at| at <= now)
+        self.next_expiry().is_some_and(|at| at <= now)
     }
 
     /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
+        let paged = self
+            .paged
+            .next_expiry(self.expiry.ttl_ms)
+            .filter(|it| it.0 <= now);
+        if let Some((at, page)) = paged
+            && self.expiry.first().is_none_or(|first| at < first.0)
+        {
+            return Expired::InMixedPage(page);
+        }
         if let Some((_, slot, is_own)) = self.expiry.first().filter(|it| it.0 <= now)
             && let Some((_, expiry_location)) = self.expiry.index_mut(is_own).pop_first()
         {
@@ -330,7 +348,7 @@ impl Queue {
                 "{name}: {slot} expires"
             );
         }
-        let due: BTreeMap<_, _> = self.delayed.after(None).map(|it| (it.1, it.0)).collect();
+        let due: BTreeMap<_, _> = self.delayed.after(None).map(|it| (it.1, it.0.0)).collect();
         for slot in slots() {
             let Some(at) = self.expires_at(slot) else {
                 continue;

@@ -94,7 +94,7 @@ impl Extractor {
         if let Some(paged_part) = lane.paged_part.as_deref_mut() {
             paged_part.back_len -= u32::from(!is_in_front);
         }
-        lane.returned.get_or_insert_default().insert(slot, &entry);
+        lanes.insert_returned(slot, &entry);
         lanes.drop_empty_paged_part(entry.lane);
         true
     }
@@ -118,10 +118,9 @@ impl Lanes {
 
     /// Adds the messages of a loaded page, from anywhere in the lane, to its unlinked messages.
     pub(crate) fn take_any_page(&mut self, queue: &mut QueueState, lane: u32, slots: &[Slot]) {
-        let returned = self.at_mut(lane).returned.get_or_insert_default();
         for slot in slots {
             queue.entries.set_location(*slot, Location::Ready);
-            returned.insert(*slot, queue.entries.at(*slot));
+            self.insert_returned(*slot, queue.entries.at(*slot));
         }
         self.paged -= slots.len() as u64;
         self.count_pages(queue, lane, |paged| paged - count(slots));
@@ -157,14 +156,10 @@ impl Lanes {
     }
 
     /// Call before the messages of [`Self::rest_of_page`] leave memory.
-    pub(crate) fn release_rest(&mut self, entries: &Entries, lane: u32, slots: &[Slot]) {
-        let it = self.at_mut(lane);
-        if let Some(returned) = &mut it.returned {
-            for slot in slots {
-                returned.remove(entries.at(*slot));
-            }
+    pub(crate) fn release_rest(&mut self, entries: &Entries, slots: &[Slot]) {
+        for slot in slots {
+            self.remove_returned(entries.at(*slot));
         }
-        it.returned.take_if(|set| set.len() == 0);
     }
 
     /// Call after they have become a page.

@@ -3,15 +3,21 @@
 use ahash::RandomState;
 use tanda_base::collections::{Chunks, IncrementalMap};
 
+use super::group_tails::Tails;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
-/// A group: its head is ready, delayed or leased; the others wait behind it in position order.
+/// A group: its head is ready, delayed or leased. The others wait behind it in position order,
+/// first in a linked list and then in its [tail](super::group_tails).
 #[derive(Debug)]
 struct Group {
-    key: u128,
+    /// As bytes: a `u128` would enlarge the struct by its alignment.
+    key: [u8; 16],
+    /// `NIL` in a free group, and while the next message is in a page.
     head: Slot,
     first: Slot,
     last: Slot,
+    linked: u32,
+    /// Messages in the list, the tail and pages.
     waiting: u32,
 }
 
@@ -32,6 +38,9 @@ pub(crate) struct Groups {
     waiting: u64,
     /// Groups with messages behind their head.
     held: u64,
+    pub(super) tails: Tails,
+    /// Groups that had no head because their next message was in a page.
+    headless: Vec<u32>,
 }
 
 impl Groups {
@@ -42,6 +51,8 @@ impl Groups {
             by_key: IncrementalMap::new(hasher),
             waiting: 0,
             held: 0,
+            tails: Tails::default(),
+            headless: Vec::new(),
         }
     }
 
@@ -71,8 +82,13 @@ impl Groups {
         &mut self.groups[group as usize]
     }
 
-    pub(crate) fn head(&self, group: u32) -> Slot {
-        self.at(group).head
+    /// `None` while the group's next message is in a page.
+    pub(crate) fn head(&self, group: u32) -> Option<Slot> {
+        Some(self.at(group).head).filter(|head| *head != NIL)
+    }
+
+    pub(crate) fn find(&self, key: u128) -> Option<u32> {
+        self.by_key.get(&key).copied()
     }
 
     /// Messages behind the head of one group.
@@ -83,7 +99,9 @@ impl Groups {
     /// The `count` groups with the most waiting messages, among the first `visits`.
     pub(crate) fn fullest(&self, visits: u32, count: usize) -> Vec<u32> {
         let visited = (0..visits).take(self.groups.len());
-        let mut held: Vec<u32> = visited.filter(|it| self.behind(*it) > 0).collect();
+        let mut held: Vec<u32> = visited
+            .filter(|it| self.behind(*it) > 0 && self.head(*it).is_some())
+            .collect();
         held.sort_unstable_by_key(|it| (core::cmp::Reverse(self.behind(*it)), *it));
         held.truncate(count);
         held
@@ -95,38 +113,72 @@ impl Groups {
         group.is_some_and(|group| group.head == slot)
     }
 
-    /// Appends a message to its group. Returns true if it is the head.
-    pub(crate) fn join(&mut self, entries: &mut Entries, slot: Slot, key: u128) -> bool {
-        let group = match self.by_key.get(&key) {
-            Some(group) => *group,
-            None => self.add(key),
-        };
+    /// Appends a message to its group. Returns true if it is the head. The message goes to the
+    /// tail if `linked_max` are linked.
+    pub(crate) fn join(
+        &mut self,
+        entries: &mut Entries,
+        slot: Slot,
+        key: u128,
+        linked_max: u32,
+    ) -> bool {
+        let group = self.find(key).unwrap_or_else(|| self.add(key));
         entries.set_group(slot, group);
         entries.set_next(slot, NIL);
-        let it = self.at_mut(group);
-        if it.head == NIL {
-            it.head = slot;
+        // After a restart, the messages in memory join a group that has its pages already.
+        let position = entries.at(slot).position;
+        let is_first = |(first, _)| position < first;
+        let it = self.at(group);
+        if it.head == NIL
+            && (it.waiting == 0 || self.tails.bookmarks.first(group).is_some_and(is_first))
+        {
+            self.at_mut(group).head = slot;
             return true;
         }
-        if it.first == NIL {
-            it.first = slot;
+        let it = self.at_mut(group);
+        if it.linked == it.waiting && it.linked < linked_max {
+            match it.first {
+                NIL => it.first = slot,
+                _ => entries.set_next(it.last, slot),
+            }
+            (it.last, it.linked) = (slot, it.linked + 1);
         } else {
-            entries.set_next(it.last, slot);
+            self.tails.insert(slot, entries.at(slot));
         }
-        it.last = slot;
-        it.waiting += 1;
-        let first = it.waiting == 1;
-        self.waiting += 1;
-        self.held += u64::from(first);
+        self.count_added(group);
         false
+    }
+
+    /// At the start: counts a message in a page, and returns its group.
+    pub(super) fn join_paged(&mut self, key: u128) -> u32 {
+        let group = self.find(key).unwrap_or_else(|| {
+            let group = self.add(key);
+            self.headless.push(group);
+            group
+        });
+        self.count_added(group);
+        group
+    }
+
+    fn count_added(&mut self, group: u32) {
+        self.held += u64::from(self.at(group).waiting == 0);
+        self.at_mut(group).waiting += 1;
+        self.waiting += 1;
+    }
+
+    fn count_removed(&mut self, group: u32) {
+        self.at_mut(group).waiting -= 1;
+        self.held -= u64::from(self.at(group).waiting == 0);
+        self.waiting -= 1;
     }
 
     fn add(&mut self, key: u128) -> u32 {
         let fresh = Group {
-            key,
+            key: key.to_ne_bytes(),
             head: NIL,
             first: NIL,
             last: NIL,
+            linked: 0,
             waiting: 0,
         };
         let group = if let Some(group) = self.free.pop() {
@@ -145,19 +197,41 @@ impl Groups {
         group
     }
 
-    /// Removes the head and returns the new one.
-    pub(crate) fn leave(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
-        let next = self.pop_waiting(entries, group);
-        let it = self.at_mut(group);
-        it.head = next.unwrap_or(NIL);
-        if next.is_none() {
-            (it.first, it.last) = (NIL, NIL);
-            let key = it.key;
-            self.by_key.remove(&key);
+    /// Replaces the head by the next message, and returns that unless it is in a page.
+    pub(crate) fn advance(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
+        let it = self.at(group);
+        let next = match it.first {
+            NIL if it.waiting == 0 => None,
+            NIL => self.tails.next(group),
+            first => Some(first),
+        };
+        self.at_mut(group).head = next.unwrap_or(NIL);
+        if let Some(next) = next {
+            self.take_waiting(entries, group, next, 0);
+        } else if self.at(group).waiting > 0 {
+            self.headless.push(group);
+        } else {
+            self.by_key.remove(&u128::from_ne_bytes(self.at(group).key));
             self.free.push(group);
             self.shrink_if_empty();
         }
         next
+    }
+
+    pub(crate) const fn wants_page(&self) -> bool {
+        !self.headless.is_empty()
+    }
+
+    /// The page with the next message of a group that has no head. Each group asks once.
+    pub(crate) fn take_wanted_page(&mut self) -> Option<u64> {
+        while let Some(group) = self.headless.pop() {
+            let it = self.groups.get(group as usize);
+            if it.is_some_and(|it| it.head == NIL && it.waiting > 0) {
+                return self.tails.bookmarks.first(group).map(|(_, page)| page);
+            }
+        }
+        self.headless.shrink_to(64);
+        None
     }
 
     /// Frees the slab once it is empty.
@@ -169,26 +243,8 @@ impl Groups {
         }
     }
 
-    /// Removes the first message behind the head.
-    pub(crate) fn pop_waiting(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
-        let it = self.at_mut(group);
-        let slot = it.first;
-        if slot == NIL {
-            return None;
-        }
-        it.first = entries.at(slot).next;
-        it.waiting -= 1;
-        if it.first == NIL {
-            it.last = NIL;
-        }
-        let empty = it.waiting == 0;
-        entries.set_next(slot, NIL);
-        self.waiting -= 1;
-        self.held -= u64::from(empty);
-        Some(slot)
-    }
-
-    /// Removes a message from its group's wait list. Returns false if more than `most` precede it.
+    /// Removes a message that is behind its group's head. Returns false if it is linked and more
+    /// than `most` precede it.
     pub(crate) fn take_waiting(
         &mut self,
         entries: &mut Entries,
@@ -196,32 +252,36 @@ impl Groups {
         slot: Slot,
         most: usize,
     ) -> bool {
-        if self.at(group).first == slot {
-            return self.pop_waiting(entries, group).is_some();
+        let first = self.at(group).first;
+        if first == slot {
+            self.unlink(entries, group, NIL, slot);
+        } else if !self.tails.remove(entries.at(slot)) {
+            let Some(before) = links(entries, first)
+                .take(most + 1)
+                .find(|it| entries.at(*it).next == slot)
+            else {
+                return false;
+            };
+            self.unlink(entries, group, before, slot);
         }
-        let mut before = self.at(group).first;
-        for _ in 0..most {
-            if before == NIL || entries.at(before).next == slot {
-                break;
-            }
-            before = entries.at(before).next;
-        }
-        if before == NIL || entries.at(before).next != slot {
-            return false;
-        }
-        entries.set_next(before, entries.at(slot).next);
-        entries.set_next(slot, NIL);
-        let it = self.at_mut(group);
-        if it.last == slot {
-            it.last = before;
-        }
-        // A predecessor remains, so `held` is unchanged.
-        it.waiting -= 1;
-        self.waiting -= 1;
+        self.count_removed(group);
         true
     }
 
-    /// Removes the next waiting message with a position below `limit`, visiting each group once
+    fn unlink(&mut self, entries: &mut Entries, group: u32, before: Slot, slot: Slot) {
+        let (it, next) = (self.at_mut(group), entries.at(slot).next);
+        match before {
+            NIL => it.first = next,
+            _ => entries.set_next(before, next),
+        }
+        if it.last == slot {
+            it.last = before;
+        }
+        it.linked -= 1;
+        entries.set_next(slot, NIL);
+    }
+
+    /// Removes the next waiting message in memory with a position below `limit`, visiting each group once
     /// within the cursor's budget.
     pub(crate) fn purge_next(
         &mut self,
@@ -233,9 +293,13 @@ impl Groups {
             && let Some(it) = self.groups.get(cursor.group as usize)
         {
             cursor.visits -= 1;
-            let first = it.first;
-            if it.head != NIL && first != NIL && entries.at(first).position < limit {
-                return self.pop_waiting(entries, cursor.group);
+            let first = match it.first {
+                NIL => self.tails.of(cursor.group).next().map(|(_, slot)| slot),
+                first => Some(first),
+            };
+            if let Some(first) = first.filter(|it| entries.at(*it).position < limit) {
+                self.take_waiting(entries, cursor.group, first, 0);
+                return Some(first);
             }
             cursor.group += 1;
         }
@@ -249,33 +313,56 @@ impl Groups {
             reason = "one group per message at most"
         )]
         let end = self.groups.len() as u32;
-        (from..end).filter(|group| self.at(*group).head != NIL)
+        (from..end).filter(|group| self.at(*group).head != NIL || self.at(*group).waiting > 0)
     }
 
     /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.groups.capacity() * (size_of::<Group>() + size_of::<u32>())
             + self.by_key.memory_bytes()
+            + self.tails.memory_bytes()
     }
 
     pub(crate) fn assert_invariants(&self, entries: &Entries) {
         let mut waiting = 0;
         for group in self.live_from(0) {
             let it = self.at(group);
-            assert_eq!(entries.at(it.head).group, group, "head of group {group}");
-            let (mut walk, mut last) = (it.first, entries.at(it.head).position);
-            let mut count = 0;
-            while walk != NIL {
-                let entry = entries.at(walk);
-                assert_eq!(entry.group, group, "message behind group {group}");
-                assert!(entry.position > last, "group {group} is out of order");
-                last = entry.position;
-                count += 1;
-                walk = entry.next;
-            }
-            assert_eq!(count, it.waiting, "waiting messages of group {group}");
-            waiting += u64::from(count);
+            let tail = self.tails.of(group).map(|(_, slot)| slot);
+            let behind: Vec<_> = links(entries, it.first).chain(tail).collect();
+            let all: Vec<_> = self.head(group).into_iter().chain(behind.clone()).collect();
+            let is_member = |slot: &Slot| entries.at(*slot).group == group;
+            assert!(all.iter().all(is_member), "messages of group {group}");
+            let is_sorted = all.is_sorted_by_key(|slot| entries.at(*slot).position);
+            assert!(is_sorted, "group {group} is out of order");
+            let linked = links(entries, it.first).count();
+            assert_eq!(
+                linked, it.linked as usize,
+                "linked messages of group {group}"
+            );
+            let first_paged = self
+                .tails
+                .bookmarks
+                .first(group)
+                .map_or(u64::MAX, |it| it.0);
+            let unpaged = self.head(group).into_iter().chain(links(entries, it.first));
+            let last = unpaged.last().map_or(0, |slot| entries.at(slot).position);
+            assert!(last < first_paged, "group {group} has passed a page");
+            let is_stuck = it.head == NIL && self.tails.next(group).is_some();
+            assert!(!is_stuck, "group {group} has no head");
+            let count = behind.len() as u64 + self.tails.bookmarks.count_before(group, u64::MAX);
+            assert_eq!(
+                count,
+                u64::from(it.waiting),
+                "waiting messages of group {group}"
+            );
+            waiting += count;
         }
         assert_eq!(waiting, self.waiting, "waiting messages of all groups");
     }
+}
+
+/// The linked list that starts at `first`.
+fn links(entries: &Entries, first: Slot) -> impl Iterator<Item = Slot> {
+    let live = |slot: Slot| Some(slot).filter(|it| *it != NIL);
+    core::iter::successors(live(first), move |slot| live(entries.at(*slot).next))
 }

@@ -27,6 +27,13 @@ impl Lanes {
         for (lane, it) in (0..).zip(self.lanes.iter()) {
             it.assert_counts(keys.at(lane), lane);
             it.assert_order(entries, keys.at(lane), lane);
+            let set = it.returned.as_ref();
+            let in_mixed_pages = set.map_or(0, |it| it.len() - it.count_before(u64::MAX));
+            let bookmarked = self.returned.paged_before(lane, u64::MAX);
+            assert_eq!(
+                in_mixed_pages as u64, bookmarked,
+                "bookmarks of lane {lane}"
+            );
             ready += u64::from(it.ready);
             let paged_part = it.paged_part.as_ref();
             paged += paged_part.map_or(0, |paged_part| u64::from(paged_part.paged));
@@ -59,14 +66,10 @@ impl Lanes {
 
 impl Lane {
     fn assert_counts(&self, key: &FairnessKey, lane: u32) {
-        let stalled = self
-            .paged_part
-            .as_ref()
-            .is_some_and(|paged_part| paged_part.stalled);
         let (held, key) = (key.held, &key.name);
         assert_eq!(
             self.is_on_ring(),
-            self.ready > 0 && !stalled && !self.blocked,
+            self.ready > 0 && !self.stalled && !self.blocked,
             "lane {lane} ({key}) on a ring with {} messages",
             self.ready
         );

@@ -1,7 +1,7 @@
 //! Fair scheduling: one lane per fairness key and priority, served in turns by rings.
 //!
 //! A lane delivers in position order from a FIFO (mostly paged out when long, see
-//! [`super::long_lane`]) and a small ordered set of requeued messages. Rings use deficit round
+//! [`super::long_lane`]) and an ordered set ([`super::returned`]). Rings use deficit round
 //! robin, counted in messages: a turn adds `weight * quantum`, a delivery costs 1, and an emptied
 //! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
@@ -9,12 +9,12 @@ use tanda_base::collections::Chunks;
 
 use super::long_lane::{Fifo, PagedPart};
 use super::oldest::{Oldest, Subset};
-use super::returned::Returned;
+use super::returned::{Returned, ReturnedIndex};
 use super::rings::Ring;
 use super::size_classes::SizeClasses;
 use crate::EngineConfig;
 use crate::state::lazy::Lazy;
-use crate::state::queue::entries::{Entries, NIL};
+use crate::state::queue::entries::{Entries, Entry, NIL, Slot};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 
 /// One fairness key at one priority.
@@ -30,7 +30,7 @@ pub(crate) struct Lane {
     /// Neighbours on the ring; `NIL` if not on a ring.
     pub(super) prev: u32,
     pub(super) next: u32,
-    /// Messages requeued at an old position, or with their own expiry time.
+    /// Ready messages outside of the FIFO.
     pub(super) returned: Option<Box<Returned>>,
     /// Pending messages: ready, delayed, behind, throttled.
     pub(crate) pending: u32,
@@ -39,6 +39,8 @@ pub(crate) struct Lane {
     pub(super) size_class: u8,
     /// A blocked lane gets no turns.
     pub(crate) blocked: bool,
+    /// A page was unreadable, so the lane is off its ring until the retry.
+    pub(super) stalled: bool,
 }
 
 impl Lane {
@@ -54,6 +56,7 @@ impl Lane {
         priority: 0,
         size_class: 0,
         blocked: false,
+        stalled: false,
     };
 
     pub(super) const fn is_on_ring(&self) -> bool {
@@ -65,17 +68,9 @@ impl Lane {
         self.is_on_ring() || self.blocked
     }
 
-    /// Whether the lane is waiting to retry an unreadable first page.
-    pub(crate) fn is_stalled(&self) -> bool {
-        self.paged_part
-            .as_ref()
-            .is_some_and(|paged_part| paged_part.stalled)
-    }
-
-    /// Counts requeued messages before `position`.
-    pub(crate) fn returned_before(&self, position: u64) -> u64 {
-        let set = self.returned.as_ref();
-        set.map_or(0, |set| set.count_before(position) as u64)
+    /// Whether the lane is waiting to retry an unreadable page.
+    pub(crate) const fn is_stalled(&self) -> bool {
+        self.stalled
     }
 }
 
@@ -99,12 +94,11 @@ pub(crate) struct Lanes {
     pub(super) page_messages: u32,
     /// Lane length from which paging starts; `u32::MAX` disables paging.
     pub(super) lane_hot: u32,
-    /// With this many messages in memory, lanes start paging after one page.
-    pub(super) queue_hot: u64,
     /// Lanes whose back is long enough for a page.
     pub(super) full: Vec<u32>,
-    /// Messages in pages.
+    /// Messages in lane pages.
     pub(super) paged: u64,
+    pub(super) returned: ReturnedIndex,
     pub(super) oldest: Oldest,
 }
 
@@ -115,7 +109,6 @@ pub(crate) struct LaneRules {
     weight_max: u32,
     page_messages: u32,
     lane_hot: u32,
-    queue_hot: u32,
     oldest: [Option<Subset>; 2],
 }
 
@@ -126,7 +119,6 @@ impl LaneRules {
             weight_max: config.limits.weight_max,
             page_messages: config.page_messages.max(1),
             lane_hot: u32::MAX,
-            queue_hot: u32::try_from(config.queue_hot).unwrap_or(u32::MAX),
             oldest: [None; 2],
         }
     }
@@ -162,7 +154,7 @@ impl Lanes {
             blocked_ready: 0,
             page_messages: rules.page_messages,
             lane_hot: u32::MAX,
-            queue_hot: rules.queue_hot.into(),
+            returned: ReturnedIndex::default(),
             full: Vec::new(),
             paged: 0,
             oldest: Oldest::default(),
@@ -179,19 +171,29 @@ impl Lanes {
         }
     }
 
-    /// The current lane length from which paging starts.
-    pub(super) fn hot(&self) -> u32 {
-        let in_memory = self.ready.saturating_sub(self.paged);
-        if self.lane_hot == u32::MAX || in_memory < self.queue_hot {
-            self.lane_hot
-        } else {
-            self.lane_hot.min(self.page_messages)
+    /// Approximate memory of all lanes, excluding the entries of their messages.
+    pub(crate) fn memory_bytes(&self, keys: &FairnessKeys) -> usize {
+        keys.len() * size_of::<Lane>() + self.returned.memory_bytes()
+    }
+
+    /// Adds a message to its lane's ordered set. The caller updates the counts.
+    pub(super) fn insert_returned(&mut self, slot: Slot, entry: &Entry) {
+        if let Some(lane) = self.lanes.get_mut(entry.lane as usize) {
+            self.returned.insert(&mut lane.returned, slot, entry);
         }
     }
 
-    /// Approximate memory of all lanes, excluding their messages.
-    pub(crate) fn memory_bytes(keys: &FairnessKeys) -> usize {
-        keys.len() * size_of::<Lane>()
+    /// Returns whether the message was in its lane's ordered set.
+    pub(super) fn remove_returned(&mut self, entry: &Entry) -> bool {
+        let lane = self.lanes.get_mut(entry.lane as usize);
+        lane.is_some_and(|lane| self.returned.remove(&mut lane.returned, entry))
+    }
+
+    /// Counts the messages outside of a lane's FIFO before `position`. A mixed page counts whole.
+    pub(super) fn returned_before(&self, lane: u32, position: u64) -> u64 {
+        let set = self.at(lane).returned.as_ref();
+        set.map_or(0, |set| set.count_before(position) as u64)
+            + self.returned.paged_before(lane, position)
     }
 
     pub(crate) fn lane(&self, lane: u32) -> Option<&Lane> {

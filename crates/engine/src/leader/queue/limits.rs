@@ -86,6 +86,18 @@ impl Queue {
         }
     }
 
+    /// At the start: counts a body in a mixed page.
+    pub(super) fn add_paged_body(&mut self, len: Option<u32>) {
+        if let Some(len) = len.filter(|_| self.limits_bytes()) {
+            self.body_lens.pending += u64::from(len);
+        }
+    }
+
+    /// Whether the body of a message in a mixed page has been counted since it was stored.
+    pub(crate) fn counts_stored_body(&self, position: u64, len: Option<u32>) -> bool {
+        len.is_some() && position >= self.body_lens.limited_from
+    }
+
     pub(super) fn add_pending(&mut self, slot: Slot) {
         self.lanes
             .add_pending(self.state.entries.at(slot).lane, &self.state.keys);

@@ -4,6 +4,7 @@
 //! loaded when the front is empty. Without pages, the back becomes the front.
 
 use super::lanes::Lanes;
+use super::oldest::Subset;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, Location, NIL, Slot};
 use crate::storage::page_ref::PageRef;
@@ -43,8 +44,6 @@ pub(crate) struct PagedPart {
     pub(crate) back: Fifo,
     /// Messages in the back.
     pub(crate) back_len: u32,
-    /// The first page was unreadable, so the lane is off its ring until the retry.
-    pub(crate) stalled: bool,
 }
 
 impl PagedPart {
@@ -55,7 +54,6 @@ impl PagedPart {
             paged: 0,
             back: Fifo::EMPTY,
             back_len: 0,
-            stalled: false,
         }
     }
 
@@ -99,8 +97,7 @@ impl Lanes {
             return self.push_front(entries, slot);
         }
         if !fresh && position < paged_part.last() {
-            it.returned.get_or_insert_default().insert(slot, entry);
-            return;
+            return self.insert_returned(slot, entry);
         }
         paged_part.back.push(entries, slot, position);
         paged_part.back_len += 1;
@@ -156,11 +153,9 @@ impl Lanes {
     /// Transient messages between them stay in memory, outside of the FIFO.
     pub(crate) fn add_page(&mut self, entries: &Entries, lane: u32, page: Option<&PageRef>) {
         let limit = page.map_or(u64::MAX, |page| page.last);
-        let it = self.at_mut(lane);
-        let Some(paged_part) = it.paged_part.as_deref_mut() else {
-            return;
-        };
-        while paged_part.back.head != NIL {
+        while let Some(paged_part) = self.at_mut(lane).paged_part.as_deref_mut()
+            && paged_part.back.head != NIL
+        {
             let slot = paged_part.back.head;
             let entry = entries.at(slot);
             if entry.position > limit {
@@ -169,7 +164,7 @@ impl Lanes {
             paged_part.back.head = entry.next;
             paged_part.back_len -= 1;
             if entry.flags.has(Flags::TRANSIENT) {
-                it.returned.get_or_insert_default().insert(slot, entry);
+                self.insert_returned(slot, entry);
             }
         }
         if let Some(page) = page {
@@ -192,18 +187,34 @@ impl Lanes {
         paged_part.paged += page.count;
     }
 
-    /// At the start: `count` messages in an attached page become ready.
-    pub(crate) fn page_is_ready(&mut self, entries: &Entries, lane: u32, count: u32) {
+    /// At the start: counts `count` paged messages of an open lane as ready.
+    pub(crate) fn count_paged(&mut self, lane: u32, count: u32) {
         self.ready += u64::from(count);
         let it = self.at_mut(lane);
         it.ready += count;
         let idle = it.pending == 0;
         it.pending += count;
         self.active += u64::from(idle);
+    }
+
+    /// At the start: gives turns to a lane whose next message is in a page.
+    pub(crate) fn schedule_paged(&mut self, entries: &Entries, lane: u32) {
         if !self.at(lane).is_on_ring() {
             self.join_ring(lane);
         }
         self.note_first(entries, lane);
+    }
+
+    /// The position of a lane's first message in a mixed page.
+    pub(crate) fn first_in_mixed_page(&self, lane: u32) -> Option<u64> {
+        self.returned
+            .first_paged(lane, Subset::All)
+            .map(|(position, _)| position)
+    }
+
+    /// Whether new messages of a lane go to its own pages.
+    pub(super) fn is_paging(&self, lane: u32) -> bool {
+        self.lane_hot != u32::MAX && self.at(lane).paged_part.is_some()
     }
 
     /// Makes the messages of a lane's first page, which has been loaded, its front.
@@ -233,31 +244,25 @@ impl Lanes {
         it.paged_part.take_if(|paged_part| paged_part.is_empty());
     }
 
-    /// Takes a lane with an unreadable first page off its ring until [`Lanes::end_stall`].
+    /// Takes a lane with an unreadable page off its ring until [`Lanes::end_stall`].
     pub(crate) fn stall(&mut self, lane: u32) {
         let it = self.at_mut(lane);
-        if let Some(paged_part) = it.paged_part.as_deref_mut() {
-            paged_part.stalled = true;
-        }
+        it.stalled = true;
         let on_ring = it.is_on_ring();
         if on_ring && let Some(ring) = self.ring_of(lane) {
-            self.leave_ring(ring, lane);
+            self.unlink(ring, lane);
         }
     }
 
     /// Resumes a lane if it is stalled.
     pub(crate) fn end_stall(&mut self, entries: &Entries, lane: u32) {
-        let Some(it) = self.lanes.get_mut(lane as usize) else {
+        let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.stalled) else {
             return;
         };
-        let blocked = it.blocked;
-        let paged_part = it.paged_part.as_deref_mut();
-        if let Some(paged_part) = paged_part.filter(|paged_part| paged_part.stalled) {
-            paged_part.stalled = false;
-            if !blocked {
-                self.join_ring(lane);
-            }
-            self.note_first(entries, lane);
+        it.stalled = false;
+        if !it.blocked {
+            self.join_ring(lane);
         }
+        self.note_first(entries, lane);
     }
 }

@@ -11,6 +11,7 @@ use super::groups::Groups;
 use super::lanes::{LaneRules, Lanes};
 use super::leases::{Lease, Leases};
 use super::limits::BodyLens;
+use super::page_index::PageIndex;
 use super::parking::Parking;
 use super::throttled::Throttled;
 use super::turns::Turns;
@@ -33,6 +34,7 @@ part!(IncrementalMap<Slot, Millis>, IncrementalMap::new);
 part!(Expiry, (), |()| Expiry::new());
 part!(PendingDeadLetters);
 part!(Delayed);
+part!(PageIndex);
 part!(Parking);
 part!(Windows);
 part!(Turns);
@@ -46,7 +48,8 @@ impl Queue {
         let lease_bytes = size_of::<Lease>() + 4 * NODE_BYTES;
         QUEUE_BYTES
             + self.state.memory_bytes()
-            + self.lanes.bytes_with(|_| Lanes::memory_bytes(&self.keys))
+            + self.lanes.bytes_with(|it| it.memory_bytes(&self.keys))
+            + self.paged.bytes_with(PageIndex::memory_bytes)
             + self.delayed.bytes_with(Delayed::memory_bytes)
             + self.leases.bytes_with(|it| it.len() * lease_bytes)
             + self.groups.bytes_with(Groups::memory_bytes)
@@ -73,6 +76,7 @@ impl Queue {
         self.expiry.free_if(Expiry::is_unused);
         (self.pending_dead_letters).free_if(PendingDeadLetters::is_unused);
         self.delayed.free_if(Delayed::is_unused);
+        self.paged.free_if(PageIndex::is_empty);
         self.parking.free_if(Parking::is_unused);
         self.windows.free_if(Windows::is_empty);
         self.throttled.free_if(Throttled::is_unused);

@@ -4,11 +4,14 @@
 //! Every message is in exactly one [`Location`]. A message that becomes pending is *admitted*: its
 //! ordering group, its due time and its lane decide which location that is.
 
+pub(crate) mod bookmarks;
 pub(crate) mod counts;
 pub(crate) mod dead_lettering;
 pub(crate) mod delayed;
 pub(crate) mod expiry;
 pub(crate) mod extract;
+pub(crate) mod found;
+pub(crate) mod group_tails;
 pub(crate) mod groups;
 pub(crate) mod lane_checks;
 pub(crate) mod lanes;
@@ -17,13 +20,16 @@ pub(crate) mod limits;
 pub(crate) mod long_lane;
 pub(crate) mod memory;
 pub(crate) mod oldest;
+pub(crate) mod page_index;
 pub(crate) mod paging;
 pub(crate) mod parking;
 pub(crate) mod peek;
 pub(crate) mod picks;
+pub(crate) mod placement;
 pub(crate) mod returned;
 pub(crate) mod rings;
 pub(crate) mod size_classes;
+pub(crate) mod sweep;
 pub(crate) mod take;
 pub(crate) mod throttled;
 pub(crate) mod turns;
@@ -41,6 +47,7 @@ use lanes::{LaneRules, Lanes};
 use leases::{Lease, Leases};
 use limits::BodyLens;
 use oldest::Subset;
+use page_index::PageIndex;
 use parking::Parking;
 use throttled::Throttled;
 use turns::Turns;
@@ -81,6 +88,11 @@ pub(crate) struct Queue {
     /// Messages sent to the dead-letter exchange since startup.
     pub(crate) dead_lettered: u64,
     pub(crate) delayed: Lazy<Delayed>,
+    pub(crate) paged: Lazy<PageIndex>,
+    /// The messages eligible for mixed pages that the engine has counted, in smallest pages.
+    pub(crate) pageable_counted: u32,
+    /// Memory is scarce, so new messages must be eligible for pages.
+    pub(crate) saves_memory: bool,
     /// Unclassified messages and those stopped behind them.
     pub(crate) parking: Lazy<Parking>,
     /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
@@ -116,11 +128,13 @@ pub(crate) struct Queue {
     pub(crate) runnable: bool,
     /// Whether the queue is scheduled for paging.
     pub(crate) fills_pages: bool,
+    /// Whether the queue is scheduled to load a page for an ordering group.
+    pub(crate) awaits_page: bool,
     /// Whether the queue is in the list of emptied queues.
     pub(crate) awaits_trim: bool,
     /// Messages and lanes waiting for throttles.
     pub(crate) throttled: Lazy<Throttled>,
-    /// Lanes with an unreadable first page, with their retry times.
+    /// Lanes with an unreadable page, with their retry times.
     pub(crate) stalled: Lazy<VecDeque<(Millis, u32)>>,
     /// The value of [`Queue::memory_bytes`] included in the engine's total.
     pub(crate) memory_counted: usize,
@@ -158,6 +172,9 @@ impl QueueRole for Queue {
             pending_dead_letters: Lazy::default(),
             dead_lettered: 0,
             delayed: Lazy::default(),
+            paged: Lazy::default(),
+            pageable_counted: 0,
+            saves_memory: false,
             parking: Lazy::default(),
             deciding: Lazy::new(seed),
             held_for_redrive: 0,
@@ -175,6 +192,7 @@ impl QueueRole for Queue {
             used_at: Millis(0),
             runnable: false,
             fills_pages: false,
+            awaits_page: false,
             awaits_trim: false,
             throttled: Lazy::default(),
             stalled: Lazy::default(),
@@ -252,13 +270,27 @@ impl Queue {
             self.postpone(slot, due);
         } else {
             self.state.entries.set_location(slot, Location::Ready);
-            if self.entries.at(slot).flags.has(Flags::EXPIRES) {
+            if self.avoids_fifo(slot) {
                 self.lanes.push_returned(&self.state.entries, slot);
             } else {
                 self.lanes.push(&mut self.state.entries, slot);
             }
             self.list_ready(slot);
         }
+    }
+
+    /// Whether a ready message belongs in its lane's ordered set, from which it can move to a mixed
+    /// page. A lane page cannot hold an expiry time or a transient message, and needs a long lane.
+    #[inline]
+    fn avoids_fifo(&self, slot: Slot) -> bool {
+        let entry = self.entries.at(slot);
+        let needs_mixed_page = || {
+            let is_first = self.lanes.at(entry.lane).ready == 0;
+            returned::is_pageable(entry) && !is_first && !self.lanes.is_paging(entry.lane)
+        };
+        entry.flags.has(Flags::EXPIRES)
+            || self.is_spilled(slot)
+            || (self.saves_memory && needs_mixed_page())
     }
 
     /// Delays a pending message that is not in its lane.
@@ -292,7 +324,7 @@ impl Queue {
         order.into_iter().map(|(_, slot)| slot).collect()
     }
 
-    /// Applies the configuration to the lanes. Ordered queues are never paged; redrives, drop-head
+    /// Applies the configuration to the lanes. Ordered queues have no lane pages; redrives, drop-head
     /// and TTLs need the oldest message.
     pub(super) fn set_lane_rules(&mut self) {
         let policy = self.config().amqp.as_ref();
@@ -304,8 +336,8 @@ impl Queue {
             (self.is_dead_letter() || drops_head).then_some(Subset::All),
             self.expiry.ttl_ms.map(|_| Subset::QueueTtl),
         ];
-        self.delayed.track_oldest(&self.state.entries, drops_head);
-        // Pages do not store body lengths, which a byte limit needs.
+        self.delayed.track_oldest(drops_head);
+        // Lane pages do not store body lengths, which a byte limit needs.
         let is_paged = self.config().ordering == Ordering::None && !self.limits_bytes();
         let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
         self.lanes.set_rules(&self.state.entries, lane_hot, oldest);
@@ -344,7 +376,9 @@ impl Queue {
     fn join_group(&mut self, slot: Slot) -> bool {
         match self.state.group(slot) {
             Some(key) if !self.is_dead_letter() => {
-                self.groups.join(&mut self.state.entries, slot, key)
+                let linked_max = if self.saves_memory { 0 } else { self.lane_hot };
+                self.groups
+                    .join(&mut self.state.entries, slot, key, linked_max)
             }
             Some(_) | None => true,
         }
@@ -361,7 +395,7 @@ impl Queue {
         } = *self.entries.at(slot);
         self.vacate(slot);
         self.body_lens.forget(self.state.entries.at(slot).position);
-        if location != Location::Behind && group != NIL && self.groups.head(group) == slot {
+        if location != Location::Behind && group != NIL && self.groups.is_head(group, slot) {
             self.promote(group);
         }
         self.lanes.release(lane, &self.state.keys);
@@ -391,7 +425,7 @@ impl Queue {
     }
 
     fn promote(&mut self, group: u32) {
-        if let Some(next) = self.groups.leave(&mut self.state.entries, group) {
+        if let Some(next) = self.groups.advance(&mut self.state.entries, group) {
             let due = self.behind_due.remove(&next);
             self.make_ready_or_delayed(next, due);
         }

@@ -10,7 +10,7 @@ use crate::state::queue::entries::{Entries, Slot};
 
 /// The subset in which to find the oldest message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Subset {
+pub(crate) enum Subset {
     All,
     /// Messages that expire by the queue's TTL; the oldest expires first.
     QueueTtl,

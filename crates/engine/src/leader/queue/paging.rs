@@ -4,7 +4,7 @@ use super::Queue;
 use crate::Millis;
 
 impl Queue {
-    /// Stalls a lane with an unreadable first page until `again`.
+    /// Stalls a lane with an unreadable page until `again`.
     pub(crate) fn stall(&mut self, lane: u32, again: Millis) {
         self.lanes.stall(lane);
         self.stalled.push_back((again, lane));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::lanes::Lanes;
+use super::oldest::Subset;
 use super::returned::Returned;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
@@ -11,7 +12,7 @@ use crate::state::queue::entries::{Entries, NIL, Slot};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeekResult {
     Done,
-    /// The first page of this lane must be loaded first.
+    /// The lane's next page must be loaded first.
     InPage(u32),
 }
 
@@ -24,6 +25,8 @@ struct Reader<'a> {
     returned: Option<&'a Returned>,
     /// The next position to visit in `returned`.
     returned_from: u64,
+    /// The first position in a mixed page.
+    paged_from: u64,
     /// Deliveries left in the simulated turn.
     deficit: i64,
     /// The next lane on the ring.
@@ -34,7 +37,7 @@ struct Reader<'a> {
 
 impl Lanes {
     /// Finds at most `most` ready messages in delivery order. A lane is skipped once its in-memory
-    /// messages are exhausted, even if it has pages.
+    /// messages are exhausted, even if it has lane pages.
     pub(crate) fn peek(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> PeekResult {
         let entries = &queue.entries;
         for ring in &self.rings {
@@ -48,8 +51,7 @@ impl Lanes {
                     return PeekResult::Done;
                 }
                 let reader = readers.entry(lane).or_insert_with(|| self.reader(lane));
-                if reader.chain == NIL && self.first(entries, lane).is_some_and(|it| it.1.is_none())
-                {
+                if self.first(entries, lane).is_some_and(|it| it.1.is_none()) {
                     return PeekResult::InPage(lane);
                 }
                 if reader.is_over {
@@ -60,7 +62,11 @@ impl Lanes {
                     let weight = queue.keys.at(lane).weight.min(self.weight_max).max(1);
                     reader.deficit += i64::from(weight).saturating_mul(self.quantum);
                 }
-                let Some(slot) = reader.next(entries) else {
+                let next = reader.next(entries);
+                if next.map_or(u64::MAX, |slot| entries.at(slot).position) > reader.paged_from {
+                    return PeekResult::InPage(lane);
+                }
+                let Some(slot) = next else {
                     (reader.is_over, over) = (true, over + 1);
                     lane = reader.next;
                     continue;
@@ -83,6 +89,7 @@ impl Lanes {
             back: paged_part.map_or(NIL, |it| it.back.head),
             returned: it.returned.as_deref(),
             returned_from: 0,
+            paged_from: (self.returned.first_paged(lane, Subset::All)).map_or(u64::MAX, |it| it.0),
             deficit: it.deficit,
             next: it.next,
             is_over: false,

@@ -1,13 +1,12 @@
 //! Adds ready messages to lanes and picks the next one by priority, turn and position.
 
-use super::lanes::{Lane, Lanes};
+use super::lanes::Lanes;
 use super::long_lane::Fifo;
 use super::oldest::Subset;
 use super::wait_lists::WaitListCursor;
 use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
-use crate::storage::page_ref::PageRef;
 
 /// Progress of [`Lanes::take_before`].
 #[derive(Debug, Default)]
@@ -24,7 +23,7 @@ pub(crate) struct LaneWalk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
     Message(Slot),
-    /// The first page of this lane must be loaded first.
+    /// The lane's next page must be loaded first.
     InPage(u32),
     Nothing,
 }
@@ -36,7 +35,7 @@ impl Lanes {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
         let is_transient = entry.flags.has(Flags::TRANSIENT);
-        let hot = self.hot();
+        let hot = self.lane_hot;
         let it = self.at_mut(lane);
         // Transient messages and oversized lanes are never paged, so only one lane per key has
         // pages.
@@ -53,8 +52,7 @@ impl Lanes {
     pub(crate) fn push_returned(&mut self, entries: &Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
-        let returned = &mut self.at_mut(lane).returned;
-        returned.get_or_insert_default().insert(slot, entry);
+        self.insert_returned(slot, entry);
         self.count_ready(entries, lane, position);
     }
 
@@ -65,13 +63,20 @@ impl Lanes {
         it.ready += 1;
         let blocked = it.blocked;
         self.blocked_ready += u64::from(blocked);
-        let it = self.at_mut(lane);
-        if !blocked && !it.is_on_ring() && it.may_join(entries, position) {
+        if !blocked && !self.at(lane).is_on_ring() && self.may_join(entries, lane) {
             self.join_ring(lane);
             self.note_first(entries, lane);
         } else {
             self.note_if_first(entries, lane, position);
         }
+    }
+
+    /// Whether an unscheduled lane can deliver. A stall ends if the first message is in memory.
+    fn may_join(&mut self, entries: &Entries, lane: u32) -> bool {
+        if self.at(lane).stalled {
+            self.at_mut(lane).stalled = self.is_first_paged(entries, lane);
+        }
+        !self.at(lane).stalled
     }
 
     /// Adds a message ahead of the pages and back. The caller updates the counts.
@@ -82,7 +87,7 @@ impl Lanes {
         if it.front.head == NIL || position > it.front.tail_position {
             it.front.push(entries, slot, position);
         } else {
-            it.returned.get_or_insert_default().insert(slot, entry);
+            self.insert_returned(slot, entry);
         }
     }
 
@@ -99,11 +104,16 @@ impl Lanes {
         subset: Subset,
     ) -> Option<(u64, Option<Slot>)> {
         let it = self.at(lane);
-        let back = it.returned.as_ref().and_then(|set| match subset {
-            Subset::All => set.first_from(0),
-            Subset::QueueTtl => set.first_with_queue_ttl(),
+        let back = it.returned.as_ref().and_then(|set| {
+            let in_memory = set
+                .first_in(subset)
+                .map(|(position, slot)| (position, Some(slot)));
+            let paged = set
+                .has_pages()
+                .then(|| self.returned.first_paged(lane, subset));
+            let paged = paged.flatten().map(|(position, _)| (position, None));
+            in_memory.into_iter().chain(paged).min()
         });
-        let back = back.map(|(position, slot)| (position, Some(slot)));
         let front = if it.front.head == NIL {
             let paged_part = it.paged_part.as_ref().filter(|it| it.paged > 0);
             paged_part.map(|it| (it.first_paged, None))
@@ -136,12 +146,8 @@ impl Lanes {
             if it.front.head == NIL && it.paged_part.is_some() {
                 self.move_up(lane);
             }
-        } else {
-            let set = it.returned.as_mut();
-            if !set.is_some_and(|set| set.remove(entries.at(slot))) {
-                return false;
-            }
-            it.returned.take_if(|set| set.len() == 0);
+        } else if !self.remove_returned(entries.at(slot)) {
+            return false;
         }
         self.count_taken(lane);
         true
@@ -182,9 +188,22 @@ impl Lanes {
 
     fn is_first_paged(&self, entries: &Entries, lane: u32) -> bool {
         let it = self.at(lane);
-        it.front.head == NIL
-            && it.paged_part.is_some()
+        let has_mixed_pages = it.returned.as_ref().is_some_and(|set| set.has_pages());
+        (has_mixed_pages || (it.front.head == NIL && it.paged_part.is_some()))
             && self.first(entries, lane).is_some_and(|it| it.1.is_none())
+    }
+
+    /// The mixed page that a subset of a lane needs next; `None` if it needs the lane's own first
+    /// page, or none.
+    pub(crate) fn next_mixed_page(&self, lane: u32, subset: Subset) -> Option<u64> {
+        let (position, page) = self.returned.first_paged(lane, subset)?;
+        let it = self.at(lane);
+        let own = it
+            .paged_part
+            .as_ref()
+            .filter(|part| part.paged > 0 && it.front.head == NIL);
+        own.is_none_or(|part| position < part.first_paged)
+            .then_some(page)
     }
 
     /// Peeks at a lane's first message.
@@ -212,7 +231,7 @@ impl Lanes {
     fn leave_if_empty(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         if it.ready == 0 {
-            it.blocked = false;
+            (it.blocked, it.stalled) = (false, false);
             if !it.is_on_ring() {
                 it.front = Fifo::EMPTY;
             } else if let Some(ring) = self.ring_of(lane) {
@@ -262,63 +281,23 @@ impl Lanes {
         Taken::Nothing
     }
 
-    /// Counts the messages ahead of `slot` in its lane, up to `most`.
-    pub(crate) fn ahead(&self, queue: &QueueState, slot: Slot, most: u64) -> u64 {
-        let entries = &queue.entries;
-        let entry = entries.at(slot);
-        let it = self.at(entry.lane);
-        let mut ahead = it.returned_before(entry.position);
+    /// Counts the messages ahead of `position` in a lane, up to `most`.
+    pub(crate) fn ahead(&self, queue: &QueueState, lane: u32, position: u64, most: u64) -> u64 {
+        let (entries, it) = (&queue.entries, self.at(lane));
+        let mut ahead = self.returned_before(lane, position);
         let mut count = |mut walk: Slot| {
-            while walk != NIL && walk != slot && ahead < most {
-                if entries.at(walk).position < entry.position {
-                    ahead += 1;
-                }
+            while walk != NIL && entries.at(walk).position < position && ahead < most {
+                ahead += 1;
                 walk = entries.at(walk).next;
             }
         };
         count(it.front.head);
         if let Some(paged_part) = &it.paged_part {
             count(paged_part.back.head);
-            let pages = queue.keys.at(entry.lane).pages();
-            let before = pages.iter().filter(|it| it.last < entry.position);
+            let pages = queue.keys.at(lane).pages();
+            let before = pages.iter().filter(|it| it.last < position);
             ahead += before.map(|page| u64::from(page.count)).sum::<u64>();
         }
         ahead.min(most)
-    }
-
-    /// The ready messages of a lane before its page `page`, counted up to about `most`.
-    /// `position` is that of a message in the page.
-    pub(crate) fn ahead_of_page(
-        &self,
-        queue: &QueueState,
-        lane: u32,
-        page: &PageRef,
-        position: u64,
-        most: u64,
-    ) -> u64 {
-        let it = self.at(lane);
-        let pages = queue.keys.at(lane).pages().iter();
-        let before = pages.take_while(|it| it.first < page.first);
-        let mut ahead =
-            it.returned_before(position) + before.map(|it| u64::from(it.count)).sum::<u64>();
-        let mut walk = it.front.head;
-        while walk != NIL && ahead < most {
-            ahead += 1;
-            walk = queue.entries.at(walk).next;
-        }
-        ahead
-    }
-}
-
-impl Lane {
-    /// Whether an unscheduled lane can deliver after receiving a message at `position`.
-    fn may_join(&mut self, entries: &Entries, position: u64) -> bool {
-        match self.paged_part.as_deref_mut() {
-            Some(paged_part) if paged_part.stalled => {
-                paged_part.stalled = position >= paged_part.first(entries);
-                !paged_part.stalled
-            }
-            _ => true,
-        }
     }
 }

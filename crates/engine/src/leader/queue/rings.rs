@@ -67,7 +67,7 @@ impl Lanes {
     }
 
     /// Unlinks a lane and resets its deficit.
-    fn unlink(&mut self, ring: usize, lane: u32) {
+    pub(super) fn unlink(&mut self, ring: usize, lane: u32) {
         let it = self.at_mut(lane);
         it.deficit = 0;
         let (prev, next) = (it.prev, it.next);
@@ -228,11 +228,7 @@ impl Lanes {
         };
         it.blocked = false;
         self.blocked_ready -= u64::from(it.ready);
-        let stalled = it
-            .paged_part
-            .as_ref()
-            .is_some_and(|paged_part| paged_part.stalled);
-        if it.ready > 0 && !stalled {
+        if it.ready > 0 && !it.stalled {
             self.join_ring(lane);
         }
     }

@@ -1,6 +1,7 @@
 //! Takes messages for delivery, when their delay ends, or for a purge or redrive.
 
 use super::Queue;
+use super::delayed::DueKey;
 use super::leases::Lease;
 use super::picks::Taken;
 use crate::state::queue::entries::{Location, Slot};
@@ -60,14 +61,18 @@ impl Queue {
         taken
     }
 
-    /// Makes at most `budget` due messages ready. Returns the due time of the first with a
-    /// TTL of 0, which expires unless it is delivered in this step.
-    pub(crate) fn release_due(&mut self, now: Millis, budget: usize) -> Option<Millis> {
+    /// Makes due messages ready, until `budget` is spent or the next one is in a page. Returns the
+    /// due time of the first with a TTL of 0, which expires unless it is delivered in this step.
+    pub(crate) fn release_due(&mut self, now: Millis, budget: &mut usize) -> Option<Millis> {
         let mut instant = None;
-        for _ in 0..budget {
-            let Some((due, slot)) = self.delayed.first().filter(|(due, _)| *due <= now) else {
-                break;
-            };
+        let last = self
+            .paged
+            .next_due()
+            .map_or((now, u64::MAX), |(key, _)| key.min((now, u64::MAX)));
+        while *budget > 0
+            && let Some(((due, _), slot)) = self.delayed.first().filter(|(key, _)| *key <= last)
+        {
+            *budget -= 1;
             self.take_delayed(due, slot);
             self.make_ready_or_delayed(slot, None);
             if instant.is_none() && self.own_expiry(slot) == Some(due) {
@@ -77,6 +82,13 @@ impl Queue {
         instant
     }
 
+    /// When the next delayed message is due.
+    pub(crate) fn next_due_at(&self) -> Option<Millis> {
+        let in_memory = self.delayed.first().map(|(key, _)| key.0);
+        let paged = self.paged.next_due().map(|(key, _)| key.0);
+        in_memory.into_iter().chain(paged).min()
+    }
+
     /// Removes a message from the delayed set; false if it is not delayed until `due`.
     pub(super) fn take_delayed(&mut self, due: Millis, slot: Slot) -> bool {
         self.delayed.remove(&self.state.entries, due, slot)
@@ -84,12 +96,11 @@ impl Queue {
 
     /// Takes the delayed message that is due first and has a position below `limit`.
     pub(crate) fn take_first_delayed(&mut self, limit: u64) -> Option<(Millis, Slot)> {
-        let below = |(_, slot): &(Millis, Slot)| self.entries.at(*slot).position < limit;
-        let (due, slot) = self.delayed.after(None).find(below)?;
+        let ((due, _), slot) = self.delayed.after(None).find(|(key, _)| key.1 < limit)?;
         self.take_delayed(due, slot).then_some((due, slot))
     }
 
-    /// The position of the oldest delayed message, in a queue that drops its head.
+    /// The position of the oldest delayed message in memory, in a queue that drops its head.
     pub(crate) fn oldest_delayed_position(&self) -> Option<u64> {
         let (_, slot) = self.delayed.oldest()?;
         Some(self.entries.at(slot).position)
@@ -105,20 +116,20 @@ impl Queue {
     /// the visit budget.
     pub(crate) fn take_delayed_after(
         &mut self,
-        cursor: &mut Option<(Millis, Slot)>,
+        cursor: &mut Option<DueKey>,
         limit: u64,
         visits: &mut u32,
     ) -> Option<Slot> {
         let mut found = None;
         for next in self.delayed.after(*cursor).take(*visits as usize) {
             *visits -= 1;
-            *cursor = Some(next);
-            if self.entries.at(next.1).position < limit {
+            *cursor = Some(next.0);
+            if next.0.1 < limit {
                 found = Some(next);
                 break;
             }
         }
-        let (due, slot) = found?;
+        let ((due, _), slot) = found?;
         self.take_delayed(due, slot).then_some(slot)
     }
 }

@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::found::Found;
 use crate::ReplyTo;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
-use crate::storage::page::PagedMessage;
 
 /// The windows of one queue, by the request that they serve.
 #[derive(Debug, Default)]
@@ -27,19 +28,7 @@ pub(crate) struct Window {
 pub(crate) enum Place {
     /// Stale once the message has left the queue.
     Memory(Slot),
-    Page {
-        lane: u32,
-        message: PagedMessage,
-    },
-}
-
-/// A message of a window.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Found {
-    pub(crate) message: PagedMessage,
-    pub(crate) lane: u32,
-    /// `None` while the message is in a page.
-    pub(crate) slot: Option<Slot>,
+    Page(Found),
 }
 
 impl Windows {
@@ -78,9 +67,9 @@ impl Windows {
         }
     }
 
-    pub(crate) fn on_paged_out(&mut self, lane: u32, messages: &[PagedMessage]) {
+    pub(crate) fn on_paged_out(&mut self, found: Found) {
         for (_, window) in &mut self.0 {
-            window.offer_page(lane, messages);
+            window.offer_paged(found);
         }
     }
 }
@@ -102,31 +91,27 @@ impl Window {
         }
     }
 
-    pub(crate) fn offer_page(&mut self, lane: u32, messages: &[PagedMessage]) {
-        for &message in messages {
-            self.offer(message.position, Place::Page { lane, message });
-        }
+    pub(crate) fn offer_paged(&mut self, found: Found) {
+        self.offer(found.message.position, Place::Page(found));
     }
 
     /// The first message that is still in the queue.
-    pub(crate) fn first(&mut self, entries: &Entries) -> Option<Found> {
+    pub(crate) fn first(&mut self, queue: &QueueState) -> Option<Found> {
         loop {
             let (&position, &place) = self.places.first_key_value()?;
-            let (message, lane, slot) = match place {
-                Place::Page { lane, message } => (message, lane, None),
-                Place::Memory(slot) => match entries.live(slot) {
-                    Some(it) if it.position == position => (it.into(), it.lane, Some(slot)),
-                    Some(_) | None => {
-                        self.advance();
-                        continue;
-                    }
-                },
+            let is_there = |slot| {
+                queue
+                    .entries
+                    .live(slot)
+                    .is_some_and(|it| it.position == position)
             };
-            return Some(Found {
-                message,
-                lane,
-                slot,
-            });
+            match place {
+                Place::Page(found) => return Some(found),
+                Place::Memory(slot) if is_there(slot) => {
+                    return Some(Found::in_memory(queue, slot));
+                }
+                Place::Memory(_) => self.advance(),
+            }
         }
     }
 

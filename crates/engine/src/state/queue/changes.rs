@@ -7,7 +7,8 @@ use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::MoveReason;
 use crate::record::classified::{ClassifiedFields, FailedTry};
-use crate::record::image::{Image, PagedLane};
+use crate::record::image::Image;
+use crate::record::page::PagedLane;
 use crate::record::stored::StoredMessage;
 use crate::state::messages::LeaseChange;
 use crate::storage::page::PagedMessage;
@@ -25,6 +26,7 @@ pub(in crate::state) struct Moving {
     due: Option<Millis>,
     /// The content of a transient message.
     body: Option<Bytes>,
+    is_spilled: bool,
     unclassified: Option<Unclassified>,
 }
 
@@ -47,7 +49,7 @@ impl QueueState {
             1,
         );
         self.keys.at_mut(lane).weight = weight;
-        let dedup = message.dedup.filter(|_| !is_transient);
+        let dedup = (message.dedup).filter(|_| !is_transient && !message.is_spilled);
         let flags = Flags::of(&[
             (is_transient, Flags::TRANSIENT),
             (dedup.is_some(), Flags::DEDUP),
@@ -70,6 +72,9 @@ impl QueueState {
         self.groups.set(slot, message.group.map(u128::to_ne_bytes));
         self.expiries.set(slot, message.expires);
         self.body_lens.set(slot, message.body_len);
+        if message.is_spilled {
+            self.spilled.set(slot, Some(()));
+        }
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));
         }
@@ -93,6 +98,7 @@ impl QueueState {
             expires: image.expires,
             form: image.form,
             body_len: image.body_len,
+            is_spilled: image.is_spilled,
             len: image.content.len(),
         };
         // A snapshot lists messages in any order.
@@ -160,7 +166,7 @@ impl QueueState {
         self.unclassified.remove(&slot);
         self.groups.set(slot, fields.group.map(u128::to_ne_bytes));
         let old = *self.entries.at(slot);
-        let is_transient = old.flags.has(Flags::TRANSIENT);
+        let is_transient = self.is_transient_message(slot);
         let (key, priority, weight) = (
             fields.key,
             self.keys.priority(old.lane),
@@ -239,6 +245,7 @@ impl QueueState {
             group: self.group(slot),
             due: self.due(slot),
             body: self.transient.of(entry).map(Bytes::copy_from_slice),
+            is_spilled: self.is_spilled(slot),
             unclassified: self.unclassified.get(&slot).cloned(),
             entry: self.remove(slot),
         }
@@ -285,6 +292,9 @@ impl QueueState {
             self.unclassified
                 .insert(slot, moving.unclassified.unwrap_or_default());
         }
+        if moving.is_spilled {
+            self.spilled.set(slot, Some(()));
+        }
         if let Some(body) = moving.body {
             self.keep_body(slot, &body);
         }
@@ -307,6 +317,58 @@ impl QueueState {
         page.is_odd = self.generation.is_odd();
         self.keys.add_page(lane, page);
         lane
+    }
+
+    pub(in crate::state) fn restore_mixed_page(
+        &mut self,
+        mut page: PageRef,
+        images: &[Image<'_>],
+        segments: &mut SegmentRefs,
+    ) {
+        for (segment, needed) in &page.segments {
+            segments.add_many(*segment, *needed);
+        }
+        for image in images {
+            self.keys.hold(image.lane(), 0, 1);
+        }
+        self.bytes += page.bytes;
+        self.next_position = self.next_position.max(page.last.saturating_add(1));
+        page.is_odd = self.generation.is_odd();
+        self.mixed.insert(page);
+    }
+
+    pub(in crate::state) fn set_weight(&mut self, key: PagedLane<'_>) {
+        if let Some(lane) = self.keys.find(key.key, key.priority) {
+            self.keys.at_mut(lane).weight = key.weight.max(1);
+        }
+    }
+
+    pub(in crate::state) fn page_in_mixed(
+        &mut self,
+        id: u64,
+        images: &[Image<'_>],
+        slots: &mut Vec<Slot>,
+    ) {
+        let Some(page) = self.mixed.remove(id) else {
+            return;
+        };
+        self.bytes -= page.bytes;
+        self.preserve_mixed_page(page);
+        for image in images {
+            // The lane counts the message already, and its weight is newer than the page.
+            let lane = self.keys.hold(image.lane(), 0, 0);
+            let key_weight = self.keys.at(lane).weight;
+            let slot = self.restore(&Image {
+                key_weight,
+                ..*image
+            });
+            self.keys.release(lane);
+            if self.is_dead_letter() && image.unclassified.is_some() {
+                self.unclassified.remove(&slot);
+            }
+            self.entries.at_mut(slot).at = PagedMessage::from(image).at;
+            slots.push(slot);
+        }
     }
 
     pub(in crate::state) fn page_in(
@@ -359,6 +421,9 @@ impl QueueState {
         self.groups.remove(slot);
         self.expiries.remove(slot);
         self.body_lens.remove(slot);
+        if let Some(spilled) = self.spilled.allocated_mut() {
+            spilled.remove(slot);
+        }
         if entry.flags.has(Flags::UNCLASSIFIED) {
             self.unclassified.remove(&slot);
         }

@@ -8,7 +8,7 @@ use ahash::RandomState;
 use tanda_base::collections::{Chunks, IncrementalTable};
 
 use super::entries::NIL;
-use crate::record::image::PagedLane;
+use crate::record::page::PagedLane;
 use crate::storage::page_ref::PageRef;
 
 /// One lane.
@@ -33,6 +33,14 @@ impl FairnessKey {
         self.pages.as_deref().unwrap_or(&NONE)
     }
 
+    pub(crate) fn describe(&self) -> PagedLane<'_> {
+        PagedLane {
+            key: &self.name,
+            priority: self.priority,
+            weight: self.weight,
+        }
+    }
+
     fn matches(&self, name: &str, priority: u8, size_class: u8) -> bool {
         // Empty names have no address, and glibc's vector memcmp then takes a microcode assist
         // on the masked load, which costs a quarter of a publish.
@@ -50,11 +58,14 @@ impl FairnessKey {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PageCursor {
     pub(crate) lane: u32,
-    /// The lane's next page starts at this position or later.
+    /// The lane's next page starts at this position or later. Among mixed pages: the last id.
     pub(crate) from: u64,
 }
 
 impl PageCursor {
+    /// Before the first mixed page.
+    pub(crate) const MIXED: Self = Self { lane: NIL, from: 0 };
+
     pub(crate) const fn next_lane(&mut self) {
         (self.lane, self.from) = (self.lane + 1, 0);
     }
@@ -112,6 +123,13 @@ impl FairnessKeys {
 
     pub(crate) fn priority(&self, lane: u32) -> u8 {
         self.at(lane).priority
+    }
+
+    /// The lane that holds the paged messages of a key and priority.
+    pub(crate) fn find(&self, key: &str, priority: u8) -> Option<u32> {
+        let is_match = |lane: &u32| self.at(*lane).matches(key, priority, 0);
+        let hash = self.hasher.hash_one((key, priority));
+        self.table.find(hash, is_match).copied()
     }
 
     /// The number of lanes with messages.

@@ -1,15 +1,17 @@
 //! Where this node keeps a queue's messages: in the log, in pages or in memory.
 //!
-//! These methods change storage state only. Nothing here is recorded, and two replicas may differ
-//! in all of it.
+//! These methods change storage state only. Two replicas may differ in all of it, although the
+//! log tells them which messages to page.
 
 use bytes::Bytes;
 
 use super::QueueState;
-use super::entries::{Entry, Flags, Slot};
+use super::entries::{Entry, Flags, NIL, Slot};
 use super::keys::PageCursor;
-use crate::record::image::PagedLane;
-use crate::storage::page_ref::PageRef;
+use super::mixed;
+use crate::record::page::PagedLane;
+use crate::storage::page::{PageHead, PageKind};
+use crate::storage::page_ref::{NewPage, PageRef};
 use crate::storage::segments::SegmentRefs;
 use crate::{Lsn, PageSlot};
 
@@ -68,20 +70,82 @@ impl QueueState {
         self.transient.leave(entry.at, entry.len, &mut self.entries);
     }
 
-    /// Replaces messages of a lane by the page that holds them.
-    pub(crate) fn page_out(&mut self, lane: u32, slots: &[Slot], mut page: PageRef) {
-        for slot in slots {
-            self.evict(*slot);
+    /// Like [`super::keys::FairnessKeys::next_page`], followed by the mixed pages. Among those, the
+    /// cursor's lane is `NIL`.
+    pub(crate) fn next_page(
+        &self,
+        cursor: &mut PageCursor,
+        budget: &mut u32,
+        is_wanted: impl Fn(&PageRef) -> bool,
+    ) -> Option<&PageRef> {
+        if cursor.lane != NIL {
+            let found = self.keys.next_page(cursor, budget, &is_wanted);
+            if found.is_some() || *budget == 0 {
+                return found;
+            }
+            *cursor = PageCursor::MIXED;
         }
-        page.is_odd = self.generation.is_odd();
-        self.keys.add_page(lane, page);
+        for page in self.mixed.after(cursor.from) {
+            *budget = budget.checked_sub(1)?;
+            cursor.from = page.id;
+            if is_wanted(page) {
+                return Some(page);
+            }
+        }
+        *budget = (*budget).max(1);
+        None
     }
 
-    /// Replaces a page by a rewritten one.
+    /// Encodes page `id` of these messages. A mixed page takes as many as fit in `bytes_max`.
+    pub(crate) fn encode_page(
+        &self,
+        kind: PageKind,
+        id: u64,
+        slots: &[Slot],
+        bytes_max: usize,
+        log: &SegmentRefs,
+    ) -> Option<NewPage> {
+        let (queue, slots) = (self.identity.id, slots.iter());
+        if kind == PageKind::Lane {
+            let messages: Vec<_> = slots.map(|it| self.entries.at(*it).into()).collect();
+            let page = NewPage::of_lane(queue, id, &messages, log);
+            return page.filter(|it| it.bytes.len() <= bytes_max);
+        }
+        let head = PageHead {
+            kind,
+            id,
+            queue,
+            count: 0,
+        };
+        mixed::encode(head, slots.map(|it| self.image(*it)), bytes_max, log)
+    }
+
+    /// Replaces messages by the page that holds them.
+    pub(crate) fn page_out(&mut self, slots: &[Slot], mut page: PageRef) {
+        let mut lane = NIL;
+        for slot in slots {
+            lane = self.evict(*slot).lane;
+        }
+        page.is_odd = self.generation.is_odd();
+        match page.kind {
+            PageKind::Lane => self.keys.add_page(lane, page),
+            PageKind::Ready | PageKind::Delayed | PageKind::Behind => _ = self.mixed.insert(page),
+        }
+    }
+
+    /// Replaces a page of a lane by a rewritten one.
     pub(crate) fn replace_page(&mut self, lane: u32, mut page: PageRef) {
         page.is_odd = self.generation.is_odd();
         if let Some(old) = self.keys.replace_page(lane, page) {
             self.preserve_page(lane, &old);
+        }
+    }
+
+    /// Replaces a mixed page by a rewritten one.
+    pub(crate) fn replace_mixed_page(&mut self, mut page: PageRef) {
+        page.is_odd = self.generation.is_odd();
+        if let Some(old) = self.mixed.insert(page) {
+            self.preserve_mixed_page(old);
         }
     }
 
@@ -119,21 +183,15 @@ impl QueueState {
     ) -> bool {
         let mut lanes = RELEASE_SLOTS;
         for _ in 0..RELEASE_PAGES {
-            let next = self.keys.next_page(&mut cursor.page, &mut lanes, |_| true);
-            let next = next.map(|page| (page.id, page.first));
-            let Some(page) =
-                next.and_then(|(id, first)| self.keys.remove_page(cursor.page.lane, id, first))
-            else {
+            let Some(page) = self.take_page(&mut cursor.page, &mut lanes) else {
                 break;
             };
-            // Pages of a damaged log may start at the same position.
-            cursor.page.from = 0;
             for (segment, needed) in &page.segments {
                 segments.remove_many(*segment, *needed);
             }
             free_page(page.slot);
         }
-        if self.keys.paged() > 0 {
+        if self.paged() > 0 {
             return false;
         }
         let end = self
@@ -156,5 +214,18 @@ impl QueueState {
             }
         }
         self.entries.len() == 0
+    }
+
+    /// Removes the next page of a deleted queue, visiting at most `lanes` lanes.
+    fn take_page(&mut self, cursor: &mut PageCursor, lanes: &mut u32) -> Option<PageRef> {
+        let mixed = self.mixed.after(0).next().map(|page| page.id);
+        if let Some(id) = mixed {
+            return self.mixed.remove(id);
+        }
+        let page = self.keys.next_page(cursor, lanes, |_| true)?;
+        let (id, first) = (page.id, page.first);
+        // Pages of a damaged log may start at the same position.
+        cursor.from = 0;
+        self.keys.remove_page(cursor.lane, id, first)
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod dedup;
 pub(crate) mod entries;
 pub(crate) mod keys;
 pub(crate) mod location;
+pub(crate) mod mixed;
 pub(crate) mod snapshot;
 pub(crate) mod transient;
 pub(crate) mod unclassified;
@@ -19,13 +20,14 @@ use self::column::Column;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
 use self::keys::FairnessKeys;
+use self::mixed::MixedPages;
 use self::snapshot::{Generation, Images};
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::queue::{Identity, Role};
-use crate::{Millis, QueueConfig, ReplayError};
+use crate::{Millis, PageSlot, QueueConfig, ReplayError};
 
 /// A queue's average share of the tables by index, id and name, and the header of its name.
 const CATALOG_BYTES: usize = 104;
@@ -35,6 +37,8 @@ part!(Dedup, Seed, |seed| Dedup::new(&seed.hasher()));
 part!(IncrementalMap<Slot, Unclassified>, IncrementalMap::new);
 part!(TransientBodies);
 part!(Images);
+part!(MixedPages);
+part!(Column<()>, (), |()| Column::new());
 part!(Column<Timing>, (), |()| Column::new());
 part!(Column<[u8; 16]>, (), |()| Column::new());
 part!(Column<Millis>, (), |()| Column::new());
@@ -48,6 +52,7 @@ pub(crate) struct QueueState {
     next_position: u64,
     pub(crate) entries: Entries,
     pub(crate) keys: Lazy<FairnessKeys>,
+    pub(crate) mixed: Lazy<MixedPages>,
     /// Covers the dead-letter queue too.
     pub(crate) dedup: Lazy<Dedup>,
     pub(crate) transient: Lazy<TransientBodies>,
@@ -56,6 +61,8 @@ pub(crate) struct QueueState {
     groups: Lazy<Column<[u8; 16]>>,
     expiries: Lazy<Column<Millis>>,
     body_lens: Lazy<Column<u32>>,
+    /// The transient messages that are in the log.
+    spilled: Lazy<Column<()>>,
     /// A dead letter has an entry only while it is being redriven.
     unclassified: Lazy<IncrementalMap<Slot, Unclassified>>,
     /// The content bytes of all messages.
@@ -85,12 +92,14 @@ impl QueueState {
             next_position,
             entries: Entries::default(),
             keys: Lazy::new(seed),
+            mixed: Lazy::default(),
             dedup: Lazy::new(seed),
             transient: Lazy::default(),
             timings: Lazy::default(),
             groups: Lazy::default(),
             expiries: Lazy::default(),
             body_lens: Lazy::default(),
+            spilled: Lazy::default(),
             unclassified: Lazy::new(seed),
             bytes: 0,
             generation: generation.clone(),
@@ -133,10 +142,32 @@ impl QueueState {
 
     /// The number of messages, in memory and in pages.
     pub(crate) fn messages(&self) -> u64 {
-        u64::from(self.entries.len()) + self.keys.paged()
+        u64::from(self.entries.len()) + self.paged()
     }
 
-    /// The position by which records name a message; `None` for a transient one.
+    /// The number of messages in pages.
+    pub(crate) fn paged(&self) -> u64 {
+        self.keys.paged() + self.mixed.messages()
+    }
+
+    /// The slots of all pages in the page file.
+    pub(crate) fn page_slots(&self) -> impl Iterator<Item = PageSlot> {
+        let of_lanes = self.keys.pages().map(|(_, page)| page);
+        of_lanes.chain(self.mixed.after(0)).map(|page| page.slot)
+    }
+
+    /// Whether a message is transient and in the log.
+    #[inline]
+    pub(crate) fn is_spilled(&self, slot: Slot) -> bool {
+        self.spilled.get(slot).is_some()
+    }
+
+    /// Whether a message is gone after a restart.
+    pub(crate) fn is_transient_message(&self, slot: Slot) -> bool {
+        self.entries.at(slot).flags.has(Flags::TRANSIENT) || self.is_spilled(slot)
+    }
+
+    /// The position by which records name a message; `None` if it is only in memory.
     pub(crate) fn logged_position(&self, slot: Slot) -> Option<u64> {
         let entry = self.entries.at(slot);
         (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position)
@@ -208,6 +239,8 @@ impl QueueState {
             + self.identity.name.len()
             + self.entries.bytes()
             + self.keys.bytes_with(FairnessKeys::memory_bytes)
+            + self.mixed.bytes_with(MixedPages::memory_bytes)
+            + self.spilled.bytes_with(Column::memory_bytes)
             + self.dedup.bytes_with(Dedup::memory_bytes)
             + self.transient.bytes_with(TransientBodies::memory_bytes)
             + self.timings.bytes_with(Column::memory_bytes)
@@ -223,6 +256,8 @@ impl QueueState {
             self.entries = Entries::default();
         }
         self.keys.free_if(|it| it.len() == 0);
+        self.mixed.free_if(|it| it.messages() == 0);
+        self.spilled.free_if(Column::is_empty);
         self.dedup.free_if(|it| it.len() == 0);
         self.transient.free_if(|it| it.len() == 0);
         self.timings.free_if(Column::is_empty);
@@ -246,7 +281,7 @@ impl QueueState {
 
     pub(super) fn end_replay(&mut self) -> Result<(), ReplayError> {
         if !self.is_named() {
-            let (id, messages) = (self.identity.id, self.entries.len());
+            let (id, messages) = (self.identity.id, self.messages());
             let problem =
                 format!("the log has {messages} messages of queue {id} but not the queue");
             return Err(ReplayError { problem });
@@ -289,6 +324,7 @@ impl QueueState {
             bytes += page.bytes;
             *held.entry(lane).or_default() += page.count;
         }
+        bytes += self.mixed.after(0).map(|page| page.bytes).sum::<u64>();
         assert_eq!(bytes, self.bytes, "{name}: content bytes");
         let columns = (
             self.expiries.count(),
@@ -300,13 +336,14 @@ impl QueueState {
             columns,
             "{name}: values in columns"
         );
-        assert_eq!(held.len(), self.keys.len(), "{name}: lanes");
-        for (lane, held) in held {
-            assert_eq!(
-                self.keys.at(lane).held,
-                held,
-                "{name}: messages of lane {lane}"
-            );
+        let (mut lanes, mut in_mixed_pages) = (0, 0);
+        for (lane, key) in (0..).map_while(|lane| Some((lane, self.keys.get(lane)?))) {
+            let elsewhere = held.get(&lane).copied().unwrap_or(0);
+            assert!(key.held >= elsewhere, "{name}: messages of lane {lane}");
+            in_mixed_pages += u64::from(key.held - elsewhere);
+            lanes += usize::from(key.held > 0);
         }
+        assert_eq!(lanes, self.keys.len(), "{name}: lanes");
+        assert_eq!(in_mixed_pages, self.mixed.messages(), "{name}: mixed pages");
     }
 }

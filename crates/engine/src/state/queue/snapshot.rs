@@ -13,9 +13,8 @@ use super::keys::PageCursor;
 use super::unclassified::Unclassified;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
-use crate::record::image::{
-    Image, ImageContent, PagedLane, begin_counted, encode_pages, finish_counted,
-};
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::page::{encode_mixed_pages, encode_pages, encode_weights};
 use crate::storage::page_ref::PageRef;
 use crate::{DeliveryDurability, Millis};
 
@@ -49,6 +48,8 @@ impl Generation {
 
 /// Target size of an `Image` record.
 const RECORD_BYTES: usize = 256 << 10;
+/// The most pages or lanes in one record.
+const RECORD_PAGES: usize = 1024;
 
 /// Saved message images awaiting collection by the snapshot.
 #[derive(Debug, Default)]
@@ -101,7 +102,7 @@ impl QueueState {
     }
 
     /// The replicated state of a message in memory.
-    pub(in crate::state) fn image(&self, slot: Slot) -> Image<'_> {
+    pub(crate) fn image(&self, slot: Slot) -> Image<'_> {
         let entry = self.entries.at(slot);
         let key = self.keys.at(entry.lane);
         let unclassified = entry.flags.has(Flags::UNCLASSIFIED).then(|| {
@@ -133,6 +134,7 @@ impl QueueState {
             expires: self.own_expiry(slot),
             form: entry.flags.form(),
             body_len: self.body_len(slot),
+            is_spilled: self.is_spilled(slot),
         }
     }
 
@@ -143,13 +145,16 @@ impl QueueState {
         }
     }
 
+    /// Like [`Self::preserve_page`].
+    pub(super) fn preserve_mixed_page(&mut self, page: PageRef) {
+        if page.is_odd != self.generation.is_odd() {
+            let record = encode_mixed_pages(self.identity.id, &[page]);
+            self.images.full.push(record);
+        }
+    }
+
     fn add_pages(&mut self, lane: u32, pages: &[&PageRef]) {
-        let key = self.keys.at(lane);
-        let lane = PagedLane {
-            key: &key.name,
-            priority: key.priority,
-            weight: key.weight,
-        };
+        let lane = self.keys.at(lane).describe();
         let mut record = Vec::new();
         encode_pages(&mut record, self.identity.id, lane, pages);
         self.images.full.push(record);
@@ -180,7 +185,35 @@ impl QueueState {
             }
             QueueStage::Pages(cursor) => {
                 if !self.snapshot_pages(cursor, left) {
+                    *stage = match self.mixed.was_used() {
+                        true => QueueStage::MixedPages(0),
+                        false => QueueStage::DedupKeys(0),
+                    };
+                }
+            }
+            QueueStage::MixedPages(after) => {
+                let most = budget.min(RECORD_PAGES);
+                match self.mixed.mark(after, self.generation.is_odd(), most) {
+                    Some(pages) => {
+                        *left = left.saturating_sub(most);
+                        out.push(encode_mixed_pages(self.identity.id, &pages));
+                    }
+                    None => *stage = QueueStage::Weights(0),
+                }
+            }
+            QueueStage::Weights(from) => {
+                let lanes = (*from..).map_while(|lane| self.keys.get(lane));
+                let lanes: Vec<_> = lanes.take(budget.min(RECORD_PAGES)).collect();
+                *left = left.saturating_sub(lanes.len());
+                *from += u32::try_from(lanes.len()).unwrap_or(0);
+                if lanes.is_empty() {
                     *stage = QueueStage::DedupKeys(0);
+                } else {
+                    let paged = lanes.iter().filter(|it| it.held > 0 && it.size_class == 0);
+                    out.push(encode_weights(
+                        self.identity.id,
+                        paged.map(|it| it.describe()),
+                    ));
                 }
             }
             QueueStage::DedupKeys(from) => {
@@ -200,7 +233,6 @@ impl QueueState {
 
     /// Returns whether there may be more pages.
     fn snapshot_pages(&mut self, cursor: &mut PageCursor, left: &mut usize) -> bool {
-        const RECORD_PAGES: usize = 1024;
         loop {
             let most = RECORD_PAGES.min(*left + 1);
             let Some(taken) = self.keys.mark_pages(cursor, self.generation.is_odd(), most) else {
@@ -237,5 +269,9 @@ impl QueueState {
 pub(in crate::state) enum QueueStage {
     Slots(Slot),
     Pages(PageCursor),
+    /// The mixed pages after this id.
+    MixedPages(u64),
+    /// The lanes from this one on. A mixed page has the weights from the time that it was written.
+    Weights(u32),
     DedupKeys(usize),
 }

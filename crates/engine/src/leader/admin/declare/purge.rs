@@ -5,10 +5,12 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::paging::{Next, READS_MAX, TakeResult};
+use crate::leader::queue::delayed::DueKey;
+use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::groups::PurgeCursor;
 use crate::leader::queue::picks::LaneWalk;
 use crate::state::queue::entries::Slot;
-use crate::{AdminReply, Engine, Millis, PurgeQueueError, ReplyTo, VhostId};
+use crate::{AdminReply, Engine, PurgeQueueError, ReplyTo, VhostId};
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
 const VISITS_MAX: u32 = 16 * 1024;
@@ -31,7 +33,9 @@ struct Round {
     found: u64,
     groups: PurgeCursor,
     lanes: LaneWalk,
-    delayed_after: Option<(Millis, Slot)>,
+    delayed_after: Option<DueKey>,
+    /// The id of the last mixed page visited.
+    pages_after: u64,
 }
 
 /// Selects the reply variant.
@@ -132,6 +136,9 @@ impl Engine {
     ) -> bool {
         (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
         let most = self.config.slice();
+        if !self.purge_mixed_pages(cx, index, round, limit, slots) {
+            return false;
+        }
         let queue = self.state.queues.at_mut(index);
         while slots.len() < most
             && let Some(slot) =
@@ -162,8 +169,42 @@ impl Engine {
         {
             slots.push(slot);
         }
-        slots.extend(queue.parked_below(limit, most - slots.len()));
+        slots.extend(queue.parked_below(limit, most.saturating_sub(slots.len())));
         let may_look = round.groups.visits > 0 && round.lanes.visits > 0 && visits > 0;
         slots.len() < most && may_look
+    }
+
+    /// Takes the messages of the next mixed pages. Returns true if no page is left.
+    fn purge_mixed_pages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        round: &mut Round,
+        limit: u64,
+        slots: &mut Vec<Slot>,
+    ) -> bool {
+        for _ in 0..READS_MAX {
+            let next = self
+                .state
+                .queues
+                .at(index)
+                .mixed
+                .after(round.pages_after)
+                .next();
+            let Some((id, first)) = next.map(|page| (page.id, page.first)) else {
+                return true;
+            };
+            if slots.len() >= self.config.slice() {
+                break;
+            }
+            round.pages_after = id;
+            let loaded = (first < limit).then(|| self.pager().load_mixed(cx, index, id));
+            let queue = self.state.queues.at_mut(index);
+            slots.extend(loaded.flatten().into_iter().flatten().filter(|slot| {
+                queue.entries.at(*slot).position < limit
+                    && Extractor::default().take(queue, *slot) == Extracted::Taken
+            }));
+        }
+        false
     }
 }

@@ -1,0 +1,222 @@
+//! Chooses the messages of a queue's next mixed page.
+//!
+//! A cursor sweeps over the waiting messages in the order in which they are needed, by due time or
+//! by list and position, and starts again at the end. The pages of one sweep thus form a sorted
+//! run, and the queue needs only about one page of each run at a time.
+
+use super::Queue;
+use super::bookmarks::{Bookmarks, ListPosition};
+use super::returned::{is_pageable, lane_of};
+use crate::state::queue::entries::{Flags, Slot};
+use crate::storage::page::PageKind;
+use crate::{EngineConfig, Millis};
+
+/// Messages examined in one attempt, per message of a page.
+const VISITS: usize = 16;
+/// A list's share of a page is sparse below this fraction of it.
+const SPARSE_PART: u32 = 16;
+/// This many sparse pages of a list are merged, so that bookmarks do not grow with the messages.
+const MERGED_PAGES: usize = 8;
+/// Merging may rewrite this many messages for each new one.
+const MERGED_PER_MESSAGE: u64 = 4;
+
+/// A due time or a list, and a position.
+type Key = (u64, u64);
+
+/// Where the sweeps of a queue continue.
+#[derive(Debug, Default)]
+pub(super) struct Cursors {
+    ready: Key,
+    delayed: Key,
+    behind: Key,
+    /// The position up to which new messages have paid for merges.
+    merged_until: u64,
+}
+
+/// What to do next for a queue that has too many messages in memory.
+#[derive(Debug)]
+pub(crate) enum Choice {
+    Write(PageKind, Vec<Slot>),
+    /// Load these pages, so that their messages are written together.
+    Merge(Vec<u64>),
+}
+
+pub(crate) struct Sweep<'a> {
+    pub(crate) queue: &'a mut Queue,
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) now: Millis,
+}
+
+impl Queue {
+    /// The messages in memory that may move to mixed pages, by kind.
+    fn pageable_by_kind(&self) -> [(u64, PageKind); 3] {
+        // A redrive takes the delayed messages of a dead-letter queue from memory.
+        let delayed = self.delayed.pageable() * u64::from(!self.is_dead_letter());
+        [
+            (self.lanes.returned.pageable(), PageKind::Ready),
+            (delayed, PageKind::Delayed),
+            (self.groups.tails.pageable(), PageKind::Behind),
+        ]
+    }
+
+    /// The messages in memory that may move to mixed pages. Consumers keep the page they are in.
+    #[inline]
+    pub(crate) fn pageable(&self) -> u64 {
+        let all: u64 = self.pageable_by_kind().iter().map(|it| it.0).sum();
+        if all == 0 || self.consumers.is_empty() {
+            return all;
+        }
+        all.saturating_sub(self.paged.last_loaded.into())
+    }
+}
+
+impl Sweep<'_> {
+    /// `None` if too few messages can be paged now.
+    pub(crate) fn choose(&mut self) -> Option<Choice> {
+        let (pageable, kind) = self
+            .queue
+            .pageable_by_kind()
+            .into_iter()
+            .max_by_key(|it| it.0)?;
+        let (least, most) = (
+            self.config.page_messages_min(),
+            self.config.page_messages.max(1),
+        );
+        let from = *self.cursor(kind);
+        let mut found = self.collect(kind, from);
+        let is_short =
+            (found.messages.len() as u64) < (pageable / 2).clamp(least.into(), most.into());
+        if is_short && found.next.is_none() && from != Key::default() {
+            found = self.collect(kind, Key::default());
+        }
+        if found.messages.len() < least as usize {
+            *self.cursor(kind) = found.next.unwrap_or_default();
+            return None;
+        }
+        *self.cursor(kind) = found.messages.first()?.0;
+        if let Some(pages) = self.pages_to_merge(kind, &found.messages) {
+            self.cursor(kind).1 = 0;
+            return Some(Choice::Merge(pages));
+        }
+        let slots = found.messages.into_iter().map(|(_, slot)| slot);
+        Some(Choice::Write(kind, slots.collect()))
+    }
+
+    fn cursor(&mut self, kind: PageKind) -> &mut Key {
+        let cursors = &mut self.queue.paged.cursors;
+        match kind {
+            PageKind::Lane | PageKind::Ready => &mut cursors.ready,
+            PageKind::Delayed => &mut cursors.delayed,
+            PageKind::Behind => &mut cursors.behind,
+        }
+    }
+
+    fn collect(&self, kind: PageKind, from: Key) -> Found {
+        let queue = &*self.queue;
+        let list = u32::try_from(from.0).unwrap_or(u32::MAX);
+        let start = ListPosition {
+            list,
+            position: from.1,
+        };
+        match kind {
+            PageKind::Lane | PageKind::Ready => {
+                let lists = queue.lanes.returned.lists_to_page(list);
+                let messages = lists.flat_map(|list| {
+                    let from = start.max(ListPosition { list, position: 0 });
+                    let set = queue.lanes.at(lane_of(list)).returned.iter();
+                    let later = set.flat_map(move |set| set.later_from(from));
+                    later.map(move |(position, slot)| ((list.into(), position), slot))
+                });
+                self.take(messages, |_, slot| {
+                    let entry = queue.entries.at(slot);
+                    is_pageable(entry) && !queue.throttled.is_woken(entry.lane, slot)
+                })
+            }
+            PageKind::Delayed => {
+                let before = (Millis(from.0), from.1.saturating_sub(1));
+                let messages = queue.delayed.after(Some(before.max((self.now, u64::MAX))));
+                let messages = messages.map(|((due, position), slot)| ((due.0, position), slot));
+                // The state does not know the due time of a short internal delay.
+                self.take(messages, |(due, _), slot| {
+                    is_pageable(queue.entries.at(slot)) && queue.due(slot) == Some(Millis(due))
+                })
+            }
+            PageKind::Behind => {
+                let messages = queue.groups.tails.from(start);
+                let messages = messages.map(|(at, slot)| ((at.list.into(), at.position), slot));
+                self.take(messages, |_, slot| {
+                    !queue.entries.at(slot).flags.has(Flags::TRANSIENT)
+                })
+            }
+        }
+    }
+
+    fn take(
+        &self,
+        messages: impl Iterator<Item = (Key, Slot)>,
+        may_page: impl Fn(Key, Slot) -> bool,
+    ) -> Found {
+        let (queue, most) = (&*self.queue, self.config.page_messages.max(1) as usize);
+        let mut found = Found::default();
+        for (visits, (key, slot)) in messages.enumerate() {
+            if found.messages.len() == most || visits == VISITS * most {
+                found.next = Some(key);
+                break;
+            }
+            let key_of_lane = queue.keys.at(queue.entries.at(slot).lane);
+            // A page names a lane by its key, which leaves out the size class.
+            if may_page(key, slot)
+                && key_of_lane.size_class == 0
+                && key_of_lane.name.len() <= KEY_BYTES_MAX
+                && queue.expires_at(slot).is_none_or(|at| at > self.now)
+            {
+                found.messages.push((key, slot));
+            }
+        }
+        found
+    }
+
+    /// The sparse pages of the first list among `messages` that has many of them.
+    fn pages_to_merge(&mut self, kind: PageKind, messages: &[(Key, Slot)]) -> Option<Vec<u64>> {
+        let bookmarks: &Bookmarks = match kind {
+            PageKind::Lane | PageKind::Delayed => return None,
+            PageKind::Ready => &self.queue.lanes.returned.bookmarks,
+            PageKind::Behind => &self.queue.groups.tails.bookmarks,
+        };
+        let cost = MERGED_PAGES as u64 * u64::from(self.config.page_messages) / MERGED_PER_MESSAGE;
+        let merged_until = self
+            .queue
+            .paged
+            .cursors
+            .merged_until
+            .saturating_add(cost.max(1));
+        if merged_until > self.queue.next_position() {
+            return None;
+        }
+        let sparse = (self.config.page_messages / SPARSE_PART).max(2);
+        let lists = messages.chunk_by(|a, b| a.0.0 == b.0.0);
+        let mut lists = lists.filter_map(|it| u32::try_from(it.first()?.0.0).ok());
+        let list = lists.find(|list| {
+            bookmarks
+                .sparse_pages(*list, sparse)
+                .nth(MERGED_PAGES - 1)
+                .is_some()
+        })?;
+        let pages = bookmarks
+            .sparse_pages(list, sparse)
+            .take(MERGED_PAGES)
+            .collect();
+        self.queue.paged.cursors.merged_until = merged_until;
+        Some(pages)
+    }
+}
+
+/// Messages with longer fairness keys stay in memory, since few of them would fit into a page.
+const KEY_BYTES_MAX: usize = 1024;
+
+#[derive(Default)]
+struct Found {
+    messages: Vec<(Key, Slot)>,
+    /// The first message that was not examined.
+    next: Option<Key>,
+}

@@ -1,0 +1,39 @@
+//! Lends the page file to the replay of the log.
+
+use tanda_engine::{PageSlot, PageStore};
+use tanda_wal::{Disk, DiskError};
+
+use crate::pages::{PageError, PageFile};
+
+pub(crate) struct ReplayPages<'a, D: Disk> {
+    file: &'a mut PageFile<D>,
+    /// An I/O error reading a page, which must not be reported as corruption.
+    pub(crate) unread: Option<DiskError>,
+}
+
+impl<'a, D: Disk> ReplayPages<'a, D> {
+    pub(crate) const fn new(file: &'a mut PageFile<D>) -> Self {
+        Self { file, unread: None }
+    }
+}
+
+impl<D: Disk> PageStore for ReplayPages<'_, D> {
+    fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        match self.file.read(slot, into) {
+            Ok(()) => true,
+            Err(PageError::Disk(error)) => {
+                self.unread = Some(error);
+                false
+            }
+            Err(PageError::Damaged(_)) => false,
+        }
+    }
+
+    fn write(&mut self, page: &[u8]) -> Option<PageSlot> {
+        self.file.write(page)
+    }
+
+    fn free(&mut self, slot: PageSlot) {
+        self.file.free(slot);
+    }
+}
