@@ -154,6 +154,14 @@ impl Twins {
                 transient: random.below(8) == 0,
                 ..Msg::to(QUEUES[random.below(4)])
             };
+            if message.queue != "ordered" {
+                return message;
+            }
+            // Keys would take their turns in another order, since a head in a page is ready later.
+            let message = Msg {
+                priority: 0,
+                ..message.key("")
+            };
             message.header("group", &random.below(5).to_string())
         };
         let messages = (0..count).map(|_| message(&mut self.random)).collect();

@@ -14,6 +14,7 @@ pub(crate) struct SimDisk {
     inner: MemDisk,
     canary: Canary,
     writes: Arc<AtomicU64>,
+    pages: Arc<PageCounts>,
 }
 
 impl SimDisk {
@@ -22,7 +23,12 @@ impl SimDisk {
             inner,
             canary,
             writes: Arc::default(),
+            pages: Arc::default(),
         }
+    }
+
+    pub(crate) fn counting(self, pages: Arc<PageCounts>) -> Self {
+        Self { pages, ..self }
     }
 
     fn file(&self, name: &str, inner: MemFile) -> SimFile {
@@ -31,9 +37,16 @@ impl SimDisk {
             content: Content::of(name),
             canary: self.canary,
             writes: Arc::clone(&self.writes),
+            pages: Arc::clone(&self.pages),
         }
     }
 }
+
+/// Pages written, by the kind in their header.
+pub(crate) type PageCounts = [AtomicU64; 4];
+
+/// The offset of a page's kind in its slot.
+const PAGE_KIND_AT: usize = 14;
 
 /// A file of a [`SimDisk`].
 pub(crate) struct SimFile {
@@ -41,6 +54,7 @@ pub(crate) struct SimFile {
     content: Content,
     canary: Canary,
     writes: Arc<AtomicU64>,
+    pages: Arc<PageCounts>,
 }
 
 /// The role of a file.
@@ -116,6 +130,12 @@ impl DiskFile for SimFile {
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
         if self.canary == Canary::LostWrites && number % LOST_WRITE_OF == LOST_WRITE_OF - 1 {
             return Ok(bytes.len());
+        }
+        let kind = bytes
+            .get(PAGE_KIND_AT)
+            .filter(|_| self.content == Content::Pages);
+        if let Some(count) = kind.and_then(|kind| self.pages.get(usize::from(*kind))) {
+            count.fetch_add(1, Ordering::Relaxed);
         }
         if self.canary == Canary::ReusedSlot && self.content == Content::Pages {
             let before = offset.saturating_sub(SLOT_BYTES);

@@ -61,12 +61,13 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut sum = Counts::default();
     let mut amqp = AmqpCounts::default();
     let mut amaquet = AmaquetCounts::default();
-    let (mut starts, mut backups) = (0, 0);
+    let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
     for seed in 0..SEEDS {
         let report = passes(seed);
         let counts = report.counts;
         starts += report.starts;
         backups += report.backups;
+        pages = core::array::from_fn(|kind| pages[kind] + report.pages[kind]);
         sum.confirmed += counts.confirmed;
         sum.duplicates += counts.duplicates;
         sum.unknown_sends += counts.unknown_sends;
@@ -96,6 +97,7 @@ fn the_fixed_seeds_hold_every_invariant() {
         sum.unauthorized,
     ];
     assert!(sum.peeked > 0 && sum.redriven_by_job > 0, "{sum:?}");
+    assert!(pages.iter().all(|count| *count > SEEDS), "{pages:?} pages");
     assert!(sum.inherited > 0, "{sum:?}");
     assert!(backups > SEEDS / 2, "{backups} backups");
     assert!(

@@ -2,7 +2,9 @@
 
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::old_data::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, policies, scenes};
+use crate::old_data::{
+    DIRECTORIES, LATER, LOG_ID, config, declared, directory, mixed_pages, policies, scenes,
+};
 use crate::support::World;
 
 /// The scenarios of one format version.
@@ -28,6 +30,12 @@ fn generate_2() {
 #[ignore = "writes the fixtures; run it at the commit that the module head names"]
 fn generate_3() {
     generate(&[("v3/policies", policies::scene)]);
+}
+
+#[test]
+#[ignore = "writes the fixtures; run it at the commit that the module head names"]
+fn generate_4() {
+    generate(&[("v4/mixed_pages", mixed_pages::scene)]);
 }
 
 fn generate(scenes: &Scenes) {

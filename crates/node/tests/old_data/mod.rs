@@ -2,13 +2,15 @@
 //!
 //! The fixtures are in `crates/node/tests/fixtures`, each with a description of its contents.
 //! Version 1 was generated at commit `6a17da3` with `cargo test -p tanda-node --test old_data --
-//! --ignored generate`. Version 2 adds what is declared without a Fila client, and version 3
-//! policies and other parameters; each was generated the same way at the commit that added it.
-//! Never regenerate them with a later build, which would write its own format.
+//! --ignored generate`. Version 2 adds what is declared without a Fila client, version 3
+//! policies and other parameters, and version 4 mixed pages; each was generated the same way at the
+//! commit that added it. Never regenerate them with a later build, which would write its own
+//! format.
 
 mod declared;
 mod directory;
 mod generate;
+mod mixed_pages;
 mod policies;
 mod report;
 mod scenes;
@@ -42,12 +44,13 @@ const LATER: Millis = Millis(START.0 + 3_600_000);
 type Describe = fn(World) -> String;
 
 /// Each fixture with the function that describes it.
-const DIRECTORIES: [(&str, Describe); 5] = [
+const DIRECTORIES: [(&str, Describe); 6] = [
     ("v1/queues", report::of),
     ("v1/truncated", report::of),
     ("v1/torn", report::of),
     ("v2/declared", declared::describe),
     ("v3/policies", policies::describe),
+    ("v4/mixed_pages", report::of),
 ];
 
 #[test]

@@ -85,6 +85,7 @@ pub(crate) struct Host {
     window_bytes: usize,
     released: Vec<(ConnId, Event)>,
     next_conn: u64,
+    pub(crate) pages_written: Arc<crate::disk::PageCounts>,
     canary_counters: CanaryCounters,
 }
 
@@ -118,6 +119,7 @@ impl Host {
             window_bytes,
             released: Vec::new(),
             next_conn: 0,
+            pages_written: Arc::default(),
             canary_counters: CanaryCounters::default(),
         }
     }
@@ -125,7 +127,8 @@ impl Host {
     /// Starts the process. The wall clock `wall` may be behind the log.
     pub(crate) fn open(&mut self, wall: Millis, random: &mut Random) -> Result<(), StartError> {
         self.config.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
-        let disk = Arc::new(SimDisk::new(self.disk.clone(), self.canary));
+        let disk = SimDisk::new(self.disk.clone(), self.canary);
+        let disk = Arc::new(disk.counting(Arc::clone(&self.pages_written)));
         let mut node = Node::open(disk, self.config.clone(), wall).map_err(StartError::Open)?;
         if self.requires_keys() {
             keys::bootstrap(&mut node)?;

@@ -54,6 +54,8 @@ pub struct Report {
     pub starts: u64,
     /// Backups that were taken, restored and drained.
     pub backups: u64,
+    /// Pages written: of lanes, and mixed ones of ready, delayed and ordered messages.
+    pub pages: [u64; 4],
     /// Counters of the Fila clients.
     pub counts: Counts,
     /// Counters of the AMQP and FireMQ clients.
@@ -186,6 +188,8 @@ impl World {
             events: self.trace.events(),
             starts: self.starts,
             backups: self.backups_done,
+            pages: (self.host.pages_written.each_ref())
+                .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
             counts: self.history.counts,
             amqp: self.history.amqp.counts,
             amaquet: self.history.amaquet.counts,
