@@ -184,7 +184,7 @@ fn a_large_content_counts_once_for_all_its_consumers() {
 #[test]
 fn large_contents_take_turns_while_small_ones_pass() {
     let mut b = broker(3 * MIB, &["a", "b", "small"]);
-    fill(&mut b, "a", 2, MIB);
+    fill(&mut b, "a", 4, MIB);
     fill(&mut b, "b", 2, MIB);
     let first = b.worker_as("a", "a", None, LeaseMode::NoAck);
     let mut unread = b.batches();
@@ -201,6 +201,6 @@ fn large_contents_take_turns_while_small_ones_pass() {
         drain(&mut b, sub, &unread);
         unread = b.batches();
     }
-    assert_eq!(order.len(), 4);
-    assert_ne!(order, ["a", "a", "b", "b"], "one consumer kept the memory");
+    // The first consumer began to wait for its second message before the other subscribed.
+    assert_eq!(order, ["a", "a", "b", "a", "b", "a"]);
 }

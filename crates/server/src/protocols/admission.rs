@@ -92,7 +92,9 @@ impl Admission {
     }
 
     const fn has_room_for_large(&self, ledger: &Ledger) -> bool {
-        ledger.large_bytes < self.eighth_bytes && !self.is_stalled(ledger)
+        let may_join =
+            ledger.large_bytes < self.eighth_bytes && ledger.total_bytes < 2 * self.eighth_bytes;
+        (ledger.large_bytes == 0 || may_join) && !self.is_stalled(ledger)
     }
 
     const fn is_stalled(&self, ledger: &Ledger) -> bool {

@@ -8,6 +8,7 @@ use hashbrown::HashMap;
 
 use super::Recipient;
 use super::budget::outbound::{Body, Outbound};
+use super::budget::waiters::Place;
 use super::budget::{Budgets, Shortage};
 use super::unacked::Unacked;
 use crate::api::ids::QueueIndex;
@@ -89,8 +90,8 @@ pub(crate) struct Consumer {
     pub(crate) timed: u32,
     /// The budget that keeps the consumer out of its queue's `turns`.
     pub(crate) shortage: Option<Shortage>,
-    /// Whether the consumer is in the line of [`Budgets::waiters`].
-    is_waiter: bool,
+    /// Its latest place in the line of [`Budgets::waiters`].
+    pub(crate) place: Option<Place>,
     /// When to next check the acknowledgement timeout.
     pub(crate) ack_timer: Option<Millis>,
 }
@@ -219,7 +220,7 @@ impl Consumers {
         Some((consumer, it))
     }
 
-    /// Whether a consumer that was taken from the line of waiters must return to it.
+    /// Checks the budgets again for a consumer in the line of waiters.
     pub(crate) fn keeps_waiting(&mut self, consumer: u32, queues: &Queues<Queue>) -> bool {
         let Some((it, conn, budgets)) = self.with_budgets(consumer) else {
             return false;
@@ -228,8 +229,7 @@ impl Consumers {
         let queue = queues.get(it.queue).filter(|_| waits);
         it.shortage = queue.and_then(|queue| budgets.shortage(queue, it, conn));
         conn.has_waiters |= it.shortage == Some(Shortage::Connection);
-        it.is_waiter = it.shortage.is_some();
-        it.is_waiter
+        it.shortage.is_some()
     }
 
     pub(crate) fn assert_invariants<'a>(&self, queues: impl Iterator<Item = &'a Queue>) {
@@ -237,7 +237,7 @@ impl Consumers {
         let conns = self.conns.iter().flatten().map(|it| &it.outbound);
         self.budgets.outbound.assert_invariants(conns);
         for it in self.slots.iter().flatten() {
-            let is_checked = it.is_waiter && !it.is_ready;
+            let is_checked = self.budgets.waiters.contains(it) && !it.is_ready;
             let number = it.number;
             assert!(it.shortage.is_none() || is_checked, "{number} never wakes");
         }
@@ -254,9 +254,7 @@ impl Consumers {
         if let Some(shortage) = budgets.shortage(queue, it, conn) {
             (it.is_ready, it.shortage) = (false, Some(shortage));
             conn.has_waiters |= shortage == Shortage::Connection;
-            if !core::mem::replace(&mut it.is_waiter, true) {
-                budgets.waiters.push(now, it.number);
-            }
+            budgets.waiters.push(now, it);
             return None;
         }
         Some(Recipient {
@@ -308,7 +306,7 @@ impl Consumers {
             holds: Unacked::default(),
             timed: 0,
             shortage: None,
-            is_waiter: false,
+            place: None,
             ack_timer: None,
             last_delivery: 0,
         };

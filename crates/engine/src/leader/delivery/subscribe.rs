@@ -140,7 +140,7 @@ impl Engine {
         let was_full = core::mem::take(&mut it.has_waiters) || !it.has_room();
         if self.consumers.release(conn, bytes) {
             // Others go first, or this connection would keep the freed memory for itself.
-            self.wake_waiters();
+            self.wake_waiters(0);
         }
         if was_full && self.consumers.conn(conn).is_some_and(Conn::has_room) {
             self.refresh_consumers_of(conn);
