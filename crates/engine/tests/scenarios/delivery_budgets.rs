@@ -37,6 +37,26 @@ fn fill(b: &mut Broker, queue: &str, count: usize, bytes: usize) {
     b.run();
 }
 
+/// Publishes one message of 1 MiB to the first `queues` queues.
+fn fan_out(b: &mut Broker, queues: u32, transient: bool) {
+    let mut publish = batch(&[Msg {
+        transient,
+        ..message("", MIB)
+    }]);
+    // Every other id belongs to a dead-letter queue.
+    publish.routes = (0..queues).map(|it| QueueId(2 * it + 1)).collect();
+    publish.items[0].target = PublishTarget::Queues(Span {
+        start: 0,
+        len: queues,
+    });
+    let (conn, token) = (CLIENT, b.h.token());
+    b.handle(Request::Queue(
+        ReplyTo { conn, token },
+        QueueRequest::Publish(publish),
+    ));
+    b.run();
+}
+
 fn drain(b: &mut Broker, sub: SubId, batches: &[DeliveryBatch]) {
     let bytes = batches.iter().map(DeliveryBatch::budget_bytes).sum();
     b.handle(Request::Conn(sub.conn, ConnRequest::Drained(bytes)));
@@ -160,16 +180,7 @@ fn a_large_content_counts_once_for_all_its_consumers() {
         let names = ["a", "b", "c"];
         let mut b = broker(3 * MIB, &names);
         let subs = names.map(|name| b.worker_as(name, name, None, LeaseMode::NoAck));
-        let mut publish = batch(&[Msg {
-            transient,
-            ..message("a", MIB)
-        }]);
-        publish.routes = [1, 3, 5].map(QueueId).into();
-        publish.items[0].target = PublishTarget::Queues(Span { start: 0, len: 3 });
-        let (conn, token) = (CLIENT, b.h.token());
-        let request = Request::Queue(ReplyTo { conn, token }, QueueRequest::Publish(publish));
-        b.handle(request);
-        b.run();
+        fan_out(&mut b, 3, transient);
         let batches = b.batches();
         assert_eq!(batches.len(), 3);
         for (sub, batch) in subs.into_iter().zip(batches) {
@@ -179,6 +190,19 @@ fn a_large_content_counts_once_for_all_its_consumers() {
         }
         assert_eq!(b.h.engine.outbound_bytes(), 0);
     }
+}
+
+#[test]
+fn a_transient_body_spills_if_its_queues_together_would_count_too_much() {
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let mut b = Broker::over(Harness::with_config(EngineConfig {
+        hot_bytes: 5 * MIB,
+        ..EngineConfig::default()
+    }));
+    names.iter().for_each(|name| b.h.create(queue(name)));
+    fan_out(&mut b, 8, true);
+    assert!(b.h.engine.memory_bytes() < MIB as u64);
+    assert_eq!(b.counts("h").ready, 1);
 }
 
 #[test]

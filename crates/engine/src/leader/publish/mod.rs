@@ -266,7 +266,8 @@ impl Engine {
         if self.store.large.is_some() {
             self.finish_store(cx);
         }
-        let (is_transient, is_spilled) = self.place_transient(index, new);
+        let queues = shared.as_ref().map_or(1, |shared| shared.queues.max(1));
+        let (is_transient, is_spilled) = self.place_transient(index, new, queues);
         if is_transient && (self.store.head.count > 0 || self.store.queue != index) {
             // The message takes a position, and the positions of a record are consecutive.
             self.finish_store(cx);
@@ -332,15 +333,19 @@ impl Engine {
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log
     /// to save memory.
     #[inline]
-    fn place_transient(&mut self, index: QueueIndex, new: &Incoming<'_>) -> (bool, bool) {
+    fn place_transient(
+        &mut self,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        queues: usize,
+    ) -> (bool, bool) {
         let queue = self.state.queues.at(index);
         if !queue.takes_as_transient(new) {
             return (false, false);
         }
         let len = new.content.len();
-        let spills = self
-            .config
-            .is_hot(queue.memory_counted + len, self.queue_bytes + len);
+        let total = self.queue_bytes.saturating_add(len.saturating_mul(queues));
+        let spills = self.config.is_hot(queue.memory_counted + len, total);
         self.store.spilled += u64::from(spills);
         (!spills, spills)
     }

@@ -137,7 +137,8 @@ impl Engine {
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
-        let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
+        let (mut stored, mut duplicate) = (None, None);
+        let mut body = SharedBody::for_queues(queues.len());
         let (mut waits, mut refused) = (false, None);
         answer.stored_in = 0;
         for index in queues {

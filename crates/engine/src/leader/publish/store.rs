@@ -37,6 +37,17 @@ pub(crate) struct SharedBody {
     pub(crate) at: Option<Lsn>,
     /// In memory, for queues in which it is transient.
     bytes: Option<Bytes>,
+    /// The number of queues, each of which counts a body in memory in full.
+    pub(crate) queues: usize,
+}
+
+impl SharedBody {
+    pub(crate) fn for_queues(queues: usize) -> Self {
+        Self {
+            queues,
+            ..Self::default()
+        }
+    }
 }
 
 impl Default for StoreScratch {

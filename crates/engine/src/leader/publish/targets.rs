@@ -87,7 +87,7 @@ impl Engine {
         targets: Vec<Target>,
     ) -> Placed {
         let mut placed = Placed::default();
-        let mut body = SharedBody::default();
+        let mut body = SharedBody::for_queues(targets.len());
         for target in targets {
             let Target {
                 index,
