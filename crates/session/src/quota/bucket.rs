@@ -13,7 +13,7 @@ const TURNS_PER_SECOND: u64 = 50;
 pub(super) struct Bucket {
     /// Messages per second.
     rate: u64,
-    /// In thousandths of a message. Negative while reservations wait.
+    /// In thousandths of a message. Negative while reservations wait or a batch is paid off.
     level: i128,
     refilled_at: Millis,
     /// When the publishers that cannot be paused have their next turn among the reservations.
@@ -49,11 +49,14 @@ impl Bucket {
         self.rate.div_ceil(TURNS_PER_SECOND)
     }
 
-    /// How many messages a publisher that cannot be paused may send now.
+    /// How many messages a publisher that cannot be paused may send now. Its batch may overdraw the
+    /// bucket, because clients retry a refused batch but not a part of one.
     pub(super) fn available(&self) -> u64 {
-        match self.level {
-            ..0 if self.turn_at <= self.refilled_at => self.turn(),
-            level => u64::try_from(level / 1000).unwrap_or(0),
+        let has_turn = self.is_in_debt() && self.turn_at <= self.refilled_at;
+        if has_turn || self.level >= 1000 {
+            self.rate
+        } else {
+            0
         }
     }
 
@@ -64,7 +67,8 @@ impl Bucket {
 
     /// Spends messages that [`Self::available`] offered.
     pub(super) fn take(&mut self, count: u64) {
-        self.turn_at = self.reserve(count);
+        // The paused publishers then get as much time as this batch took.
+        self.turn_at = self.reserve(count).after_ms(self.wait_ms(0));
     }
 
     /// Spends messages, and returns when they may be published.

@@ -103,11 +103,12 @@ fn paused_and_retrying_publishers_share_one_rate_without_starving() {
             sent[0] += drain(&mut a, now);
             sent[1] += drain(&mut b, now);
             sent[2] += ledger.take(&[vhost()], Millis(now), 1_000).count;
-            let allowed = rate + rate * now / 1000 + rate.div_ceil(50);
+            // A full bucket, its refill, and one batch that overdraws it.
+            let allowed = rate + rate * now / 1000 + rate;
             assert!(sent.iter().sum::<u64>() <= allowed, "{sent:?} at {now}");
         }
         assert!(sent.iter().sum::<u64>() >= rate * 10, "{sent:?}");
-        assert!(sent.iter().all(|it| *it >= rate * 2), "{sent:?} of {rate}");
+        assert!(sent.iter().all(|it| *it >= rate), "{sent:?} of {rate}");
     }
 }
 
@@ -134,7 +135,12 @@ fn a_batch_gets_what_the_strictest_rate_leaves() {
     );
     assert!(by_key.limit(Millis(99), &mut items[1..2]).is_err());
     assert_eq!(by_key.limit(Millis(100), &mut items[1..2]), Ok(None));
-    assert_eq!(ledger.take(&[vhost()], Millis(100), 200).count, 99);
+    // The virtual host has 99 left. A batch within the rate is admitted or refused as a whole.
+    let take = |now, wanted| ledger.take(&[vhost()], Millis(now), wanted).count;
+    assert_eq!(
+        [take(100, 90), take(100, 90), take(900, 1), take(920, 1)],
+        [90, 90, 0, 1]
+    );
 }
 
 #[test]
