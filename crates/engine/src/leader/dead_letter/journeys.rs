@@ -64,11 +64,10 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
             .queues
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
-        let queue = world.engine.state.queues.at_mut(index);
         // Simulate a queue without a paired dead-letter queue.
-        queue.state.set_role(Role::DeadLetter {
-            source: crate::QueueId(u32::MAX),
-        });
+        let source = crate::QueueId(u32::MAX);
+        world.set_role(index, Role::DeadLetter { source });
+        let queue = world.engine.state.queues.at_mut(index);
         queue.dead_letters = Some(std::sync::Arc::new(DeadLetterRules {
             exchange: String::new(),
             routing_key: key.map(str::to_owned),
@@ -142,14 +141,23 @@ impl World {
         let plain = Role::Source {
             dead_letters: crate::QueueId(u32::MAX),
         };
-        self.engine.state.queues.at_mut(index).state.set_role(plain);
+        self.set_role(index, plain);
         let reply = reply();
         self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
-        self.engine.state.queues.at_mut(index).state.set_role(role);
+        self.set_role(index, role);
         let Event::Queue(_, QueueEvent::Published(results)) = &self.out[0].event else {
             panic!("not {:?}", self.out[0].event);
         };
         results[0]
+    }
+
+    /// Counts the queue again, because its role decides whether quotas count it.
+    fn set_role(&mut self, index: u32, role: Role) {
+        let Engine { state, quotas, .. } = &mut self.engine;
+        let queue = state.queues.at_mut(index);
+        quotas.remove_queue(queue);
+        queue.state.set_role(role);
+        quotas.add_queue(queue, &state.topology);
     }
 
     fn subscribe(&mut self, queue: &str) {
@@ -379,14 +387,8 @@ fn a_cycle_without_a_rejection_ends() {
             .queues
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
-        w.engine
-            .state
-            .queues
-            .at_mut(index)
-            .state
-            .set_role(Role::Source {
-                dead_letters: crate::QueueId(u32::MAX),
-            });
+        let dead_letters = crate::QueueId(u32::MAX);
+        w.set_role(index, Role::Source { dead_letters });
     }
     w.publish("a", "m", Some(0));
     w.run();
