@@ -16,8 +16,7 @@ use crate::{failure::Failure, login::SHORT_NAMES};
 
 /// Parses the arguments of the process. The error is the exit code; its message has been printed.
 pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
-    let arguments = env::args_os().map(|it| it.to_string_lossy().into_owned());
-    let arguments: Vec<String> = arguments.collect();
+    let arguments = arguments();
     if let Some(flag) = secret_flag_without_value(&arguments) {
         return Err(Failure::Usage(format!(
             "{flag} needs a value, and the next argument starts with \"--\"; if that is the value, \
@@ -37,6 +36,19 @@ pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
         drop(io::stderr().write_all(escape_lines(&error.to_string()).as_bytes()));
         ExitCode::from(2)
     })
+}
+
+/// Like [`parse`], but prints nothing.
+pub(crate) fn parse_quietly<T: Parser>() -> Option<T> {
+    if secret_flag_without_value(&arguments()).is_some() {
+        return None;
+    }
+    T::from_arg_matches(&definition::<T>().try_get_matches().ok()?).ok()
+}
+
+fn arguments() -> Vec<String> {
+    let arguments = env::args_os().map(|it| it.to_string_lossy().into_owned());
+    arguments.collect()
 }
 
 /// The commands and flags as they are parsed.

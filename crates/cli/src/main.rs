@@ -47,7 +47,7 @@ mod top;
 mod user;
 mod vhost;
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{env, path::PathBuf, process::ExitCode};
 use tanda_text::durations;
 
 use clap::{Parser, Subcommand};
@@ -162,8 +162,22 @@ enum Command {
     ManPages { directory: PathBuf },
 }
 
+/// [`Cli`] with only `serve`.
+#[derive(Debug, Parser)]
+struct ServeCli {
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(subcommand)]
+    command: ServeCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ServeCommand {
+    Serve(config_args::ConfigArgs),
+}
+
 fn main() -> ExitCode {
-    let cli: Cli = match command_line::parse() {
+    let cli = match parse_serve().map_or_else(command_line::parse, Ok) {
         Ok(cli) => cli,
         Err(code) => return code,
     };
@@ -212,6 +226,17 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
+}
+
+/// Parses a valid `tanda serve` without defining the other commands, which would leave 3 MiB
+/// resident in the broker. Help and errors come from [`Cli`].
+fn parse_serve() -> Option<Cli> {
+    env::args_os().nth(1).filter(|it| it == "serve")?;
+    tanda_server::defer_huge_pages();
+    let ServeCli { target, command } = command_line::parse_quietly()?;
+    let ServeCommand::Serve(args) = command;
+    let command = Command::Serve(args);
+    Some(Cli { target, command })
 }
 
 /// Rejects connection flags for commands that do not connect to a broker.

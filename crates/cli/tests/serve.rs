@@ -162,20 +162,17 @@ fn announces_its_listeners_and_exits_cleanly_on_a_signal() {
 }
 
 #[test]
-fn memory_used_by_the_first_start_is_released() {
-    // The memory that hashing one password needs.
-    const HASH_KIB: u64 = 19 << 10;
+fn the_first_start_leaves_little_anonymous_memory() {
+    // Hashing guest's password needs 19 MiB, and huge pages would add about 10.
+    const ANONYMOUS_KIB_MAX: u64 = 13 << 10;
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
     for listener in LISTENERS {
         drop(broker.address(listener));
     }
     broker.ready();
-    let rests = |_| {
-        std::thread::sleep(Duration::from_millis(100));
-        broker.anonymous_kib() < HASH_KIB
-    };
-    assert!((0..600).any(rests), "{} KiB", broker.anonymous_kib());
+    let kib = broker.anonymous_kib();
+    assert!(kib < ANONYMOUS_KIB_MAX, "{kib} KiB");
 }
 
 #[test]

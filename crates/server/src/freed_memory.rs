@@ -1,8 +1,8 @@
 //! Returns freed memory to the OS even while the broker is idle.
 //!
 //! The allocator of `tanda` keeps freed memory for a second, and releases it only when another
-//! large buffer is freed after that. An idle broker frees none, so the 19 MiB of a password check
-//! and the memory of a load peak would stay resident.
+//! large buffer is freed after that. An idle broker frees none, so the memory of a load peak would
+//! stay resident.
 
 use std::{hint::black_box, time::Duration};
 

@@ -10,9 +10,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
     config::{Loaded, LogFormat},
-    logging,
+    huge_pages, logging,
     notify::Notifier,
-    open_files,
+    open_files, platform,
     server::{Server, StartError},
 };
 
@@ -42,6 +42,7 @@ pub enum RunError {
 /// See [`RunError`]. If the log format is JSON, the error has also been logged.
 pub fn run(loaded: Loaded) -> Result<(), RunError> {
     let began = Instant::now();
+    huge_pages::defer_huge_pages();
     let (level, format) = (loaded.config.log_level, loaded.config.log_format);
     logging::init(level, format).map_err(io_error("start the logging thread"))?;
     for warning in &loaded.warnings {
@@ -63,6 +64,9 @@ fn serve_on_runtime(loaded: Loaded, began: Instant) -> Result<(), RunError> {
         .build()
         .map_err(io_error("start the runtime"))?;
     open_files::raise_limit();
+    runtime.spawn(huge_pages::allow_for_large_heap(
+        loaded.config.memory_limit.0,
+    ));
     let outcome = runtime.block_on(serve(loaded, began));
     // Do not wait: a thread may be stuck in a disk call that never returns.
     runtime.shutdown_background();
@@ -137,6 +141,7 @@ fn announce(server: &Server, began: Instant) {
     tokio::task::spawn_blocking(move || {
         // Flush so that startup warnings precede `ready` for a reader of both streams.
         logging::flush();
+        platform::unmap_program_pages();
         let mut out = io::stdout().lock();
         if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
             tracing::warn!(%error, "cannot write the addresses to standard output");

@@ -13,9 +13,11 @@ use std::{
 use rustix::{
     fs::{FallocateFlags, OFlags, fallocate},
     io::Errno,
+    thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled},
 };
 
 use super::cgroup;
+pub(crate) use super::program_pages::unmap_program_pages;
 
 /// Opens a file for writes that bypass the page cache; `None` if the file system cannot.
 pub(crate) fn open_direct(path: &Path) -> Option<File> {
@@ -58,6 +60,22 @@ pub(crate) const fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
 #[must_use]
 pub(crate) fn resident_bytes() -> Option<u64> {
     kib_field("/proc/self/status", "VmRSS:")
+}
+
+/// The resident memory of this process that no file backs.
+pub(crate) fn anonymous_bytes() -> Option<u64> {
+    kib_field("/proc/self/status", "RssAnon:")
+}
+
+/// Whether this process may get transparent huge pages.
+pub(crate) fn allows_huge_pages() -> bool {
+    transparent_huge_pages_are_disabled() == Ok(false)
+}
+
+/// Sets whether this process may get new transparent huge pages. A failure only costs memory or
+/// speed.
+pub(crate) fn allow_huge_pages(is_allowed: bool) {
+    disable_transparent_huge_pages(!is_allowed).ok();
 }
 
 /// The memory available to this process: the machine's, or its cgroup's limit if lower. `None` if

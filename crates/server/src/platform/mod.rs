@@ -9,12 +9,15 @@ mod cgroup;
 mod linux;
 #[cfg(any(test, not(target_os = "linux")))]
 pub(crate) mod portable;
+#[cfg(target_os = "linux")]
+mod program_pages;
 
 #[cfg(target_os = "linux")]
 use linux as system;
 #[cfg(not(target_os = "linux"))]
 use portable as system;
 pub(crate) use system::{
-    abstract_address, allocate, file_system_name, memory_bytes, open_direct, open_files_ceiling,
-    resident_bytes,
+    abstract_address, allocate, allow_huge_pages, allows_huge_pages, anonymous_bytes,
+    file_system_name, memory_bytes, open_direct, open_files_ceiling, resident_bytes,
+    unmap_program_pages,
 };

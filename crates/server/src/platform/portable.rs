@@ -33,6 +33,18 @@ pub(crate) const fn resident_bytes() -> Option<u64> {
     None
 }
 
+pub(crate) const fn anonymous_bytes() -> Option<u64> {
+    None
+}
+
+pub(crate) const fn allows_huge_pages() -> bool {
+    false
+}
+
+pub(crate) const fn allow_huge_pages(_is_allowed: bool) {}
+
+pub(crate) const fn unmap_program_pages() {}
+
 pub(crate) const fn memory_bytes() -> Option<u64> {
     None
 }
@@ -44,6 +56,9 @@ mod tests {
     #[test]
     fn what_the_system_lacks_is_unknown_or_refused() {
         assert_eq!((resident_bytes(), memory_bytes()), (None, None));
+        allow_huge_pages(true);
+        unmap_program_pages();
+        assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));
         assert_eq!(file_system_name(Path::new("/")), None);
         assert!(abstract_address(b"name").is_err());
         assert_eq!(open_files_ceiling(None), Some(OPEN_MAX));

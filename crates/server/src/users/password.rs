@@ -4,9 +4,11 @@
 //! the hash it replaced, or a RabbitMQ hash: `rabbit-sha256:` or `rabbit-sha512:`, then the base64
 //! of a four-byte salt and the hash of salt and password.
 
+use std::alloc::System;
+
 use argon2::{
-    Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version,
-    password_hash::{PasswordHash as Phc, SaltString},
+    Algorithm, Argon2, Block, Params, Version,
+    password_hash::{Output, PasswordHash as Phc, Salt, SaltString},
 };
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256, Sha512};
@@ -26,6 +28,9 @@ pub(crate) const DEFAULT_ALGORITHM: &str = "rabbit_password_hashing_sha256";
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
+
+/// Blocks of 1 KiB. glibc maps an allocation above 32 MiB separately, and unmaps it when it is freed.
+const MAPPED_BLOCKS: usize = 33 * 1024;
 
 /// Cost limits for imported hashes, so that one login cannot exhaust the machine.
 const MEMORY_KIB_MAX: u32 = 256 * 1024;
@@ -54,13 +59,32 @@ pub(crate) fn hash(password: &[u8]) -> Option<String> {
         return None;
     }
     let salt = SaltString::encode_b64(&random::u128().to_ne_bytes()).ok()?;
-    let hash = hasher().hash_password(password, &salt).ok()?;
-    Some(hash.to_string())
+    let params = Params::new(MEMORY_KIB, PASSES, LANES, None).ok()?;
+    let mut phc = Phc {
+        algorithm: Algorithm::Argon2id.ident(),
+        version: Some(Version::V0x13.into()),
+        params: (&params).try_into().ok()?,
+        salt: Some(salt.as_salt()),
+        hash: None,
+    };
+    phc.hash = Some(compute(&phc, params, password)?);
+    Some(phc.to_string())
 }
 
-fn hasher() -> Argon2<'static> {
-    let params = Params::new(MEMORY_KIB, PASSES, LANES, None).unwrap_or_default();
-    Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
+/// The argon2id hash of a password with the version and salt of `phc`.
+fn compute(phc: &Phc<'_>, params: Params, password: &[u8]) -> Option<Output> {
+    let version = phc.version.map(Version::try_from).transpose().ok()?;
+    let mut salt = [0; Salt::MAX_LENGTH];
+    let salt = phc.salt?.decode_b64(&mut salt).ok()?;
+    let (blocks, len) = (params.block_count(), params.output_len());
+    // The global allocator would keep these pages resident, and reuse them for long-lived data.
+    let mut memory = allocator_api2::vec::Vec::with_capacity_in(blocks.max(MAPPED_BLOCKS), System);
+    memory.resize(blocks, Block::new());
+    let argon2 = Argon2::new(Algorithm::Argon2id, version.unwrap_or_default(), params);
+    let output = Output::init_with(len.unwrap_or(Params::DEFAULT_OUTPUT_LEN), |out| {
+        Ok(argon2.hash_password_into_with_memory(password, salt, out, memory.as_mut_slice())?)
+    });
+    output.ok()
 }
 
 /// Checks a password against a hash. Takes the same time if there is no hash.
@@ -87,7 +111,8 @@ fn verify_argon2(stored: &str, password: &[u8]) -> Verdict {
     let Some((phc, params)) = read_argon2(hash) else {
         return Verdict::Wrong;
     };
-    if Argon2::default().verify_password(password, &phc).is_err() {
+    // Outputs are compared in constant time.
+    if compute(&phc, params.clone(), password).is_none_or(|found| phc.hash != Some(found)) {
         return Verdict::Wrong;
     }
     let ours = (MEMORY_KIB, PASSES, LANES);
@@ -202,7 +227,24 @@ fn split(stored: &str) -> (&str, Option<&str>) {
 
 #[cfg(test)]
 mod tests {
+    use argon2::{PasswordHasher, PasswordVerifier};
+
     use super::*;
+
+    #[test]
+    fn hashes_agree_with_those_of_the_library() {
+        let ours = hash(b"secret").unwrap();
+        let verified = Argon2::default().verify_password(b"secret", &Phc::new(&ours).unwrap());
+        assert_eq!(verified, Ok(()));
+        let salt = SaltString::encode_b64(b"twelve bytes").unwrap();
+        for (version, lanes, len) in [(Version::V0x10, 1, 16), (Version::V0x13, 3, 64)] {
+            let params = Params::new(50, 1, lanes, Some(len)).unwrap();
+            let argon2 = Argon2::new(Algorithm::Argon2id, version, params);
+            let theirs = argon2.hash_password(b"secret", &salt).unwrap().to_string();
+            assert_eq!(verify(Some(&theirs), b"secret"), Verdict::RightButOutdated);
+            assert_eq!(verify(Some(&theirs), b"Secret"), Verdict::Wrong);
+        }
+    }
 
     /// From RabbitMQ's documentation: `test12`, with the salt 908D C60A.
     const TEST12: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
