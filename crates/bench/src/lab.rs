@@ -15,6 +15,7 @@ use crate::process::Process;
 use crate::pump::{Goal, Pump, Reached, Timing};
 use crate::server::Server;
 use crate::setup::SetupConn;
+use crate::workloads::isolation;
 
 /// Where a workload's server comes from.
 #[derive(Debug, Clone)]
@@ -48,6 +49,8 @@ pub(crate) struct Scale {
     pub(crate) rates: &'static [u32],
     /// Repetitions of workloads that alternate.
     pub(crate) alternations: u32,
+    /// The default of `--isolation-percent`.
+    pub(crate) isolation_percent: u64,
 }
 
 impl Scale {
@@ -61,6 +64,7 @@ impl Scale {
         queues: 100_000,
         rates: &[1_000, 10_000, 50_000],
         alternations: 4,
+        isolation_percent: 100,
     };
     /// For a smoke test.
     pub(crate) const QUICK: Self = Self {
@@ -72,6 +76,7 @@ impl Scale {
         queues: 4_000,
         rates: &[1_000],
         alternations: 1,
+        isolation_percent: 1,
     };
 }
 
@@ -83,6 +88,7 @@ pub(crate) struct Lab {
     data_parent: PathBuf,
     serial: Cell<u32>,
     pub(crate) scale: Scale,
+    pub(crate) isolation: isolation::Options,
 }
 
 impl Drop for Lab {
@@ -94,12 +100,13 @@ impl Drop for Lab {
 
 impl Lab {
     /// Creates a lab whose directories are in `data_parent`.
-    pub(crate) const fn new(source: Source, data_parent: PathBuf, scale: Scale) -> Self {
+    pub(crate) fn new(source: Source, data_parent: PathBuf, scale: Scale) -> Self {
         Self {
             source,
             data_parent,
             serial: Cell::new(0),
             scale,
+            isolation: isolation::Options::default(),
         }
     }
 

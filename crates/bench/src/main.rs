@@ -17,9 +17,11 @@ mod counters;
 mod error;
 mod flood;
 mod frames;
+mod http;
 mod keyed;
 mod lab;
 mod link;
+mod many_queues;
 mod meter;
 mod peers;
 mod process;
@@ -79,6 +81,8 @@ struct Args {
     /// Write all values to this file.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    #[command(flatten)]
+    isolation: workloads::isolation::Options,
     #[command(subcommand)]
     command: Option<Action>,
 }
@@ -180,7 +184,9 @@ fn lab(args: &Args, scale: Scale) -> Result<Lab, BenchError> {
             binary: server::find_binary(args.server.clone())?,
         },
     };
-    Ok(Lab::new(source, parent, scale))
+    let mut lab = Lab::new(source, parent, scale);
+    lab.isolation = args.isolation;
+    Ok(lab)
 }
 
 fn list(lab: &Lab) -> Result<(), BenchError> {

@@ -33,6 +33,11 @@ impl Process {
         status_bytes(&self.status()?, "VmRSS:")
     }
 
+    /// The part of the resident set that no file backs.
+    pub(crate) fn anonymous_bytes(self) -> Option<u64> {
+        status_bytes(&self.status()?, "RssAnon:")
+    }
+
     /// The peak resident set size since the start or [`Self::reset_peak`].
     pub(crate) fn peak_rss_bytes(self) -> Option<u64> {
         status_bytes(&self.status()?, "VmHWM:")

@@ -8,8 +8,10 @@ mod big;
 mod enqueue;
 mod firemq;
 mod flood;
+mod footprint;
 mod half_frames;
 mod idle;
+pub(crate) mod isolation;
 mod keys;
 mod latency;
 mod memory;
@@ -56,6 +58,8 @@ pub(crate) const ALL: &[Workload] = &[
     scripts::WORKLOAD,
     throttles::WORKLOAD,
     big::WORKLOAD,
+    footprint::WORKLOAD,
+    isolation::WORKLOAD,
 ];
 
 /// The case list of a single-case workload.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tanda_wire::amqp::frame::PROTOCOL_HEADER;
 use tanda_wire::amqp::{
-    Arguments, FrameType, LongStr, Method, Properties, Property, ShortStr, Split, Table, basic,
-    channel, confirm, connection, encode, queue, split_frame,
+    Arguments, FrameType, LongStr, Method, Properties, Property, ShortStr, Split, Table,
+    TableWriter, Value, basic, channel, confirm, connection, encode, queue, split_frame,
 };
 
 use super::{Dialect, QueueShape, Seen, Settling};
@@ -15,8 +15,8 @@ use crate::error::BenchError;
 
 /// Timeout for setup methods.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-const CHANNEL: u16 = 1;
-const FRAME_MAX: u32 = 128 << 10;
+pub(crate) const CHANNEL: u16 = 1;
+pub(crate) const FRAME_MAX: u32 = 128 << 10;
 const READ_BYTES: usize = 64 << 10;
 
 /// The class and method IDs at the start of a payload.
@@ -32,7 +32,85 @@ pub(crate) struct Amqp {
 }
 
 impl Amqp {
-    fn send(&mut self, bytes: &[u8]) -> Result<(), BenchError> {
+    /// Connects to a virtual host as guest, and asks to be told when it is blocked.
+    pub(crate) fn connect_to(addr: SocketAddr, vhost: &str) -> Result<Self, BenchError> {
+        let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
+        let set = stream
+            .set_nodelay(true)
+            .and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
+        set.map_err(BenchError::io("connecting"))?;
+        let mut it = Self {
+            stream,
+            rest: Vec::new(),
+        };
+        it.send(&PROTOCOL_HEADER)?;
+        it.await_answer(|method| {
+            matches!(method, Method::Connection(connection::Method::Start(_))).then_some(())
+        })?;
+        let mut properties = Vec::new();
+        TableWriter::new(&mut properties).table(ShortStr::clip("capabilities"), |table| {
+            table.value(ShortStr::clip("connection.blocked"), &Value::Bool(true));
+        });
+        let start = connection::StartOk {
+            client_properties: Table::new(&properties).unwrap_or_default(),
+            mechanism: ShortStr::clip("PLAIN"),
+            response: LongStr::clip("\0guest\0guest"),
+            locale: ShortStr::clip("en_US"),
+        };
+        let tune = it.call(0, &start, |method| {
+            if let Method::Connection(connection::Method::Tune(tune)) = method {
+                return Some(*tune);
+            }
+            None
+        })?;
+        let mut out = Vec::new();
+        let tune = connection::TuneOk {
+            channel_max: tune.channel_max,
+            frame_max: FRAME_MAX,
+            heartbeat: 0,
+        };
+        encode::write_method(&mut out, 0, &tune);
+        it.send(&out)?;
+        let open = connection::Open {
+            virtual_host: ShortStr::clip(vhost),
+        };
+        it.call(0, &open, |method| {
+            matches!(method, Method::Connection(connection::Method::OpenOk(_))).then_some(())
+        })?;
+        it.call(CHANNEL, &channel::Open {}, |method| {
+            matches!(method, Method::Channel(channel::Method::OpenOk(_))).then_some(())
+        })?;
+        Ok(it)
+    }
+
+    /// Declares a durable queue. A later call reports a failure.
+    pub(crate) fn declare_without_waiting(
+        &mut self,
+        name: &str,
+        arguments: Table<'_>,
+    ) -> Result<(), BenchError> {
+        self.send_method(&queue::Declare {
+            queue: ShortStr::clip(name),
+            passive: false,
+            durable: true,
+            exclusive: false,
+            auto_delete: false,
+            no_wait: true,
+            arguments,
+        })
+    }
+
+    /// Sends a method on the channel.
+    pub(crate) fn send_method<'a>(
+        &mut self,
+        method: &impl Arguments<'a>,
+    ) -> Result<(), BenchError> {
+        let mut out = Vec::new();
+        encode::write_method(&mut out, CHANNEL, method);
+        self.send(&out)
+    }
+
+    pub(crate) fn send(&mut self, bytes: &[u8]) -> Result<(), BenchError> {
         self.stream
             .write_all(bytes)
             .map_err(BenchError::io("sending"))
@@ -89,12 +167,17 @@ fn first_method<T>(
     if frame.frame_type != FrameType::Method {
         return Ok(Some((None, frame.consumed())));
     }
-    let method = Method::decode(frame.payload).map_err(|e| protocol(e.to_string()))?;
+    let method = decode_method(frame.payload)?;
     refuse_close(&method)?;
     Ok(Some((take(&method), frame.consumed())))
 }
 
-fn refuse_close(method: &Method<'_>) -> Result<(), BenchError> {
+pub(crate) fn decode_method(payload: &[u8]) -> Result<Method<'_>, BenchError> {
+    Method::decode(payload).map_err(|error| BenchError::Protocol(error.to_string()))
+}
+
+/// Fails if the method closes the channel or the connection, or rejects a message.
+pub(crate) fn refuse_close(method: &Method<'_>) -> Result<(), BenchError> {
     let (code, text) = if let Method::Connection(connection::Method::Close(it)) = method {
         (it.reply_code, it.reply_text)
     } else if let Method::Channel(channel::Method::Close(it)) = method {
@@ -113,49 +196,7 @@ fn refuse_close(method: &Method<'_>) -> Result<(), BenchError> {
 
 impl Dialect for Amqp {
     fn connect(addr: SocketAddr) -> Result<Self, BenchError> {
-        let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
-        let set = stream
-            .set_nodelay(true)
-            .and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
-        set.map_err(BenchError::io("connecting"))?;
-        let mut it = Self {
-            stream,
-            rest: Vec::new(),
-        };
-        it.send(&PROTOCOL_HEADER)?;
-        it.await_answer(|method| {
-            matches!(method, Method::Connection(connection::Method::Start(_))).then_some(())
-        })?;
-        let start = connection::StartOk {
-            client_properties: Table::default(),
-            mechanism: ShortStr::clip("PLAIN"),
-            response: LongStr::clip("\0guest\0guest"),
-            locale: ShortStr::clip("en_US"),
-        };
-        let tune = it.call(0, &start, |method| {
-            if let Method::Connection(connection::Method::Tune(tune)) = method {
-                return Some(*tune);
-            }
-            None
-        })?;
-        let mut out = Vec::new();
-        let tune = connection::TuneOk {
-            channel_max: tune.channel_max,
-            frame_max: FRAME_MAX,
-            heartbeat: 0,
-        };
-        encode::write_method(&mut out, 0, &tune);
-        it.send(&out)?;
-        let open = connection::Open {
-            virtual_host: ShortStr::clip("/"),
-        };
-        it.call(0, &open, |method| {
-            matches!(method, Method::Connection(connection::Method::OpenOk(_))).then_some(())
-        })?;
-        it.call(CHANNEL, &channel::Open {}, |method| {
-            matches!(method, Method::Channel(channel::Method::OpenOk(_))).then_some(())
-        })?;
-        Ok(it)
+        Self::connect_to(addr, "/")
     }
 
     fn declare(&mut self, queue: &QueueShape) -> Result<(), BenchError> {
@@ -294,8 +335,7 @@ fn scan_method(payload: &[u8], seen: &mut Seen) -> Result<(), BenchError> {
         let tag = rest.first_chunk().map(|tag| u64::from_be_bytes(*tag));
         seen.confirmed_to = seen.confirmed_to.max(tag.unwrap_or_default());
     } else {
-        let method = Method::decode(payload);
-        refuse_close(&method.map_err(|e| BenchError::Protocol(e.to_string()))?)?;
+        refuse_close(&decode_method(payload)?)?;
     }
     Ok(())
 }

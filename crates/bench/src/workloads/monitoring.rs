@@ -1,8 +1,7 @@
 //! List pages and scrapes on a broker with many queues and connections, and the latency of
 //! deliveries meanwhile.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -11,6 +10,7 @@ use super::{Workload, only_one};
 use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
+use crate::http;
 use crate::lab::{Lab, settle};
 use crate::pump::Pump;
 use crate::report::CaseResult;
@@ -99,22 +99,12 @@ fn create_queues(server: &Server, count: u32) -> Result<(), BenchError> {
 
 /// Requests `path` without pause until `stop` is set, and returns the response times.
 fn repeat(addr: SocketAddr, path: &str, stop: &AtomicBool) -> Result<Latencies, BenchError> {
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    let request = format!("GET {path}");
     let mut times = Latencies::new()?;
     while times.count() == 0 || !stop.load(Ordering::Relaxed) {
-        let (began, mut response) = (Instant::now(), String::new());
-        TcpStream::connect(addr)
-            .and_then(|mut stream| {
-                stream.write_all(request.as_bytes())?;
-                stream.read_to_string(&mut response)
-            })
-            .map_err(BenchError::io("sending an HTTP request"))?;
+        let began = Instant::now();
+        http::call(addr, &request, "")?;
         times.record(began.elapsed());
-        if !response.starts_with("HTTP/1.1 200") {
-            return Err(BenchError::Protocol(format!(
-                "GET {path} failed: {response}"
-            )));
-        }
     }
     Ok(times)
 }
