@@ -68,6 +68,8 @@ pub(crate) struct Queues<Q> {
     sources: u32,
     /// Deleted queues that [`Self::take_deleted`] has not returned yet.
     deleted: Vec<(QueueIndex, Box<Q>)>,
+    /// Queues that are created together usually have equal settings, and then share them.
+    last_config: Option<Arc<QueueConfig>>,
     pub(super) generation: Generation,
     config: EngineConfig,
 }
@@ -82,6 +84,7 @@ impl<Q: QueueRole> Queues<Q> {
             next_id: 1,
             sources: 0,
             deleted: Vec::new(),
+            last_config: None,
             generation: Generation::default(),
             config: config.clone(),
         }
@@ -251,7 +254,9 @@ impl<Q: QueueRole> Queues<Q> {
             .partner()
             .map(|it| (it, record.dead_letters_next_position));
         let source = (record.identity(), record.next_position);
-        let shared = Arc::new(record.config.clone());
+        let shared = self.last_config.take().filter(|it| **it == record.config);
+        let shared = shared.unwrap_or_else(|| Arc::new(record.config.clone()));
+        self.last_config = Some(Arc::clone(&shared));
         for (identity, next_position) in partner.into_iter().chain([source]) {
             let config = Arc::clone(&shared);
             match self.index_of(identity.id) {
@@ -291,6 +296,7 @@ impl<Q: QueueRole> Queues<Q> {
             next_id: self.next_id,
             sources: self.sources,
             deleted: Vec::new(),
+            last_config: self.last_config,
             generation: self.generation,
             config: self.config,
         }

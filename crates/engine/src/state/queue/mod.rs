@@ -47,7 +47,7 @@ part!(Column<u32>, (), |()| Column::new());
 #[derive(Debug)]
 pub(crate) struct QueueState {
     identity: Identity,
-    /// Shared with the dead-letter queue.
+    /// Shared with the dead-letter queue, and possibly with other queues.
     config: Arc<QueueConfig>,
     next_position: u64,
     pub(crate) entries: Entries,
