@@ -14,6 +14,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Publishing has stopped. Run `tanda health` for the cause.
+      - alert: TandaMemoryRestricted
+        expr: tanda_memory_restricted_bytes > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Publishers wait because of this queue's or virtual host's memory. Run `tanda health`.
       - alert: TandaMemoryHigh
         expr: tanda_memory_used_bytes > 0.7 * rabbitmq_resident_memory_limit_bytes
         for: 10m

@@ -28,6 +28,18 @@ tests:
               summary: Publishing has stopped. Run `tanda health` for the cause.
   - interval: 1m
     input_series:
+      - series: 'tanda_memory_restricted_bytes{scope="queue",vhost="/",queue="jobs"}'
+        values: _x20 1000x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaMemoryRestricted}
+      - eval_time: 50m
+        alertname: TandaMemoryRestricted
+        exp_alerts:
+          - exp_labels: {severity: warning, scope: queue, vhost: /, queue: jobs}
+            exp_annotations:
+              summary: Publishers wait because of this queue's or virtual host's memory. Run `tanda health`.
+  - interval: 1m
+    input_series:
       - series: 'tanda_memory_used_bytes'
         values: 60x20 75x40
       - series: 'rabbitmq_resident_memory_limit_bytes'

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::rates::{MessageStats, Rate};
 
 string_enum! {
-    /// `blocked`: a resource alarm stops the client's publishes.
+    /// `blocked`: a resource alarm or a memory restriction stops the client's publishes.
     ConnectionState { Running, Blocked }
 }
 
@@ -25,6 +25,9 @@ pub struct Connection {
     #[serde(rename = "type")]
     pub kind: String,
     pub state: ConnectionState,
+    /// Why the client's publishes must wait, as the client was told.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_reason: Option<String>,
     /// `AMQP 0-9-1`, `FireMQ`, `Web FireMQ`, `Fila` or `Amaquet`.
     pub protocol: String,
     /// The user's name, the API key's id, or `anonymous`.

@@ -15,6 +15,7 @@ pub struct Explanation {
     /// What the queue or the requested message waits for, most important first.
     pub findings: Vec<Finding>,
     pub counts: Counts,
+    pub memory: Memory,
     /// Consumers with credit and buffer space.
     pub consumers_ready: u32,
     pub consumers_without_credit: u32,
@@ -35,6 +36,20 @@ pub struct Explanation {
     pub throttles: Vec<Throttle>,
     /// The message that the query names.
     pub message: Option<Location>,
+}
+
+/// What uses a queue's memory. The sizes are estimates.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Memory {
+    /// Messages that are neither throttled nor unacknowledged, and the queue itself.
+    pub message_bytes: u64,
+    pub dedup_key_bytes: u64,
+    pub throttled_bytes: u64,
+    pub unacknowledged_bytes: u64,
+    pub dead_letter_queue_bytes: u64,
+    /// Whether publishing to the queue is restricted, for its own memory or its virtual host's.
+    pub restricted: bool,
 }
 
 /// One cause of waiting. The texts are finished sentences, with commands between backticks.

@@ -26,15 +26,22 @@ pub struct Health {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Alert {
-    /// `log`, `disk`, `memory` or `file_descriptors`.
+    /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
+    /// virtual host.
     pub resource: String,
     pub cause: String,
     pub advice: String,
+    /// The restricted virtual host, if the caller may see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    /// The restricted queue, if the caller may see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
 }
 
 string_enum! {
     /// The most severe condition that applies.
-    Status { Ok, Alarm, MemoryFull, StorageFull, Failed }
+    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, Failed }
 }
 
 /// `GET /api/health/checks/{check}` and `GET /api/aliveness-test/{vhost}`.

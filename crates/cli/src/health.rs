@@ -50,6 +50,13 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
     } else {
         let uptime = durations::rough(health.uptime_ms);
         out.line(format_args!("{status}  version {version}  up {uptime}"))?;
+        for alert in health
+            .alerts
+            .iter()
+            .filter(|it| it.resource == "memory_share")
+        {
+            out.line(format_args!("{} {}", alert.cause, alert.advice))?;
+        }
     }
     out.flush()?;
     note_warnings(&health);
@@ -63,6 +70,9 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
             "memory.limit is reached: publishes are refused until messages are consumed; \
              consumers keep running"
                 .to_owned(),
+        )),
+        Status::Restricted => Err(Failure::Refused(
+            "the largest users of memory are restricted; the broker serves all others".to_owned(),
         )),
         Status::Alarm => Err(Failure::Refused(format!(
             "the broker is low on {}: AMQP and FireMQ publishers are blocked; consumers keep \

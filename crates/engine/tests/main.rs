@@ -14,6 +14,7 @@ mod harness;
 mod keyspace;
 mod model;
 mod paging_changes_nothing;
+mod pressure;
 mod random;
 mod random_scripts;
 mod scenarios;

@@ -1,6 +1,6 @@
 //! Whether the node has capacity for new messages, and the reason if it does not.
 
-use tanda_engine::{Millis, Restriction};
+use tanda_engine::{ConnId, Millis, Restriction};
 use tanda_wal::{Disk, DiskError};
 
 use crate::Node;
@@ -54,6 +54,12 @@ impl<D: Disk> Node<D> {
     #[must_use]
     pub const fn restriction_changes(&self) -> u64 {
         self.engine.restriction_changes()
+    }
+
+    /// See [`tanda_engine::Engine::is_blocked`].
+    #[must_use]
+    pub fn is_blocked(&self, conn: ConnId) -> bool {
+        self.engine.is_blocked(conn)
     }
 
     /// Tells the engine how much of the memory in use belongs to no virtual host.

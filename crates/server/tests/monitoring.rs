@@ -1,6 +1,7 @@
 //! The HTTP monitoring endpoints, and queues in any virtual host.
 
 pub(crate) mod blocked;
+mod restricted;
 mod statistics;
 
 use crate::support::{TempDir, TestServer};

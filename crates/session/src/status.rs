@@ -11,7 +11,7 @@ const CLIENT_PROPERTIES_BYTES_MAX: usize = 2048;
 /// changes, the [`Status`] has changed in more than its counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Whether a resource alarm blocks the client.
+    /// Whether a resource alarm or a limit blocks the client.
     pub is_blocked: bool,
     /// Open channels.
     pub channels: u32,
@@ -38,6 +38,8 @@ pub struct Status {
     pub channel_max: u16,
     /// The entries of an AMQP field table, with no nesting but one table of capabilities.
     pub client_properties: Bytes,
+    /// Why publishes must wait, if they must.
+    pub blocked_reason: Option<String>,
     /// The channels, by number.
     pub channels: Vec<ChannelStatus>,
 }

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form, MessageId,
-    Millis, PublishError, PublishResult, QueueEvent, QueueId, Request, TopologyCode, TopologyError,
-    VhostId,
+    AdminReply, AdminRequest, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form, Limit,
+    MessageId, Millis, PublishError, PublishResult, QueueEvent, QueueId, Reasons, Request,
+    TopologyCode, TopologyError, VhostId,
 };
 
 use crate::test_random::Random;
@@ -131,4 +131,13 @@ pub(crate) fn token_of(request: &Request) -> Option<u32> {
 pub(crate) fn large_body() -> Vec<u8> {
     let line = format!("{}é\"\n\u{1}", "x".repeat(997));
     line.repeat(1_100).into_bytes()
+}
+
+/// The events for a message that a limit refused.
+pub(crate) fn limited(token: u32, text: &str) -> [Event; 2] {
+    let limit = Limit::QueueMemory(QueueId(1));
+    let mut reasons = Reasons::default();
+    reasons.add_limit(limit, || text.to_owned());
+    let results = vec![PublishResult::Refused(PublishError::Limited(limit))];
+    [QueueEvent::Reasons(reasons), QueueEvent::Published(results)].map(|it| Event::Queue(token, it))
 }

@@ -62,12 +62,14 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut amqp = AmqpCounts::default();
     let mut amaquet = AmaquetCounts::default();
     let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
+    let mut blocks = 0;
     for seed in 0..SEEDS {
         let report = passes(seed);
         let counts = report.counts;
         starts += report.starts;
         backups += report.backups;
         pages = core::array::from_fn(|kind| pages[kind] + report.pages[kind]);
+        blocks += report.blocks;
         sum.confirmed += counts.confirmed;
         sum.duplicates += counts.duplicates;
         sum.unknown_sends += counts.unknown_sends;
@@ -99,6 +101,7 @@ fn the_fixed_seeds_hold_every_invariant() {
     assert!(sum.peeked > 0 && sum.redriven_by_job > 0, "{sum:?}");
     assert!(pages.iter().all(|count| *count > SEEDS), "{pages:?} pages");
     assert!(sum.inherited > 0, "{sum:?}");
+    assert!(blocks > 0, "no memory restriction blocked a connection");
     assert!(backups > SEEDS / 2, "{backups} backups");
     assert!(
         all.iter().all(|count| *count > SEEDS),

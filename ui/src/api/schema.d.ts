@@ -4401,7 +4401,9 @@ export interface components {
         Alert: {
             advice: string;
             cause: string;
+            queue?: string | null;
             resource: string;
+            vhost?: string | null;
         };
         ApiKey: {
             created_at_ms: number;
@@ -4490,6 +4492,7 @@ export interface components {
         };
         Connection: {
             auth_mechanism: string | null;
+            blocked_reason?: string | null;
             channel_max: number;
             channels: number;
             client_properties: {
@@ -4659,6 +4662,7 @@ export interface components {
             first_unfit_message: string | null;
             groups_held: number;
             last_script_error: string | null;
+            memory: components["schemas"]["Memory2"];
             message: components["schemas"]["Location"] | null;
             name: string;
             next_due_at_ms: number | null;
@@ -4862,6 +4866,14 @@ export interface components {
             limit_bytes: number;
             script_bytes: number;
             short: boolean;
+        };
+        Memory2: {
+            dead_letter_queue_bytes: number;
+            dedup_key_bytes: number;
+            message_bytes: number;
+            restricted: boolean;
+            throttled_bytes: number;
+            unacknowledged_bytes: number;
         };
         Message: {
             attempts: number;
@@ -5309,7 +5321,7 @@ export interface components {
             quantum: number;
             throttles: components["schemas"]["Throttle"][];
         };
-        Status: ("ok" | "alarm" | "memory_full" | "storage_full" | "failed") | string;
+        Status: ("ok" | "restricted" | "alarm" | "memory_full" | "storage_full" | "failed") | string;
         StoredEntry: {
             bytes: number;
             encoding: string;

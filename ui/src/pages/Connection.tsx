@@ -4,7 +4,7 @@ import { Action } from "../components/dialog";
 import { Input } from "../components/fields";
 import type { Values } from "../components/form";
 import { Card, Page } from "../components/layout";
-import { Empty, Loaded } from "../components/status";
+import { Empty, Loaded, Notice } from "../components/status";
 import { Table } from "../components/Table";
 import { Count, Facts } from "../components/values";
 import * as format from "../format";
@@ -26,6 +26,11 @@ export function Connection({ name }: { name: string }) {
       <Loaded from={connection}>
         {(data) => (
           <>
+            {data.blocked_reason && (
+              <Notice tone="warning" title="The client's publishes are blocked.">
+                <p>The broker is {data.blocked_reason}.</p>
+              </Notice>
+            )}
             <Details connection={data} />
             {data.channel_max > 0 && <Channels name={name} />}
           </>

@@ -17,7 +17,7 @@ export function Overview() {
   const isHealthy = health?.status === "ok";
   const subtitle = health && (
     <span class="actions">
-      <Badge tone={isHealthy ? "ok" : "critical"}>
+      <Badge tone={isHealthy ? "ok" : health.status === "restricted" ? "warning" : "critical"}>
         {isHealthy ? "healthy" : format.words(health.status)}
       </Badge>
       Version {health.version} · up {format.duration(health.uptime_ms)}

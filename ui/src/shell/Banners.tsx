@@ -1,9 +1,10 @@
-// Conditions that affect the whole broker, shown above every page.
+// Alarms and memory restrictions, shown above every page.
 
 import { link } from "../api/client";
 import { useApi } from "../api/polling";
 import { Notice } from "../components/status";
 import { Prose } from "../components/values";
+import { href } from "../state/route";
 import { useStore } from "../state/store";
 
 export function Banners() {
@@ -17,9 +18,16 @@ export function Banners() {
         </Notice>
       )}
       {health?.alerts.map((alert) => (
-        <Notice key={alert.resource} tone="critical" title={<Prose text={alert.cause} />}>
+        <Notice
+          key={[alert.resource, alert.vhost, alert.queue].join()}
+          tone={alert.resource === "memory_share" ? "warning" : "critical"}
+          title={<Prose text={alert.cause} />}
+        >
           <p>
-            <Prose text={alert.advice} />
+            <Prose text={alert.advice} />{" "}
+            {alert.vhost && alert.queue && (
+              <a href={href("queues", alert.vhost, alert.queue)}>Open the queue</a>
+            )}
           </p>
         </Notice>
       ))}

@@ -46,6 +46,29 @@ pub struct QueueMemory {
 #[derive(Clone, Copy, Debug)]
 pub struct Size(pub u64);
 
+impl Restriction {
+    /// The queue's name, if the restriction applies to one queue.
+    #[must_use]
+    pub fn queue(&self) -> Option<&str> {
+        match &self.user {
+            MemoryUser::Queue(name) => Some(name),
+            MemoryUser::Keyspace | MemoryUser::Vhost => None,
+        }
+    }
+}
+
+impl MemoryUser {
+    /// `queue`, `keyspace` or `vhost`.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Queue(_) => "queue",
+            Self::Keyspace => "keyspace",
+            Self::Vhost => "vhost",
+        }
+    }
+}
+
 impl fmt::Display for Restriction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.user {

@@ -168,3 +168,25 @@ fn a_snapshot_slice_is_bounded_by_bytes() {
     }
     assert!(all_bytes > 18 * big.len(), "{all_bytes} bytes in all");
 }
+
+#[test]
+fn data_over_its_share_of_memory_is_refused_until_some_is_deleted() {
+    let mut w = World::with(EngineConfig {
+        memory_limit_bytes: 100_000,
+        ..EngineConfig::default()
+    });
+    let measure = |w: &mut World| {
+        let now = tanda_engine::Millis(w.now);
+        w.engine
+            .on_memory_measured(now, &mut w.log, 0, &mut Vec::new());
+    };
+    w.did("large", set(&"x".repeat(70_000)));
+    measure(&mut w);
+    let Err(KvError::LowMemory { problem }) = w.write("small", set("1")) else {
+        panic!("not refused");
+    };
+    assert!(problem.contains("key-value data in vhost '/'"), "{problem}");
+    assert_eq!(w.write("large", KvWrite::Delete), bool(true));
+    measure(&mut w);
+    w.did("small", set("1"));
+}

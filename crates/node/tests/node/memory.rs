@@ -8,24 +8,32 @@ use tanda_wal::mem_disk::MemDisk;
 const LIMIT_BYTES: u64 = 400 << 10;
 
 #[test]
-fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
+fn at_the_memory_limit_publishes_are_refused_until_memory_is_free() {
     let limited = NodeConfig {
         memory_limit_bytes: LIMIT_BYTES,
         ..config()
     };
     let mut world = World::reopened(MemDisk::new(1), START, limited);
     world.create(named("jobs"));
-    let (mut count, mut was_short) = (0, false);
+    let token = world.publish("jobs", &vec![vec![1; 10]; 100]);
+    world.run_until_idle();
+    let count = stored(&world.published(token).unwrap()).len();
+    // A queue would be restricted before it reached the limit, so scripts take the memory.
+    let (mut script_bytes, mut was_short) = (0, false);
     while !world.node.stats().memory_full {
-        let token = world.publish("jobs", &vec![vec![1; 10]; 100]);
-        world.run_until_idle();
+        script_bytes += LIMIT_BYTES / 20;
+        assert!(script_bytes <= LIMIT_BYTES, "never full");
+        world.node.note_script_memory(script_bytes);
         // Memory is measured periodically.
         world.pass(200, 100);
-        count += stored(&world.published(token).unwrap()).len();
-        assert!(count < 20_000, "never full");
         was_short |= world.node.memory_short() && !world.node.memory_full();
     }
     assert!(was_short, "not told before it was full");
+    assert_eq!(
+        world.node.stats().restrictions,
+        [],
+        "not the queue's memory"
+    );
     assert!(world.node.memory_full());
     let refused = world.publish("jobs", &[b"too much".to_vec()]);
     world.run_until_idle();
@@ -46,6 +54,7 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     }
     assert_eq!(acked, count, "the refused one is not there");
     // The node recovers without any request.
+    world.node.note_script_memory(0);
     while let Some(at) = world
         .node
         .next_deadline()

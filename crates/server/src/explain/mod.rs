@@ -6,6 +6,7 @@
 mod arrivals;
 mod consumers;
 mod dead_letters;
+pub(crate) mod memory;
 mod message;
 mod policy;
 mod quotas;
@@ -50,6 +51,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         return message::findings(facts, id, status);
     }
     let parts = [
+        memory::findings(facts),
         consumers::findings(facts),
         waiting::findings(facts),
         arrivals::findings(facts),

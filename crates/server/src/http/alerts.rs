@@ -1,10 +1,12 @@
-//! What is wrong with the broker as a whole, and what an operator can do about it.
+//! What is wrong with the broker, and what an operator can do about it.
 
 use tanda_api::health::Alert;
+use tanda_engine::Restriction;
 
-use crate::shard::ShardStatus;
+use super::principal::Principal;
+use crate::{explain::memory, shard::ShardStatus};
 
-/// The most severe first. The texts name no queue, since the health endpoint needs no login.
+/// The alerts of the broker as a whole, the most severe first. The texts name no queue.
 pub(super) fn of(status: &ShardStatus) -> Vec<Alert> {
     let (alarms, node) = (status.alarms, &status.node);
     let effect = |is_full| {
@@ -20,6 +22,7 @@ pub(super) fn of(status: &ShardStatus) -> Vec<Alert> {
             resource: resource.to_owned(),
             cause,
             advice: advice.to_owned(),
+            ..Alert::default()
         });
     };
     if let Some(cause) = &status.failed {
@@ -60,4 +63,45 @@ pub(super) fn of(status: &ShardStatus) -> Vec<Alert> {
         add("file_descriptors", cause, advice);
     }
     alerts
+}
+
+/// One alert for each restriction that `viewer` may see, largest first, and one for all others.
+pub(super) fn of_restrictions(
+    restrictions: &[Restriction],
+    viewer: Option<&Principal>,
+    default_vhost: &str,
+) -> Vec<Alert> {
+    let alert = |cause, advice| Alert {
+        resource: "memory_share".to_owned(),
+        cause,
+        advice,
+        ..Alert::default()
+    };
+    let visible = restrictions
+        .iter()
+        .filter(|it| viewer.is_some_and(|viewer| can_see(viewer, it)));
+    let mut visible: Vec<_> = visible.collect();
+    visible.sort_by_key(|it| core::cmp::Reverse(it.bytes));
+    let hidden = (visible.len() < restrictions.len()).then(|| {
+        let cause = "A queue or virtual host uses more than its share of `memory.limit`. Its \
+                     publishers are blocked or refused, and others keep working.";
+        let advice = "Log in with the `monitoring` tag to see its name.";
+        alert(cause.to_owned(), advice.to_owned())
+    });
+    let named = visible.into_iter().map(|it| Alert {
+        vhost: Some(it.vhost.to_string()),
+        queue: it.queue().map(str::to_owned),
+        ..alert(
+            memory::cause(it),
+            memory::advice(it, *it.vhost == *default_vhost),
+        )
+    });
+    named.chain(hidden).collect()
+}
+
+pub(super) fn can_see(viewer: &Principal, restriction: &Restriction) -> bool {
+    match restriction.queue() {
+        Some(queue) => viewer.has_any_permission(&restriction.vhost, queue),
+        None => viewer.can_see_vhost(&restriction.vhost),
+    }
 }

@@ -11,7 +11,6 @@ use axum::{
 };
 use serde_json::Value;
 use tanda_api::{
-    health::Health,
     node::Metrics,
     queue::{CheckScripts, ScriptsChecked},
 };
@@ -62,7 +61,7 @@ const MODULES: &[fn(&mut Routes)] = &[
 
 pub(super) fn router(state: Arc<ApiState>) -> Router {
     let mut routes = Routes::default();
-    routes.get(OPEN_PATH, "Show the broker's health", health);
+    routes.get(OPEN_PATH, "Show the broker's health", super::health::health);
     routes.get("/api/tanda/node", "Show the node's internal metrics", node);
     routes.get("/api/tanda/backup", "Stream a backup", backup);
     routes
@@ -87,11 +86,6 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         .merge(ui::router())
         .layer(middleware::map_response(ui::add_security_headers))
         .with_state(state)
-}
-
-async fn health(State(state): State<Arc<ApiState>>) -> Answer<Health> {
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    Ok(Json(json::health(&state, &snapshot)))
 }
 
 async fn node(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Metrics> {

@@ -2,11 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
-use tanda_api::{
-    explain,
-    health::{Health, Status},
-    node, queue,
-};
+use tanda_api::{explain, node, queue};
 use tanda_engine::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, KeyStats, MissingOrderingKey,
     MissingThrottleKey, Ordering, Overflow, QueueConfig, QueueCounts, QueueDetails,
@@ -15,43 +11,7 @@ use tanda_engine::{
 use tanda_node::NodeStats;
 
 use super::{ApiState, message_state::place};
-use crate::{alarms::Alarms, platform, shard::ShardStatus, users::open_listeners_warning};
-
-pub(super) fn health(state: &ApiState, snapshot: &ShardStatus) -> Health {
-    let status = if snapshot.failed.is_some() {
-        Status::Failed
-    } else if snapshot.node.storage_full {
-        Status::StorageFull
-    } else if snapshot.node.memory_full {
-        Status::MemoryFull
-    } else if snapshot.alarms != Alarms::default() {
-        Status::Alarm
-    } else {
-        Status::Ok
-    };
-    let users = state.authenticator.newest().users;
-    let listeners = state.listeners.iter().map(|it| it.name);
-    let warning = open_listeners_warning(&state.config, state.authentication, &users, listeners);
-    Health {
-        status,
-        warnings: warning.into_iter().collect(),
-        ready: snapshot.failed.is_none(),
-        alerts: super::alerts::of(snapshot),
-        alarms: snapshot
-            .alarms
-            .names()
-            .into_iter()
-            .map(str::to_owned)
-            .collect(),
-        cause: snapshot
-            .failed
-            .as_ref()
-            .or(snapshot.node.storage_problem.as_ref())
-            .cloned(),
-        uptime_ms: state.clock.uptime_ms(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-    }
-}
+use crate::{alarms::Alarms, platform, shard::ShardStatus};
 
 pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
     let node = &snapshot.node;
@@ -318,9 +278,18 @@ pub(super) fn stats(stats: &QueueStats) -> queue::Stats {
 }
 
 pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanation {
+    let memory = explanation.details.memory;
     explain::Explanation {
         name: explanation.name.clone(),
         counts: counts(&explanation.counts),
+        memory: explain::Memory {
+            message_bytes: memory.messages,
+            dedup_key_bytes: memory.dedup_keys,
+            throttled_bytes: memory.throttled,
+            unacknowledged_bytes: memory.unacknowledged,
+            dead_letter_queue_bytes: memory.dead_letters,
+            restricted: explanation.details.restriction.is_some(),
+        },
         consumers_ready: explanation.consumers_ready,
         consumers_without_credit: explanation.consumers_without_credit,
         consumers_with_full_buffer: explanation.consumers_with_full_buffer,

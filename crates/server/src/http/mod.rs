@@ -19,6 +19,7 @@ mod explain;
 mod fairness;
 mod fire;
 mod guard;
+mod health;
 mod health_checks;
 mod history;
 mod json;

@@ -5,8 +5,11 @@
 //! virtual host a turn of [`TURN_STEPS`], shared among its deferred connections. A virtual host
 //! that overruns its turn, with a message or transaction that cannot be split, skips turns until
 //! the debt is paid.
+//!
+//! A small batch can take much memory if it fans out. The deferred publishes of a connection that
+//! the engine has blocked are therefore paused, since the engine would soon have to refuse them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use tanda_engine::{ConnId, Event, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
 
@@ -30,6 +33,8 @@ pub(super) trait Handler {
     /// See [`tanda_engine::Engine::routing_steps`].
     fn routing_steps(&self) -> u64;
     fn handle(&mut self, request: Request);
+    /// See [`tanda_engine::Engine::is_blocked`].
+    fn is_blocked(&self, conn: ConnId) -> bool;
     /// Whether the turn has run out of time, regardless of its steps.
     fn is_late(&self) -> bool;
 }
@@ -40,6 +45,17 @@ pub(super) struct Deferred {
     /// In the order of their turns.
     tenants: VecDeque<Tenant>,
     pieces: Pieces,
+    /// Blocked connections that get no turn.
+    paused: BTreeMap<ConnId, (VhostId, Size)>,
+    /// The most that paused connections may hold of the inbox, in total.
+    paused_max: Size,
+}
+
+/// The size of some requests.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    pub(super) requests: usize,
+    pub(super) bytes: usize,
 }
 
 /// The deferred requests of a connection; never empty.
@@ -60,6 +76,14 @@ struct Tenant {
 }
 
 impl Deferred {
+    pub(super) fn new(paused_max: Size) -> Self {
+        Self {
+            paused_max,
+            ..Self::default()
+        }
+    }
+
+    /// Whether no connection waits for a turn.
     pub(super) fn is_empty(&self) -> bool {
         self.tenants.is_empty()
     }
@@ -85,13 +109,30 @@ impl Deferred {
             return node.handle(request);
         };
         if let Some(backlog) = self.conns.get_mut(&conn) {
-            return backlog.requests.push_back(request);
+            backlog.requests.push_back(request);
+            // Its next turn decides whether it can stay paused with this request.
+            if let Some((vhost, _)) = self.paused.remove(&conn) {
+                self.schedule(vhost, conn);
+            }
+            return;
         }
         let Some(vhost) = vhost_of(&request).filter(|_| !is_cheap(&request, node)) else {
             return node.handle(request);
         };
         let backlog = self.conns.entry(conn).or_default();
         backlog.requests.push_back(request);
+        self.schedule(vhost, conn);
+    }
+
+    /// Schedules the paused connections that are no longer blocked.
+    pub(super) fn resume(&mut self, is_blocked: impl Fn(ConnId) -> bool) {
+        let resumed = self.paused.extract_if(.., |conn, _| !is_blocked(*conn));
+        for (conn, (vhost, _)) in resumed.collect::<Vec<_>>() {
+            self.schedule(vhost, conn);
+        }
+    }
+
+    fn schedule(&mut self, vhost: VhostId, conn: ConnId) {
         match self.tenants.iter_mut().find(|it| it.vhost == vhost) {
             Some(tenant) => tenant.conns.push_back(conn),
             None => self.tenants.push_back(Tenant {
@@ -110,6 +151,9 @@ impl Deferred {
         while tenant.debt < TURN_STEPS
             && let Some(conn) = tenant.conns.pop_front()
         {
+            if node.is_blocked(conn) && self.pause(tenant.vhost, conn) {
+                continue;
+            }
             tenant.debt += self.handle_next(conn, node);
             if self.conns.contains_key(&conn) {
                 tenant.conns.push_back(conn);
@@ -127,6 +171,21 @@ impl Deferred {
     /// See [`Pieces::join`].
     pub(super) fn join(&mut self, released: &mut Vec<(ConnId, Event)>) {
         self.pieces.join(released);
+    }
+
+    /// Pauses a connection if its backlog has only publishes and fits. Any other request, such as an
+    /// acknowledgement or a disconnect, must not wait for memory.
+    fn pause(&mut self, vhost: VhostId, conn: ConnId) -> bool {
+        let Some(own) = self.conns.get(&conn).and_then(Backlog::size_of_publishes) else {
+            return false;
+        };
+        let all = || self.paused.values().map(|(_, size)| size).chain([&own]);
+        let fits = all().map(|it| it.requests).sum::<usize>() <= self.paused_max.requests
+            && all().map(|it| it.bytes).sum::<usize>() <= self.paused_max.bytes;
+        if fits {
+            self.paused.insert(conn, (vhost, own));
+        }
+        fits
     }
 
     /// Handles a connection's next request or piece, and returns its cost in steps.
@@ -150,6 +209,23 @@ impl Deferred {
 }
 
 impl Backlog {
+    /// `None` if the backlog has a request that is not a publish.
+    fn size_of_publishes(&self) -> Option<Size> {
+        let mut size = Size::default();
+        if let Some(split) = &self.split {
+            split.messages()?;
+            (size.requests, size.bytes) = (1, split.weight_bytes());
+        }
+        for request in &self.requests {
+            let Request::Queue(_, QueueRequest::Publish(_)) = request else {
+                return None;
+            };
+            size.requests += 1;
+            size.bytes += request.weight_bytes();
+        }
+        Some(size)
+    }
+
     /// The next request, or as much of it as fits in a turn.
     fn next(&mut self, pieces: &mut Pieces, node: &mut impl Handler) -> Option<Request> {
         let (mut split, count) = if let Some(split) = self.split.take() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tanda_engine::{ConnRequest, Millis, PublishBatch, PublishItem, Request};
+use tanda_engine::{ConnId, ConnRequest, Millis, PublishBatch, PublishItem, Request};
 use tanda_node::Node;
 use tanda_wal::Disk;
 
@@ -37,6 +37,10 @@ impl<D: Disk> Handler for Dispatch<'_, D> {
                 self.node.handle(self.now, request);
             }
         }
+    }
+
+    fn is_blocked(&self, conn: ConnId) -> bool {
+        self.node.is_blocked(conn)
     }
 
     fn is_late(&self) -> bool {

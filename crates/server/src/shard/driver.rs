@@ -23,6 +23,7 @@ use super::{
     deferred::{Deferred, Handler},
     dispatch::Dispatch,
     inbox::{Wait, Want},
+    memory_report::MemoryReport,
     outboxes::Outboxes,
     pace::{Pace, Round},
     sync::{Finished, Worker},
@@ -90,8 +91,7 @@ struct Reported {
     failed: bool,
     /// Set while the log cannot create a file; true when it lacks file descriptors.
     storage_full: Option<bool>,
-    memory_full: bool,
-    memory_short: bool,
+    memory: MemoryReport,
     snapshot_failures: u64,
     /// The read error count when last logged.
     read_errors: u64,
@@ -114,11 +114,11 @@ impl<D: Disk> Driver<D> {
             node,
             watches,
             clock,
+            deferred: Deferred::new(inbox.paused_max()),
             inbox,
             helpers,
             script_jobs: Vec::new(),
             taken: ShardTaken::default(),
-            deferred: Deferred::default(),
             outboxes: Outboxes::default(),
             released: Vec::new(),
             backlog_bytes_max,
@@ -157,7 +157,9 @@ impl<D: Disk> Driver<D> {
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);
-        self.busy = self.node.run(now) || !self.deferred.is_empty();
+        let has_more = self.node.run(now);
+        self.deferred.resume(|conn| self.node.is_blocked(conn));
+        self.busy = has_more || !self.deferred.is_empty();
         self.node.take_script_jobs(&mut self.script_jobs);
         self.helpers.scripts.submit(&mut self.script_jobs);
         if self.dead_letter_log_at().is_some_and(|at| at <= now) {
@@ -349,7 +351,9 @@ impl<D: Disk> Driver<D> {
             );
         }
         self.report_storage();
-        self.report_memory();
+        self.reported
+            .memory
+            .follow(&self.node, &self.watches.alarms);
         self.report_snapshot_failures();
     }
 
@@ -369,38 +373,6 @@ impl<D: Disk> Driver<D> {
                 tracing::warn!("{problem}; new messages are refused, settlements continue")
             }
             None => tracing::info!("the log has space again: accepting new messages"),
-        }
-    }
-
-    fn report_memory(&mut self) {
-        let short = self.node.memory_short();
-        if short != self.reported.memory_short {
-            self.reported.memory_short = short;
-            self.watches
-                .alarms
-                .send_modify(|alarms| alarms.memory = short);
-            if short {
-                tracing::warn!(
-                    "memory use is close to memory.limit: AMQP and FireMQ publishers are \
-                     blocked, consumers keep running"
-                );
-            } else {
-                tracing::info!("memory is well below memory.limit again");
-            }
-        }
-        let full = self.node.memory_full();
-        if full == self.reported.memory_full {
-            return;
-        }
-        self.reported.memory_full = full;
-        if full {
-            tracing::warn!(
-                "memory.limit is reached: new messages are refused, settlements continue; \
-                 messages that are delayed, leased, ordered or remembered for deduplication \
-                 stay in memory"
-            );
-        } else {
-            tracing::info!("memory is below memory.limit again: accepting new messages");
         }
     }
 

@@ -21,7 +21,7 @@ use tanda_engine::{ConnId, ConnRequest, KvInput, Request, SubRequest, VhostId, W
 use tokio::sync::Notify;
 
 use super::{
-    deferred::{Deferred, vhost_of},
+    deferred::{Deferred, Size, vhost_of},
     mailbox::{Mailbox, lock},
 };
 
@@ -143,6 +143,14 @@ impl<O, Q> Inbox<O, Q> {
             }),
             wake: Condvar::new(),
             wake_request: Notify::new(),
+        }
+    }
+
+    /// What paused connections may hold: a quarter, so that there is room for their consumers.
+    pub(super) const fn paused_max(&self) -> Size {
+        Size {
+            requests: self.limits.requests_max / 4,
+            bytes: self.limits.bytes_max / 4,
         }
     }
 

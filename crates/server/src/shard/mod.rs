@@ -17,6 +17,7 @@ mod gather;
 mod guard;
 mod inbox;
 mod mailbox;
+mod memory_report;
 mod outboxes;
 mod pace;
 mod pieces;

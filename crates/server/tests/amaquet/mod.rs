@@ -7,7 +7,7 @@ mod families;
 mod frames;
 mod handshake;
 mod keys;
-mod other_protocols;
+pub(crate) mod other_protocols;
 mod over_http;
 pub(crate) mod peer;
 mod pubsub;

@@ -248,6 +248,13 @@ impl Fire {
         self.last_rid
     }
 
+    /// Reads a `flow`, and returns whether it pauses the client.
+    pub(crate) fn is_paused(&mut self) -> bool {
+        let (op, header, _) = self.frame();
+        assert_eq!(op, Op::Flow);
+        firemq::session::Flow::decode(&header).unwrap().pause
+    }
+
     fn expect_ok(&mut self) {
         let (op, header, _) = self.frame();
         assert_eq!(op, Op::Ok, "{}", header.escape_ascii());

@@ -19,6 +19,8 @@ use crate::status::Status;
 
 /// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
+/// At least one in this many probes sends a heartbeat.
+const PROBES_APART_MAX: u32 = 32;
 
 /// The settings that the lifecycle needs, copied from the protocol's configuration.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +50,8 @@ pub(crate) struct Link<P: Protocol> {
     /// Why the engine has blocked this connection.
     pub(super) blocked: Option<String>,
     pub(crate) quota: Admission,
+    /// Calls of [`Self::probe`] in the current pause.
+    pub(super) probes: u32,
     pub(crate) pending: Pending<P::Waiting>,
     pub(crate) requests: Requests,
     pub(crate) outbound: P::Outbound,
@@ -87,6 +91,7 @@ impl<P: Protocol> Link<P> {
             now,
             alarm: None,
             blocked: None,
+            probes: 0,
             quota: Admission::default(),
             pending: Pending::default(),
             requests: Requests::new(conn),
@@ -111,6 +116,7 @@ impl<P: Protocol> Link<P> {
             mechanism: self.mechanism,
             frame_max: self.frame_max,
             client_properties: self.client_properties.clone(),
+            blocked_reason: self.pause_reason(),
             ..Status::default()
         }
     }
@@ -212,6 +218,15 @@ impl<P: Protocol> Link<P> {
     pub(crate) fn pause_reason(&self) -> Option<String> {
         let alarm = self.alarm.as_ref().map(|it| format!("low on {it}"));
         alarm.or_else(|| self.blocked.clone())
+    }
+
+    /// Sends a heartbeat at doubling intervals. A steady stream of them would keep the read timeout
+    /// of a blocked client from ever expiring.
+    pub(super) fn probe(&mut self) {
+        self.probes = self.probes.wrapping_add(1);
+        if self.probes.is_power_of_two() || self.probes.is_multiple_of(PROBES_APART_MAX) {
+            P::write_heartbeat(self);
+        }
     }
 
     /// Whether another frame may be decoded.

@@ -292,7 +292,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn probe(&mut self) {
-        P::write_heartbeat(&mut self.link);
+        self.link.probe();
     }
 
     fn assert_invariants(&self) {
@@ -319,6 +319,7 @@ impl<P: Protocol> Lifecycle<P> {
     }
 
     fn on_pause_changed(&mut self) {
+        self.link.probes = 0;
         if let State::Open(open) = &mut self.state {
             open.on_alarm(&mut self.link);
         }

@@ -87,6 +87,8 @@ pub(crate) struct Host {
     next_conn: u64,
     pub(crate) pages_written: Arc<crate::disk::PageCounts>,
     canary_counters: CanaryCounters,
+    /// Connections that the engine has blocked for the memory of their queues.
+    pub(crate) blocks: u64,
 }
 
 impl Host {
@@ -108,6 +110,7 @@ impl Host {
             fire_config: Arc::new(fire),
             amaquet_config: Arc::new(amaquet),
             node: None,
+            blocks: 0,
             channel: VecDeque::new(),
             conns: BTreeMap::new(),
             pace: Pace::default(),
@@ -360,6 +363,7 @@ impl Host {
             if let Event::Queue(_, QueueEvent::Committed(published, settled)) = &event {
                 trace.note(now, || format!("  {published:?}, {settled:?}"));
             }
+            self.blocks += u64::from(matches!(event, Event::Blocked(Some(_))));
             if conn == HTTP_CONN {
                 self.on_http_event(event);
                 continue;

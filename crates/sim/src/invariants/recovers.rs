@@ -27,9 +27,9 @@ pub(crate) fn on_start_failed(error: &StartError, disk_is_sound: bool) -> Result
     })
 }
 
-/// An empty broker accepts publishes again.
+/// An empty broker accepts publishes again, and restricts no queue or virtual host.
 pub(crate) fn has_room(stats: &NodeStats) -> Result<(), Violation> {
-    if !stats.memory_full && !stats.storage_full {
+    if !stats.memory_full && !stats.storage_full && stats.restrictions.is_empty() {
         return Ok(());
     }
     Err(Violation {

@@ -56,6 +56,8 @@ pub struct Report {
     pub backups: u64,
     /// Pages written: of lanes, and mixed ones of ready, delayed and ordered messages.
     pub pages: [u64; 4],
+    /// Times that a memory restriction blocked a connection.
+    pub blocks: u64,
     /// Counters of the Fila clients.
     pub counts: Counts,
     /// Counters of the AMQP and FireMQ clients.
@@ -190,6 +192,7 @@ impl World {
             backups: self.backups_done,
             pages: (self.host.pages_written.each_ref())
                 .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
+            blocks: self.host.blocks,
             counts: self.history.counts,
             amqp: self.history.amqp.counts,
             amaquet: self.history.amaquet.counts,

@@ -40,6 +40,10 @@ impl Blocked {
         });
     }
 
+    pub(crate) fn has(&self, conn: ConnId) -> bool {
+        self.conns.contains_key(&conn)
+    }
+
     pub(crate) fn on_disconnect(&mut self, conn: ConnId) {
         self.conns.remove(&conn);
     }

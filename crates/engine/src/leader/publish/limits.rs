@@ -4,9 +4,15 @@ use super::incoming::Incoming;
 use super::key_limits::KeyLimits;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::{Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
+use crate::{ConnId, Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
 
 impl Engine {
+    /// Whether a limit blocks the connection's publishes.
+    #[must_use]
+    pub fn is_blocked(&self, conn: ConnId) -> bool {
+        self.blocked.has(conn)
+    }
+
     /// Checks the memory restrictions of a message's queues. A publisher that can be blocked is
     /// blocked, and its messages in flight are accepted.
     #[inline]

@@ -82,6 +82,10 @@ impl Row for ConnectionRow {
             } else {
                 ConnectionState::Running
             },
+            blocked_reason: session
+                .blocked_reason
+                .clone()
+                .filter(|_| self.status.is_blocked),
             protocol: transport.protocol.to_owned(),
             user: session.user.clone(),
             vhost: session.vhost.clone(),

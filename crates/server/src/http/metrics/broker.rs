@@ -5,7 +5,10 @@ use tanda_engine::manage::monitor::{BrokerReadings, Counter};
 
 use super::families::Families;
 use crate::{
-    definitions::RABBITMQ_VERSION, http::overview::NODE, registry::Totals, shard::ShardStatus,
+    definitions::RABBITMQ_VERSION,
+    http::{alerts, overview::NODE, principal::Principal},
+    registry::Totals,
+    shard::ShardStatus,
 };
 
 pub(super) fn identity(out: &mut Families, cluster: &str) {
@@ -118,6 +121,22 @@ pub(super) fn storage(out: &mut Families, status: &ShardStatus) {
     );
 }
 
+pub(super) fn restrictions(out: &mut Families, status: &ShardStatus, viewer: &Principal) {
+    let all = &status.node.restrictions;
+    let help = "Queues, keyspaces and virtual hosts that are over their share of memory";
+    out.one("tanda_memory_restrictions", help, all.len() as u64);
+    let help = "Memory of a queue, keyspace or virtual host that is over its share";
+    let family = out.family("tanda_memory_restricted_bytes", help);
+    for it in all.iter().filter(|it| alerts::can_see(viewer, it)) {
+        let labels = vec![
+            ("scope", it.user.kind().to_owned()),
+            ("vhost", it.vhost.to_string()),
+            ("queue", it.queue().unwrap_or_default().to_owned()),
+        ];
+        family.add(labels, it.bytes as f64);
+    }
+}
+
 pub(super) fn connections(out: &mut Families, totals: &Totals) {
     out.one(
         "rabbitmq_connections",
@@ -136,7 +155,7 @@ pub(super) fn connections(out: &mut Families, totals: &Totals) {
     );
     out.one(
         "tanda_connections_blocked",
-        "Connections that an alarm blocks",
+        "Connections that an alarm or a memory restriction blocks",
         totals.blocked,
     );
     out.one("rabbitmq_channels", "Open channels", totals.channels);

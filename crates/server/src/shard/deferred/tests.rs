@@ -9,6 +9,7 @@ use super::*;
 struct FakeNode {
     steps: u64,
     handled: Vec<Request>,
+    blocked: Vec<ConnId>,
 }
 
 impl Handler for FakeNode {
@@ -29,6 +30,10 @@ impl Handler for FakeNode {
         let costs = batch_of(&request).items.iter();
         self.steps += costs.map(|item| u64::from(item.weight)).sum::<u64>();
         self.handled.push(request);
+    }
+
+    fn is_blocked(&self, conn: ConnId) -> bool {
+        self.blocked.contains(&conn)
     }
 
     fn is_late(&self) -> bool {
@@ -194,4 +199,64 @@ fn a_log_failure_in_one_piece_fails_the_batch() {
         released[..],
         [(ConnId(1), Event::StorageFailed { token: 7 })]
     ));
+}
+
+#[test]
+fn the_text_of_a_limit_in_one_piece_precedes_the_joined_reply() {
+    let mut shard = Shard::default();
+    shard.send(publish(1, 2, TURN_STEPS));
+    let (first, second) = (shard.turn().remove(0), shard.turn().remove(0));
+    let limit = tanda_engine::Limit::VhostMemory(VhostId::DEFAULT);
+    let mut reasons = tanda_engine::Reasons::default();
+    reasons.add_limit(limit, || "text".to_owned());
+    let ReplyTo { conn, token } = first.reply_to().unwrap();
+    let reasons = (conn, Event::Queue(token, QueueEvent::Reasons(reasons)));
+    let mut released = vec![reasons, published(&first, 1), published(&second, 2)];
+    shard.deferred.join(&mut released);
+    let [
+        (ConnId(1), Event::Queue(7, QueueEvent::Reasons(reasons))),
+        _,
+    ] = &released[..]
+    else {
+        panic!("{released:?}")
+    };
+    assert_eq!(reasons.of_limit(limit), "text");
+}
+
+#[test]
+fn the_publishes_of_a_blocked_connection_wait_while_they_fit() {
+    let mut shard = Shard {
+        deferred: Deferred::new(Size {
+            requests: 2,
+            bytes: usize::MAX,
+        }),
+        ..Shard::default()
+    };
+    shard.node.blocked = vec![ConnId(1), ConnId(2)];
+    shard.send(publish(1, 2, TURN_STEPS));
+    shard.send(publish(1, 3, 0));
+    assert_eq!(shard.turns().concat(), [0; 0]);
+    shard.send(publish(2, 1, TURN_STEPS));
+    assert_eq!(shard.turns().concat(), [1], "the second does not fit");
+    shard.node.blocked.clear();
+    shard.deferred.resume(|_| false);
+    assert_eq!(shard.turns().concat(), [1, 1, 3]);
+}
+
+#[test]
+fn another_request_of_a_blocked_connection_does_not_wait() {
+    let mut shard = Shard {
+        deferred: Deferred::new(Size {
+            requests: 9,
+            bytes: usize::MAX,
+        }),
+        ..Shard::default()
+    };
+    shard.node.blocked = vec![ConnId(1)];
+    let like = publish(1, 1, TURN_STEPS);
+    shard.send(like.clone());
+    assert_eq!(shard.turns().concat(), [0; 0]);
+    let commit = QueueRequest::Transaction(batch_of(&like).clone(), SettleBatch::default());
+    shard.send(Request::Queue(like.reply_to().unwrap(), commit));
+    assert_eq!(shard.turns().concat(), [1, 1]);
 }

@@ -285,6 +285,10 @@ impl Handler for Slow {
         panic!("{request:?} was not deferred");
     }
 
+    fn is_blocked(&self, _: ConnId) -> bool {
+        false
+    }
+
     fn is_late(&self) -> bool {
         false
     }

@@ -157,3 +157,51 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let close = peer.lines().pop().unwrap();
     assert!(close.contains("the broker is low on memory"), "{close}");
 }
+
+#[test]
+fn a_connection_that_the_engine_blocks_resumes_only_without_an_alarm() {
+    let mut peer = Peer::open();
+    peer.send(&plain(1, "q", b"before"));
+    peer.published();
+    peer.event(Event::Blocked(Some("queue 'q'".to_owned())));
+    let reason = short("queue 'q'");
+    assert_eq!(peer.lines(), [line(0, connection::Blocked { reason })]);
+    peer.send(&plain(1, "q", b"waits"));
+    assert!(peer.requests().is_empty() && peer.session.is_blocked());
+    assert_eq!(peer.session.status().blocked_reason.unwrap(), "queue 'q'");
+    peer.session.on_alarm(peer.now, Some("disk"));
+    peer.session.on_alarm(peer.now, None);
+    peer.session.on_alarm(peer.now, Some("memory"));
+    peer.event(Event::Blocked(None));
+    assert_eq!(peer.bytes(), b"");
+    peer.session.on_alarm(peer.now, None);
+    assert_eq!(peer.lines(), [line(0, connection::Unblocked {})]);
+    peer.send(b"");
+    assert!(peer.published().1.blockable.is_some());
+}
+
+#[test]
+fn a_limit_closes_a_channel_without_confirms_with_its_text() {
+    let mut peer = Peer::open();
+    peer.send(&plain(1, "q", b"x"));
+    let (token, _) = peer.published();
+    for event in crate::test_replies::limited(token, "queue 'q' is large") {
+        peer.event(event);
+    }
+    let close = peer.lines().pop().unwrap();
+    assert!(close.contains("is large"), "{close}");
+}
+
+#[test]
+fn the_probes_of_a_blocked_publisher_become_rarer_in_each_pause() {
+    let mut peer = Peer::open();
+    for _ in 0..2 {
+        peer.session.on_alarm(peer.now, Some("memory"));
+        let sent = (1..100).filter(|_| {
+            peer.session.probe();
+            !peer.bytes().is_empty()
+        });
+        assert_eq!(sent.collect::<Vec<_>>(), [1, 2, 4, 8, 16, 32, 64, 96]);
+        peer.session.on_alarm(peer.now, None);
+    }
+}

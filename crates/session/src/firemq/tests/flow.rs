@@ -94,3 +94,17 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let nack = "confirm seq=1 nack=true code=506 msg=the broker is low on file descriptors";
     assert_eq!(peer.lines(), ["flow pause=true", nack]);
 }
+
+#[test]
+fn a_limit_pauses_the_connection_and_a_rejection_has_its_text() {
+    let mut peer = Peer::open();
+    peer.send(&message(1, "q", b"x"));
+    let (token, _) = peer.published();
+    peer.event(Event::Blocked(Some("q is large".to_owned())));
+    for event in crate::test_replies::limited(token, "q is large") {
+        peer.event(event);
+    }
+    peer.event(Event::Blocked(None));
+    let nack = "confirm seq=1 nack=true code=506 msg=q is large";
+    assert_eq!(peer.lines(), ["flow pause=true", nack, "flow"]);
+}

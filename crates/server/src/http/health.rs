@@ -1,0 +1,85 @@
+//! `GET /api/tanda/health`. It needs no login, but names a queue only to a caller who may see it.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Extension, State},
+    http::HeaderMap,
+};
+use tanda_api::health::{Health, Status};
+use tanda_engine::Caller;
+use tanda_session::fila::Authentication;
+
+use super::{
+    ApiState, alerts,
+    auth::{AuthContext, Peer},
+    body::Json,
+    guard::UnknownHost,
+    login,
+    principal::Principal,
+    problem::Problem,
+};
+use crate::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
+
+pub(super) async fn health(
+    State(state): State<Arc<ApiState>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    unknown_host: Option<Extension<UnknownHost>>,
+    auth: AuthContext,
+    headers: HeaderMap,
+) -> Result<Json<Health>, Problem> {
+    // On this path, a request without credentials passes as `Anyone` even if it needs a login.
+    let is_open = state.authentication == Authentication::Off && unknown_host.is_none();
+    let viewer = if is_open || !matches!(auth.principal, Principal::Caller(Caller::Anyone, _)) {
+        Some(auth.principal)
+    } else {
+        login::resume(&state, peer, &headers)
+    };
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    Ok(Json(describe(&state, &snapshot, viewer.as_ref())))
+}
+
+fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>) -> Health {
+    let restrictions = &snapshot.node.restrictions;
+    let status = if snapshot.failed.is_some() {
+        Status::Failed
+    } else if snapshot.node.storage_full {
+        Status::StorageFull
+    } else if snapshot.node.memory_full {
+        Status::MemoryFull
+    } else if snapshot.alarms != Alarms::default() {
+        Status::Alarm
+    } else if !restrictions.is_empty() {
+        Status::Restricted
+    } else {
+        Status::Ok
+    };
+    let users = state.authenticator.newest().users;
+    let listeners = state.listeners.iter().map(|it| it.name);
+    let warning = open_listeners_warning(&state.config, state.authentication, &users, listeners);
+    let mut alerts = alerts::of(snapshot);
+    alerts.extend(alerts::of_restrictions(
+        restrictions,
+        viewer,
+        &state.config.fila_vhost,
+    ));
+    Health {
+        status,
+        warnings: warning.into_iter().collect(),
+        ready: snapshot.failed.is_none(),
+        alerts,
+        alarms: snapshot
+            .alarms
+            .names()
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
+        cause: snapshot
+            .failed
+            .as_ref()
+            .or(snapshot.node.storage_problem.as_ref())
+            .cloned(),
+        uptime_ms: state.clock.uptime_ms(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+    }
+}
