@@ -124,6 +124,8 @@ impl Emptying<'_> {
     }
 
     fn take(&mut self, batch: &DeliveryBatch) {
+        let drained = ConnRequest::Drained(batch.budget_bytes());
+        self.node.handle(self.now, Request::Conn(CONN, drained));
         let queue = batch.queue.as_ref().to_owned();
         let taken = self.emptied.taken.entry(queue).or_default();
         let mut items = Vec::new();

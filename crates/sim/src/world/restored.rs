@@ -116,6 +116,8 @@ impl Drain<'_> {
     }
 
     fn take(&mut self, batch: &DeliveryBatch) -> Check {
+        let drained = ConnRequest::Drained(batch.budget_bytes());
+        self.ask(Request::Conn(CONN, drained));
         let mut items = Vec::new();
         let name = Bytes::copy_from_slice(batch.queue.as_bytes());
         for item in &batch.items {
