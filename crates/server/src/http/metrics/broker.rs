@@ -121,6 +121,25 @@ pub(super) fn storage(out: &mut Families, status: &ShardStatus) {
     );
 }
 
+/// The parts of `tanda_memory_used_bytes`.
+pub(super) fn memory_parts(out: &mut Families, status: &ShardStatus) {
+    let node = &status.node;
+    let unsynced = node.log.undurable_bytes + node.waiting_bytes;
+    let parts = [
+        ("log_cache", node.log.cached_bytes as u64),
+        ("write_backlog", unsynced as u64),
+        ("connections", node.connection_bytes),
+        ("large_deliveries", node.outbound_bytes),
+        ("scripts", node.script_bytes),
+    ];
+    let others: u64 = parts.iter().map(|(_, bytes)| bytes).sum();
+    let state = ("state", node.memory_bytes.saturating_sub(others));
+    let family = out.family("tanda_memory_part_bytes", "Memory in use, by part");
+    for (part, bytes) in parts.into_iter().chain([state]) {
+        family.add(vec![("part", part.to_owned())], bytes as f64);
+    }
+}
+
 pub(super) fn restrictions(out: &mut Families, status: &ShardStatus, viewer: &Principal) {
     let all = &status.node.restrictions;
     let help = "Queues, keyspaces and virtual hosts that are over their share of memory";

@@ -35,6 +35,7 @@ async fn scrape(
     let mut families = Families::default();
     broker::node(&mut families, &nodes::describe(&state, &status).await);
     broker::storage(&mut families, &status);
+    broker::memory_parts(&mut families, &status);
     broker::restrictions(&mut families, &status, &auth.principal);
     broker::connections(&mut families, &state.registry.totals());
     // A failed log refuses requests, and its alert needs the scrape to succeed.
