@@ -4,7 +4,7 @@ use axum::http::Method;
 use std::{
     convert::Infallible,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -48,7 +48,9 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The HTTP listener's service.
 #[derive(Debug)]
 pub(crate) struct Server {
-    router: TowerToHyperService<Router>,
+    state: Arc<ApiState>,
+    /// Built for the first request, which keeps a broker that gets none smaller.
+    router: OnceLock<TowerToHyperService<Router>>,
     /// Settings for WebSocket connections; `None` if they are disabled.
     fire: Option<Fire>,
 }
@@ -67,8 +69,16 @@ struct Client {
 
 impl Server {
     pub(crate) fn new(state: ApiState, fire: Option<Fire>) -> Self {
-        let router = TowerToHyperService::new(api::router(Arc::new(state)));
-        Self { router, fire }
+        Self {
+            state: Arc::new(state),
+            router: OnceLock::new(),
+            fire,
+        }
+    }
+
+    fn router(&self) -> &TowerToHyperService<Router> {
+        let build = || TowerToHyperService::new(api::router(Arc::clone(&self.state)));
+        self.router.get_or_init(build)
     }
 
     async fn answer(&self, client: &Client, mut request: Request<Incoming>) -> Response<Body> {
@@ -95,7 +105,7 @@ impl Server {
             activity,
             is_read: Arc::clone(&is_read),
         });
-        let Ok(mut response) = self.router.call(request).await;
+        let Ok(mut response) = self.router().call(request).await;
         // `hyper` may close a connection with an unread body without saying so, and the client's
         // next request on it would then fail.
         if !is_read.load(Ordering::Relaxed) {
