@@ -173,8 +173,8 @@ impl Deferred {
         self.pieces.join(released);
     }
 
-    /// Pauses a connection if its backlog has only publishes and fits. Any other request, such as an
-    /// acknowledgement or a disconnect, must not wait for memory.
+    /// Pauses a connection if its backlog has only publishes and fits. Any other request, such as
+    /// an acknowledgement or a disconnect, must not wait for memory.
     fn pause(&mut self, vhost: VhostId, conn: ConnId) -> bool {
         let Some(own) = self.conns.get(&conn).and_then(Backlog::size_of_publishes) else {
             return false;

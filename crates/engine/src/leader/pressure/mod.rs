@@ -1,4 +1,4 @@
-//! Restricts the queues and virtual hosts that use the most memory, so that the others keep working.
+//! Restricts the queues and virtual hosts that use the most memory, so that others keep working.
 
 mod share;
 mod usage;
@@ -147,7 +147,7 @@ impl Pressure {
     }
 
     /// Whether a message may move between queues now. A queue that refuses messages takes none
-    /// while its consumers have work or its deduplication keys will expire, so the wait always ends.
+    /// while its consumers have work or its deduplication keys will expire, so the wait ends.
     pub(crate) fn allows_move(&self, queues: &Queues<Queue>, to: QueueIndex) -> bool {
         if !self.is_active() || !self.on_queue(queues, to).any(|it| self.is_refusing(it)) {
             return true;
