@@ -62,6 +62,12 @@ impl<D: Disk> Node<D> {
         self.engine.is_blocked(conn)
     }
 
+    /// Keeps memory out of the virtual hosts' shares without counting it as used. The simulator
+    /// causes restrictions this way, since its queues are small.
+    pub const fn reserve_memory(&mut self, bytes: u64) {
+        self.memory.reserved_bytes = bytes;
+    }
+
     /// Tells the engine how much of the memory in use belongs to no virtual host.
     pub(crate) fn update_restrictions(&mut self, used_bytes: u64) {
         let known = self.engine.tenant_memory_bytes() + self.log.stats().cached_bytes as u64;

@@ -28,6 +28,8 @@ pub(crate) struct MemoryWatch {
     pub(crate) is_short: bool,
     /// Memory used by the script host.
     pub(crate) script_bytes: u64,
+    /// See [`crate::Node::reserve_memory`].
+    pub(crate) reserved_bytes: u64,
     /// When memory was last measured.
     at: Option<Millis>,
 }
@@ -39,6 +41,7 @@ impl MemoryWatch {
             is_full: false,
             is_short: false,
             script_bytes: 0,
+            reserved_bytes: 0,
             at: None,
         }
     }
@@ -71,6 +74,7 @@ impl MemoryWatch {
     pub(crate) fn shared_bytes(&self, cache_bytes_max: u64, buffer_bytes: u64) -> u64 {
         cache_bytes_max.min(self.share(CACHES_PERCENT_MAX))
             + buffer_bytes.min(self.share(BUFFERS_PERCENT_MAX))
+            + self.reserved_bytes
     }
 
     const fn share(&self, percent: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! Resource alarms for FireMQ sessions.
+//! Resource alarms for FireMQ sessions, and memory restrictions for all.
 //!
 //! A session learns of an alarm when it next runs, as connection tasks do in the server. Runs with
 //! only AMQP clients have no alarms.
@@ -16,6 +16,16 @@ impl Host {
             (true, false) => Some("memory"),
             (false, true) => Some("disk"),
             (false, false) => None,
+        }
+    }
+
+    /// Leaves no free memory for the shares during a quarter of the passes, so that all but the
+    /// smallest users are restricted.
+    pub(super) fn squeeze_memory(&mut self) {
+        self.passes = self.passes.map(|it| it + 1);
+        let is_squeezed = self.passes.is_some_and(|it| it / 64 % 4 == 3);
+        if let Some(node) = &mut self.node {
+            node.reserve_memory(u64::from(is_squeezed) * self.config.memory_limit_bytes);
         }
     }
 

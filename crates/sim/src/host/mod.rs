@@ -89,6 +89,8 @@ pub(crate) struct Host {
     canary_counters: CanaryCounters,
     /// Connections that the engine has blocked for the memory of their queues.
     pub(crate) blocks: u64,
+    /// Passes of the node so far; `None` once faults have stopped.
+    pub(crate) passes: Option<u64>,
 }
 
 impl Host {
@@ -111,6 +113,7 @@ impl Host {
             amaquet_config: Arc::new(amaquet),
             node: None,
             blocks: 0,
+            passes: Some(0),
             channel: VecDeque::new(),
             conns: BTreeMap::new(),
             pace: Pace::default(),
@@ -341,6 +344,7 @@ impl Host {
 
     /// Runs one pass of the node. Returns `true` if it has more work.
     pub(crate) fn run_node(&mut self, now: Millis) -> bool {
+        self.squeeze_memory();
         let more = self.node.as_mut().is_some_and(|node| node.run(now));
         self.take_script_jobs(now);
         more

@@ -137,9 +137,7 @@ impl Settings {
         if random.one_in(4) {
             // Low enough to be reached in some runs, but above the usage of an empty broker.
             let caches = config.log.cache_bytes + config.log.read_cache_bytes;
-            // Little room is the more likely, so that queues are restricted.
-            let room = random.below(300_000) >> Random::stream(seed, "room").below(5);
-            config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + room;
+            config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + random.below(300_000);
             // Small enough for a few consumers to use up the budgets of deliveries.
             let mut budgets = Random::stream(seed, "delivery budgets");
             config.engine.unacked_message_bytes = budgets.between(320, 8_000);

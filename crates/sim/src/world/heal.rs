@@ -33,6 +33,7 @@ impl World {
         self.host.disk.set_capacity(None);
         self.host.disk.mend();
         self.host.hurry();
+        self.host.passes = None;
         if self.host.quotas.lift() {
             // Paused publishers notice within this time.
             self.now = self.now.after_ms(250);
