@@ -70,6 +70,8 @@ pub(crate) struct PendingDeadLetters {
     line: VecDeque<(Slot, Reason)>,
     /// Messages awaiting a retry.
     pub(crate) waiting: Waiting,
+    /// Messages sent to the dead-letter exchange since startup.
+    pub(crate) sent: u64,
     /// Dead letters since startup that did not reach all their target queues.
     pub(crate) dropped: u64,
     /// The reason of the newest dead letter since startup.
@@ -111,7 +113,7 @@ impl PendingDeadLetters {
     /// Whether there is no work, and nothing to report.
     pub(crate) fn is_unused(&self) -> bool {
         let has_work = self.len() > 0 || self.listed || self.waiting.next_deadline().is_some();
-        !has_work && self.dropped == 0 && self.last_reason.is_none()
+        !has_work && self.sent + self.dropped == 0 && self.last_reason.is_none()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -396,7 +398,7 @@ impl Engine {
     }
 
     fn count_sent(&mut self, index: QueueIndex, addressed: &Addressed) {
-        self.state.queues.at_mut(index).dead_lettered += 1;
+        self.state.queues.at_mut(index).pending_dead_letters.sent += 1;
         if let Some(problem) = addressed.dropped {
             self.report(index, problem, DeadLetterFate::Dropped, 1);
         }

@@ -47,7 +47,7 @@ impl Engine {
                 Expired::InPage(_) | Expired::InMixedPage(_) | Expired::Nothing => break,
             }
         }
-        self.state.queues.at_mut(index).expired += slots.len() as u64;
+        self.state.queues.at_mut(index).expiry.expired += slots.len() as u64;
         self.dead_letter_messages(cx, index, &slots, Reason::Expired);
     }
 
@@ -76,9 +76,9 @@ impl Engine {
                 if self.state.queues.get_mut(index).is_none() {
                     break;
                 }
-                let expired = self.state.queues.at(index).expired;
+                let expired = self.state.queues.at(index).expiry.expired;
                 self.expire_messages(cx, index, before, left);
-                let gone = self.state.queues.at(index).expired - expired;
+                let gone = self.state.queues.at(index).expiry.expired - expired;
                 left = left.saturating_sub(usize::try_from(gone).unwrap_or(left));
                 if left == 0 && self.state.queues.at(index).has_expired(before) {
                     self.agenda.instant.push((index, before));

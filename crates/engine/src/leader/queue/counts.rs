@@ -67,10 +67,10 @@ impl Queue {
             unclassified: self.parking.unclassified() as u64,
             oldest_unclassified_at: self.parking.oldest().map(MessageId::enqueued_at),
             stopped: self.parking.stopped() as u64,
-            late_duplicates: self.late_duplicates,
-            expired: self.expired,
+            late_duplicates: self.parking.late_duplicates,
+            expired: self.expiry.expired,
             dead_lettering: self.pending_dead_letters.len() as u64,
-            dead_lettered: self.dead_lettered,
+            dead_lettered: self.pending_dead_letters.sent,
             dead_letters_waiting: self.pending_dead_letters.waiting.len() as u64,
             dead_letters_dropped: self.pending_dead_letters.dropped,
         }

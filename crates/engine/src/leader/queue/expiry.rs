@@ -20,6 +20,8 @@ use crate::{MessageId, Millis};
 /// A queue's expiry state.
 #[derive(Debug)]
 pub(crate) struct Expiry {
+    /// Messages expired since startup.
+    pub(crate) expired: u64,
     /// The queue's TTL. With 0, messages expire unless delivered immediately.
     pub(crate) ttl_ms: Option<u64>,
     /// Pending messages that cannot be found by position, with their locations. May include
@@ -79,6 +81,7 @@ const WALK_MAX: usize = 1024;
 impl Expiry {
     pub(super) const fn new() -> Self {
         Self {
+            expired: 0,
             ttl_ms: None,
             index: BTreeMap::new(),
             by_age: BTreeMap::new(),
@@ -127,7 +130,8 @@ impl Expiry {
     }
 
     pub(super) fn is_unused(&self) -> bool {
-        self.ttl_ms.is_none() && self.indexing.is_none() && self.index.is_empty()
+        let has_work = self.indexing.is_some() || !self.index.is_empty();
+        !has_work && self.ttl_ms.is_none() && self.expired == 0
     }
 
     /// Approximate memory usage.

@@ -79,14 +79,10 @@ pub(crate) struct Queue {
     pub(crate) groups: Lazy<Groups>,
     pub(crate) leases: Lazy<Leases>,
     pub(crate) expiry: Lazy<Expiry>,
-    /// Messages expired since startup.
-    pub(crate) expired: u64,
     /// The dead-letter exchange settings, if any.
     pub(crate) dead_letters: Option<Arc<DeadLetterRules>>,
     /// Messages being sent to the dead-letter exchange.
     pub(crate) pending_dead_letters: Lazy<PendingDeadLetters>,
-    /// Messages sent to the dead-letter exchange since startup.
-    pub(crate) dead_lettered: u64,
     pub(crate) delayed: Lazy<Delayed>,
     pub(crate) paged: Lazy<PageIndex>,
     /// The messages eligible for mixed pages that the engine has counted, in smallest pages.
@@ -103,8 +99,6 @@ pub(crate) struct Queue {
     pub(crate) windows: Lazy<Windows>,
     /// The queue's scripts and their pending work.
     pub(crate) hooks: Option<Box<Hooks>>,
-    /// Messages dropped since startup because late classification made them duplicates.
-    pub(crate) late_duplicates: u64,
     /// Not-before times of messages that are behind a group head, parked, stopped or held by a
     /// redrive.
     pub(crate) behind_due: Lazy<IncrementalMap<Slot, Millis>>,
@@ -167,10 +161,8 @@ impl QueueRole for Queue {
             groups: Lazy::new(seed),
             leases: Lazy::new(seed),
             expiry: Lazy::default(),
-            expired: 0,
             dead_letters: None,
             pending_dead_letters: Lazy::default(),
-            dead_lettered: 0,
             delayed: Lazy::default(),
             paged: Lazy::default(),
             pageable_counted: 0,
@@ -180,7 +172,6 @@ impl QueueRole for Queue {
             held_for_redrive: 0,
             windows: Lazy::default(),
             hooks: None,
-            late_duplicates: 0,
             behind_due: Lazy::new(seed),
             consumers: Lazy::default(),
             turns: Lazy::default(),

@@ -33,6 +33,8 @@ pub(crate) struct Parked {
 /// The unclassified messages of a queue.
 #[derive(Debug, Default)]
 pub(crate) struct Parking {
+    /// Messages dropped since startup because late classification made them duplicates.
+    pub(crate) late_duplicates: u64,
     /// By position.
     parked: BTreeMap<u64, Parked>,
     /// Ids, oldest first.
@@ -222,7 +224,8 @@ impl Parking {
     }
 
     pub(super) fn is_unused(&self) -> bool {
-        self.parked.is_empty() && self.stopped.is_empty() && self.retry.is_none()
+        let is_empty = self.parked.is_empty() && self.stopped.is_empty();
+        is_empty && self.retry.is_none() && self.late_duplicates == 0
     }
 
     /// Approximate memory usage.

@@ -248,7 +248,7 @@ impl Engine {
         self.finish_classified(cx, index, &mut tried.record);
         self.dead_letter_unclassified(cx, index);
         let queue = self.state.queues.at_mut(index);
-        queue.late_duplicates += tried.duplicates.len() as u64;
+        queue.parking.late_duplicates += tried.duplicates.len() as u64;
         self.remove_all(cx, index, &tried.duplicates);
         self.touch(index);
     }
