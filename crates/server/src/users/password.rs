@@ -29,7 +29,7 @@ const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
 
-/// Blocks of 1 KiB. glibc maps an allocation above 32 MiB separately, and unmaps it when it is freed.
+/// Blocks of 1 KiB. glibc unmaps an allocation above 32 MiB as soon as it is freed.
 const MAPPED_BLOCKS: usize = 33 * 1024;
 
 /// Cost limits for imported hashes, so that one login cannot exhaust the machine.

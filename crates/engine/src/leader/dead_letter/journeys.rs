@@ -1,6 +1,6 @@
 //! Tests of dead-lettering under faults and restarts.
 
-use super::pending::DeadLetterRules;
+use super::rules::DeadLetterRules;
 use super::*;
 use crate::leader::Cx;
 use crate::leader::atomic::tests::Memory;

@@ -19,6 +19,7 @@ pub(crate) mod fire;
 mod journeys;
 pub(crate) mod origin;
 pub(crate) mod pending;
+pub(crate) mod rules;
 #[cfg(test)]
 mod tests;
 pub(crate) mod waiting;

@@ -16,8 +16,8 @@ use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{
-    AmqpOverflow, AmqpPolicy, Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport,
-    DeadLetterReports, Engine, Form, Millis, PublishError, QueueId,
+    Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports, Engine, Form,
+    Millis, PublishError, QueueId,
 };
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
@@ -39,30 +39,6 @@ const PENDING_MAX: usize = 1024;
 /// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
 /// reject each other's dead letters would multiply them forever.
 const REFUSED_MAX: usize = 1 << 15;
-
-/// A queue's dead-letter settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DeadLetterRules {
-    pub(crate) exchange: String,
-    pub(crate) routing_key: Option<String>,
-    /// Also dead-letter publishes rejected because the queue is full.
-    pub(crate) takes_refused: bool,
-    /// A dead letter waits until every queue on its route accepts it.
-    pub(crate) at_least_once: bool,
-}
-
-impl DeadLetterRules {
-    /// `None` if the queue has no dead-letter exchange.
-    pub(crate) fn of(policy: &AmqpPolicy) -> Option<Arc<Self>> {
-        let exchange = policy.dead_letter_exchange.clone()?;
-        Some(Arc::new(Self {
-            exchange,
-            routing_key: policy.dead_letter_routing_key.clone(),
-            takes_refused: policy.overflow == AmqpOverflow::RejectDeadLetter,
-            at_least_once: policy.dead_letters_at_least_once,
-        }))
-    }
-}
 
 /// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]

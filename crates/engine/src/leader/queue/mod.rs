@@ -55,7 +55,8 @@ use windows::Windows;
 
 use tanda_base::collections::IncrementalMap;
 
-use super::dead_letter::pending::{DeadLetterRules, PendingDeadLetters};
+use super::dead_letter::pending::PendingDeadLetters;
+use super::dead_letter::rules::DeadLetterRules;
 use super::monitor::activity::Activity;
 use super::policy::queue::QueuePolicy;
 use super::quota::Charge;
