@@ -4,6 +4,7 @@
 //! replicated [`State`] in [`Engine::start`]. None of it is logged.
 
 pub(crate) mod admin;
+mod agenda;
 pub(crate) mod atomic;
 pub(crate) mod browse;
 pub(crate) mod cleanup;
@@ -32,21 +33,16 @@ pub(crate) mod throttle;
 pub(crate) mod timers;
 pub(crate) mod watch;
 
-use std::collections::{BTreeSet, VecDeque};
-
 use self::admin::catalog::TakenVersions;
-use self::admin::jobs::Job;
+use self::agenda::Agenda;
 use self::atomic::Atomic;
 use self::cleanup::DeletedQueues;
 use self::dead_letter::pending::DeadLettering;
 use self::delivery::PassScratch;
 use self::delivery::consumers::Consumers;
-use self::delivery::returns::Return;
-use self::emptied::Emptied;
 use self::monitor::Monitor;
 use self::monitor::activity::Activity;
 use self::paging::WRITES_MAX;
-use self::paging_agenda::PagingAgenda;
 use self::policy::Policies;
 use self::pressure::Pressure;
 use self::publish::blocked::Blocked;
@@ -111,43 +107,6 @@ pub struct Engine {
     atomic: Atomic,
     routes: RouteScratch,
     pass: PassScratch,
-}
-
-/// The work that [`Engine::run`] has to do.
-#[derive(Debug, Default)]
-pub(crate) struct Agenda {
-    timers: BTreeSet<(Millis, QueueIndex)>,
-    /// Consumers with an acknowledgement timeout or a limited wait.
-    ack_timers: BTreeSet<(Millis, u32)>,
-    /// Queues with a ready message and a consumer that can take it, in the order of their turns.
-    runnable: VecDeque<QueueIndex>,
-    /// Queues with messages that expire unless they are delivered in this step, and the time
-    /// until which other messages expire before them.
-    instant: Vec<(QueueIndex, Millis)>,
-    paging: PagingAgenda,
-    jobs: VecDeque<Job>,
-    returns: VecDeque<Return>,
-    emptied: Emptied,
-}
-
-impl Agenda {
-    fn next_timer(&self) -> Option<Millis> {
-        let queue = self.timers.first().map(|(at, _)| *at);
-        let ack_timer = self.ack_timers.first().map(|(at, _)| *at);
-        [queue, ack_timer, self.emptied.next_time()]
-            .into_iter()
-            .flatten()
-            .min()
-    }
-
-    fn has_work(&self, now: Millis) -> bool {
-        self.next_timer().is_some_and(|at| at <= now)
-            || !self.runnable.is_empty()
-            || !self.instant.is_empty()
-            || self.paging.has_work()
-            || !self.jobs.is_empty()
-            || !self.returns.is_empty()
-    }
 }
 
 /// What the node has reported about free disk space and memory.
@@ -409,20 +368,7 @@ impl Engine {
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
         self.pressure.usage.recount(index, queue, before);
         queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
-        if queue.can_deliver() && !queue.runnable {
-            queue.runnable = true;
-            self.agenda.runnable.push_back(index);
-        }
-        let Some(next) = queue.next_deadline() else {
-            return;
-        };
-        if queue.armed.is_some_and(|armed| armed <= next) {
-            return;
-        }
-        if let Some(armed) = queue.armed.replace(next) {
-            self.agenda.timers.remove(&(armed, index));
-        }
-        self.agenda.timers.insert((next, index));
+        self.agenda.schedule(index, queue);
     }
 
     /// Checks internal consistency, for tests and the simulator.

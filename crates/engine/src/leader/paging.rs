@@ -102,10 +102,11 @@ impl Engine {
         self.pager().load_next(cx, index, lane, Subset::All);
     }
 
-    /// Loads the pages that ordering groups wait for, and writes at most `most` pages. The caller
+    /// Loads the pages that ordering groups wait for, and writes about `most` pages. The caller
     /// must have finished the open `Stored` record, because a page holds log addresses.
     #[inline]
     pub(crate) fn run_paging(&mut self, cx: &mut Cx<'_>, most: u32) {
+        let earned = self.agenda.paging.take_earned(self.store.stored);
         if !self.agenda.paging.has_work() {
             return;
         }
@@ -130,7 +131,7 @@ impl Engine {
             }
         }
         // Long lanes must not use up the budget of the other queues.
-        let mut left = most;
+        let mut left = most.saturating_add(earned);
         while left > 0
             && let Some((size, index)) = self.agenda.paging.largest_if_over()
         {

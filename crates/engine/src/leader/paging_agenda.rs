@@ -18,6 +18,8 @@ pub(crate) struct PagingAgenda {
     /// The total from which the largest queue writes mixed pages.
     total_max: u64,
     unit: u64,
+    /// The engine's count of stored messages at the last step.
+    stored: u64,
 }
 
 impl PagingAgenda {
@@ -52,6 +54,17 @@ impl PagingAgenda {
                 self.total += u64::from(size);
             }
         }
+    }
+
+    /// The further pages that a step may write for the messages that it stored, so that paging
+    /// keeps up with a wide fanout.
+    #[inline]
+    pub(super) fn take_earned(&mut self, stored: u64) -> u32 {
+        let added = stored - core::mem::replace(&mut self.stored, stored);
+        if self.total <= self.total_max {
+            return 0;
+        }
+        u32::try_from(added / self.unit).unwrap_or(u32::MAX)
     }
 
     /// Stops counting a queue that cannot write a mixed page, until its size changes.

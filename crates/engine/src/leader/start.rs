@@ -1,6 +1,7 @@
 //! Ends recovery by deriving the leader state from the replicated state.
 
 use super::admin::catalog::TakenVersions;
+use super::agenda::Agenda;
 use super::atomic::Atomic;
 use super::cleanup::DeletedQueues;
 use super::dead_letter::pending::DeadLettering;
@@ -21,7 +22,7 @@ use super::quota::Quotas;
 use super::routing::RouteScratch;
 use super::script::Scripts;
 use super::watch::Watches;
-use super::{Agenda, Cx, Space};
+use super::{Cx, Space};
 use crate::api::ids::QueueIndex;
 use crate::record::page::encode_page_loaded;
 use crate::state::lazy::Lazy;

@@ -1,6 +1,7 @@
 //! The changes of messages, and how each is applied.
 
 use super::queue::entries::{Flags, NIL, Slot};
+use super::queue::moving::Moving;
 use super::queues::{QueueRole, Queues};
 use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
@@ -98,11 +99,8 @@ impl MessageChange<'_> {
                 position,
                 reason,
             } => {
-                let message = queue.move_out(slot);
-                return queues
-                    .at_mut(to)
-                    .state_mut()
-                    .move_in(message, position, reason);
+                let message = Moving::take(queue, slot);
+                return message.put(queues.at_mut(to).state_mut(), position, reason);
             }
             Self::Lease(slot, change) => queue.change_lease(slot, change),
             Self::Classified(slot, Classified::Failed(failed)) => queue.count_try(slot, *failed),

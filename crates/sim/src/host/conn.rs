@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use tanda_engine::{
     ApiKeyTable, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent, QueueRequest, Request,
     WatchEvent,
@@ -201,6 +201,14 @@ impl Conn {
         if !self.input.is_empty() && self.session.wants_input() {
             self.session.on_bytes(now, &mut self.input);
         }
+    }
+
+    /// Takes up to `most` bytes that are in flight to the client.
+    pub(crate) fn take_for_client(&mut self, most: usize) -> Vec<u8> {
+        let count = most.min(self.to_client.len());
+        let mut bytes = vec![0; count];
+        self.to_client.copy_to_slice(&mut bytes);
+        bytes
     }
 
     /// Whether the session is closing and has sent all its output.

@@ -18,7 +18,6 @@ mod settings;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::Buf;
 use tanda_engine::{
     ConnId, ConnRequest, Event, Millis, QueueEvent, QueueRequest, Request, WatchEvent,
 };
@@ -445,16 +444,6 @@ const fn name_of(event: &Event) -> &'static str {
         Event::Admin { .. } => "admin",
         Event::Blocked(_) => "blocked",
         Event::StorageFailed { .. } => "storage failed",
-    }
-}
-
-impl Conn {
-    /// Takes up to `most` bytes that are in flight to the client.
-    pub(crate) fn take_for_client(&mut self, most: usize) -> Vec<u8> {
-        let count = most.min(self.to_client.len());
-        let mut bytes = vec![0; count];
-        self.to_client.copy_to_slice(&mut bytes);
-        bytes
     }
 }
 

@@ -92,7 +92,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     with_header("delayed, equal", Header::EqualDelay),
     with_header("delayed, random", Header::RandomDelay),
     with_header("ordered, few groups", Header::Groups(100)),
-    with_header("ordered, many groups", Header::Groups(1_000_000)),
+    with_header("ordered, many groups", Header::Groups(100_000)),
     Scenario {
         name: "unacked",
         messages: 4_000_000,

@@ -1,4 +1,4 @@
-//! Where a queue's dead letters go, and with which guarantee.
+//! Where a queue sends its dead letters.
 
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ pub(crate) mod listing;
 pub(crate) mod stats;
 pub(crate) mod throttles;
 
-use super::Agenda;
+use super::agenda::Agenda;
 use super::cleanup::DeletedQueues;
 use super::delivery::consumers::Consumers;
 use super::pressure::Pressure;

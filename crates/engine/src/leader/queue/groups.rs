@@ -281,8 +281,8 @@ impl Groups {
         entries.set_next(slot, NIL);
     }
 
-    /// Removes the next waiting message in memory with a position below `limit`, visiting each group once
-    /// within the cursor's budget.
+    /// Removes the next waiting message in memory with a position below `limit`, visiting each
+    /// group once within the cursor's budget.
     pub(crate) fn purge_next(
         &mut self,
         entries: &mut Entries,

@@ -316,8 +316,8 @@ impl Queue {
         order.into_iter().map(|(_, slot)| slot).collect()
     }
 
-    /// Applies the configuration to the lanes. Ordered queues have no lane pages; redrives, drop-head
-    /// and TTLs need the oldest message.
+    /// Applies the configuration to the lanes. Ordered queues have no lane pages; redrives,
+    /// drop-head and TTLs need the oldest message.
     pub(super) fn set_lane_rules(&mut self) {
         let policy = self.config().amqp.as_ref();
         let ttl_ms = policy.and_then(|policy| policy.message_ttl_ms);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::entries::{Entry, Flags, Location, NIL, Slot};
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
-use crate::record::MoveReason;
+use crate::MessageId;
 use crate::record::classified::{ClassifiedFields, FailedTry};
 use crate::record::image::Image;
 use crate::record::page::PagedLane;
@@ -14,21 +14,6 @@ use crate::state::messages::LeaseChange;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
-use crate::{MessageId, Millis};
-
-/// A message between two queues.
-#[derive(Debug)]
-pub(in crate::state) struct Moving {
-    entry: Entry,
-    key: Box<str>,
-    priority: u8,
-    group: Option<u128>,
-    due: Option<Millis>,
-    /// The content of a transient message.
-    body: Option<Bytes>,
-    is_spilled: bool,
-    unclassified: Option<Unclassified>,
-}
 
 impl QueueState {
     pub(in crate::state) fn store(
@@ -236,71 +221,6 @@ impl QueueState {
         entry
     }
 
-    pub(in crate::state) fn move_out(&mut self, slot: Slot) -> Moving {
-        let entry = self.entries.at(slot);
-        let key = self.keys.at(entry.lane);
-        Moving {
-            key: key.name.clone(),
-            priority: key.priority,
-            group: self.group(slot),
-            due: self.due(slot),
-            body: self.transient.of(entry).map(Bytes::copy_from_slice),
-            is_spilled: self.is_spilled(slot),
-            unclassified: self.unclassified.get(&slot).cloned(),
-            entry: self.remove(slot),
-        }
-    }
-
-    /// The message keeps its id, content, keys and weight, and loses its expiry time.
-    pub(in crate::state) fn move_in(
-        &mut self,
-        moving: Moving,
-        position: u64,
-        reason: MoveReason,
-    ) -> Slot {
-        let Moving {
-            mut entry,
-            priority,
-            ..
-        } = moving;
-        if reason == MoveReason::DeadLetter {
-            // The last failure has no record of its own.
-            entry.failures = entry.failures.saturating_add(1);
-        }
-        // A message that never failed keeps the delay that it was published with.
-        let due = moving.due.filter(|_| entry.failures == 0);
-        if reason == MoveReason::Redrive {
-            (entry.deliveries, entry.failures) = (0, 0);
-            entry.redrives = entry.redrives.saturating_add(1);
-        }
-        let (key, weight) = (&*moving.key, entry.weight);
-        entry.lane = self.keys.hold(
-            PagedLane {
-                key,
-                priority,
-                weight,
-            },
-            0,
-            1,
-        );
-        entry.flags = entry.flags.without(Flags::EXPIRES);
-        self.next_position = position.saturating_add(1);
-        let slot = self.insert(Entry { position, ..entry });
-        self.timings.set(slot, due.map(Timing::Due));
-        self.groups.set(slot, moving.group.map(u128::to_ne_bytes));
-        if reason == MoveReason::Redrive && entry.flags.has(Flags::UNCLASSIFIED) {
-            self.unclassified
-                .insert(slot, moving.unclassified.unwrap_or_default());
-        }
-        if moving.is_spilled {
-            self.spilled.set(slot, Some(()));
-        }
-        if let Some(body) = moving.body {
-            self.keep_body(slot, &body);
-        }
-        slot
-    }
-
     pub(in crate::state) fn restore_page(
         &mut self,
         key: PagedLane<'_>,
@@ -402,7 +322,7 @@ impl QueueState {
 
     /// A running snapshot does not need a new entry: the record that adds it follows in the log.
     #[inline]
-    fn insert(&mut self, entry: Entry) -> Slot {
+    pub(super) fn insert(&mut self, entry: Entry) -> Slot {
         self.bytes += u64::from(entry.len);
         self.entries.insert(Entry {
             next: NIL,

@@ -7,6 +7,7 @@ pub(crate) mod entries;
 pub(crate) mod keys;
 pub(crate) mod location;
 pub(crate) mod mixed;
+pub(super) mod moving;
 pub(crate) mod snapshot;
 pub(crate) mod transient;
 pub(crate) mod unclassified;
