@@ -2,6 +2,11 @@
 //!
 //! The tests fill memory with deduplication keys, which are never paged.
 
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a test stops at what it does not expect"
+)]
+
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, CreateQueueError, EngineConfig, Event, Limit,
     MemoryUser, Output, PublishBatch, PublishError, PublishResult, QueueEvent, QueueRequest,

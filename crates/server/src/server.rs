@@ -196,20 +196,7 @@ impl Server {
     fn open(&mut self, config: Arc<Config>, deps: ListenerDeps, sockets: Sockets) {
         let (fila_vhost, clock) = (deps.fila_vhost, deps.clock);
         let (authentication, authenticator) = (deps.authentication, deps.authenticator);
-        let memory_bytes = settings::usize_of(config.limits_connections_memory);
-        let commons = protocols::SharedContext {
-            shard: self.shard.clone(),
-            clock,
-            frame_timeout: config.limits_frame_timeout,
-            memory: protocols::ConnectionMemory::new(
-                memory_bytes,
-                settings::usize_of(config.memory_limit),
-                self.shard.connection_bytes(),
-            ),
-            authenticator: Arc::clone(&authenticator),
-            audit: Arc::default(),
-            registry: Arc::default(),
-        };
+        let commons = self.shared_context(&config, clock, &authenticator);
         let (audit, registry) = (Arc::clone(&commons.audit), Arc::clone(&commons.registry));
         let connections = ConnectionLimit::new(settings::count(config.limits_connections_max));
         let limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
@@ -268,6 +255,27 @@ impl Server {
             history: Arc::default(),
         };
         self.open_http(&config, http, api_state, over_web);
+    }
+
+    fn shared_context(
+        &self,
+        config: &Config,
+        clock: Clock,
+        authenticator: &Arc<Authenticator>,
+    ) -> protocols::SharedContext {
+        protocols::SharedContext {
+            shard: self.shard.clone(),
+            clock,
+            frame_timeout: config.limits_frame_timeout,
+            memory: protocols::ConnectionMemory::new(
+                settings::usize_of(config.limits_connections_memory),
+                settings::usize_of(config.memory_limit),
+                self.shard.connection_bytes(),
+            ),
+            authenticator: Arc::clone(authenticator),
+            audit: Arc::default(),
+            registry: Arc::default(),
+        }
     }
 
     fn open_http(

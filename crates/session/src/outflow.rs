@@ -82,14 +82,12 @@ impl<L> Default for Outflow<L> {
 impl<L> Outflow<L> {
     /// The bytes to write next. The server removes what it writes from the front.
     pub(crate) fn writing(&mut self) -> &mut BytesMut {
-        if !self.parts.is_empty() {
-            if self.writing.is_empty() {
-                let mut piece = self.take_writing();
-                piece.reserve(DeliveryItem::PIECE_BYTES + FRAMING_BYTES_MAX);
-                self.parts.write_to(&mut piece, DeliveryItem::PIECE_BYTES);
-                self.writing = BytesMut::from(Bytes::from(piece));
-                self.has_grown = true;
-            }
+        if !self.parts.is_empty() && self.writing.is_empty() {
+            let mut piece = self.take_writing();
+            piece.reserve(DeliveryItem::PIECE_BYTES + FRAMING_BYTES_MAX);
+            self.parts.write_to(&mut piece, DeliveryItem::PIECE_BYTES);
+            self.writing = BytesMut::from(Bytes::from(piece));
+            self.has_grown = true;
         }
         if self.filling.is_empty() || !self.parts.is_empty() {
             return &mut self.writing;

@@ -7,8 +7,8 @@ use super::delivery::returns::Return;
 use super::emptied::Emptied;
 use super::paging_agenda::PagingAgenda;
 use super::queue::Queue;
-use crate::Millis;
 use crate::api::ids::QueueIndex;
+use crate::{EngineConfig, Millis};
 
 /// The work that [`Engine::run`](crate::Engine::run) has to do.
 #[derive(Debug, Default)]
@@ -28,6 +28,13 @@ pub(crate) struct Agenda {
 }
 
 impl Agenda {
+    pub(super) fn new(config: &EngineConfig) -> Self {
+        Self {
+            paging: PagingAgenda::new(config),
+            ..Self::default()
+        }
+    }
+
     /// Schedules a queue that can deliver, and arms its timer.
     #[inline]
     pub(super) fn schedule(&mut self, index: QueueIndex, queue: &mut Queue) {

@@ -137,7 +137,8 @@ impl Pager<'_> {
         let mut instant = None;
         for reads in (0..=READS_MAX).rev() {
             let queue = self.state.queues.at_mut(index);
-            instant = instant.or(queue.release_due(cx.now, &mut budget));
+            let released = queue.release_due(cx.now, &mut budget);
+            instant = instant.or(released);
             let due = queue
                 .paged
                 .next_due()

@@ -338,6 +338,6 @@ fn subjects_of(queue: &Queue, topology: &Topology) -> [Option<Subject>; 2] {
 
 /// Queues that the broker creates for its own purposes do not count against `max-queues`.
 fn is_counted(queue: &Queue) -> bool {
-    !queue.is_dead_letter()
-        && !(queue.is_transient() && queue.identity().name.starts_with(REPLY_QUEUE))
+    let is_reply = queue.is_transient() && queue.identity().name.starts_with(REPLY_QUEUE);
+    !queue.is_dead_letter() && !is_reply
 }

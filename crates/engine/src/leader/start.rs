@@ -9,7 +9,6 @@ use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
 use super::monitor::Monitor;
 use super::page_recovery::PageRecovery;
-use super::paging_agenda::PagingAgenda;
 use super::policy::Policies;
 use super::pressure::Pressure;
 use super::publish::blocked::Blocked;
@@ -55,10 +54,7 @@ impl Engine {
             key_limits: KeyLimits::default(),
             state: replica.state.into_role(),
             storage: replica.storage,
-            agenda: Agenda {
-                paging: PagingAgenda::new(&replica.config),
-                ..Agenda::default()
-            },
+            agenda: Agenda::new(&replica.config),
             consumers: Consumers::new(&replica.config),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),

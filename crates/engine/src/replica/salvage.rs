@@ -89,7 +89,9 @@ impl Replica {
     ) -> Result<u64, ReplayError> {
         let mut lost = 0;
         read_pages(header, reader, read, |page, images| {
-            lost += images.as_ref().map_or(u64::from(page.count), |_| 0);
+            if images.is_none() {
+                lost += u64::from(page.count);
+            }
             for image in images.iter().flatten() {
                 self.messages()
                     .image(header.queue, image, PagedMessage::from(image).at);

@@ -2,8 +2,8 @@
 //! restart: transient, delayed, ordered and expiring messages, and those of many keys.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, Lsn, MessageStatus,
-    MissingOrderingKey, Ordering, QueueSpec, Settlement, VhostId,
+    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, Lsn, MaxLength, MessageStatus,
+    MissingOrderingKey, Ordering, Overflow, QueueSpec, Settlement, VhostId,
 };
 
 use crate::harness::{Harness, Msg};
@@ -263,4 +263,38 @@ fn messages_acknowledged_after_a_replay_without_pages_stay_gone() {
     (b.h.replay_writes_pages, b.h.journal.pages_full) = (true, false);
     b.restart(0);
     assert_eq!(b.held("jobs"), (0, 0));
+}
+
+#[test]
+fn drop_head_keeps_the_newest_messages_of_every_kind_of_backlog() {
+    let max_length = Some(MaxLength {
+        messages: 3_000,
+        overflow: Overflow::DropHead,
+    });
+    for (kind, spec, message) in kinds() {
+        let mut b = broker(QueueSpec { max_length, ..spec });
+        b.fill(0..3_000, message);
+        b.send(&(3_000..5_900).map(message).collect::<Vec<_>>());
+        assert_eq!(b.held("jobs"), (3_000, 0), "{kind}");
+        for (n, is_kept) in [(2_899, false), (2_900, true), (5_899, true)] {
+            assert_eq!(
+                b.status(n) != MessageStatus::Unknown,
+                is_kept,
+                "{kind}: {n}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_backlog_with_a_very_long_key_is_paged_too() {
+    let mut b = Broker::over(Harness::with_config(EngineConfig {
+        page_messages: 4,
+        lane_hot: 8,
+        hot_bytes: 0,
+        ..EngineConfig::default()
+    }));
+    b.h.create(queue("jobs"));
+    b.fill(0..100, |n| job(&name(n)).key(&"k".repeat(2_000)));
+    assert!(b.h.engine.page_slots().count() > 20);
 }

@@ -171,3 +171,17 @@ fn a_body_outlives_a_length_limit_that_drops_it_at_once() {
     let batches = b.batches();
     assert_eq!(b.payload(&batches[0], &batches[0].items[0]), "x");
 }
+
+#[test]
+fn a_spilled_copy_does_not_confirm_a_duplicate_before_its_original() {
+    let mut b = Broker::over(Harness::with_config(EngineConfig {
+        hot_bytes: 0,
+        ..EngineConfig::default()
+    }));
+    b.h.create(queue("a"));
+    b.h.create(queue("b"));
+    publish_to(&mut b, &job("x").idempotency("1"), &[1]);
+    let original = b.after;
+    publish_to(&mut b, &transient("y").idempotency("1"), &[1, 3]);
+    assert!(b.after >= original);
+}

@@ -1,5 +1,6 @@
 //! Brings the messages that a queue already holds under a new TTL or length limit, in slices.
 
+use super::Policies;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SLICE_SLOTS;
@@ -44,6 +45,16 @@ impl BacklogScan {
             lane: 0,
             position: 0,
         });
+    }
+}
+
+impl Policies {
+    /// Makes later passes drop what a queue holds beyond its limits.
+    pub(crate) fn scan_later(&mut self, queue: &mut Queue) {
+        if !queue.policy.is_catching_up() {
+            queue.policy.backlog = Some(Box::default());
+            self.backlogs.push_back(queue.identity().id);
+        }
     }
 }
 

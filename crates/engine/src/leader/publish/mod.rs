@@ -123,7 +123,11 @@ impl Engine {
         }
         let (stored, spilled) = (self.store.stored - before.0, self.store.spilled - before.1);
         let is_stored = |result: &PublishResult| matches!(result, PublishResult::Stored(_));
-        if spilled > 0 && spilled == stored && results.iter().all(is_stored) {
+        if spilled > 0
+            && spilled == stored
+            && !answer.has_duplicate
+            && results.iter().all(is_stored)
+        {
             // A restart removes spilled messages, so their confirms need no sync.
             after = self.catalog_lsn;
         }

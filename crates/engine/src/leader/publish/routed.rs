@@ -160,6 +160,7 @@ impl Engine {
             };
             if let Some(id) = self.remembered(cx, index, keys.dedup) {
                 duplicate = duplicate.or(Some(id));
+                answer.has_duplicate = true;
                 continue;
             }
             let id = self.store_shared(cx, index, &keys, &incoming, &mut body);

@@ -218,7 +218,6 @@ impl Engine {
         // oldest.
         let one_by_one = queue.config().ordering != Ordering::None;
         let mut dropped = Vec::new();
-        // If the read budget runs out, later publishes drop the rest.
         let mut reads = READS_MAX;
         // A lowered limit may leave millions over it, which the scan of the backlog drops.
         let mut left = match queue.policy.is_catching_up() {
@@ -245,6 +244,10 @@ impl Engine {
                 }
             }
             if dropped.is_empty() {
+                let queue = self.state.queues.at_mut(index);
+                if reads == 0 && queue.is_over(0, 0) {
+                    self.policies.scan_later(queue);
+                }
                 return;
             }
             self.dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
@@ -255,6 +258,9 @@ impl Engine {
     /// Takes the oldest message that is ready or delayed.
     fn take_head(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) -> Option<Slot> {
         self.pager().load_for_groups(cx, index, reads);
+        if self.state.queues.at(index).groups.wants_page() {
+            return None;
+        }
         loop {
             let queue = self.state.queues.at(index);
             let in_memory = queue.oldest_delayed_position().unwrap_or(u64::MAX);

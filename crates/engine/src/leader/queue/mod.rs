@@ -278,7 +278,11 @@ impl Queue {
         let entry = self.entries.at(slot);
         let needs_mixed_page = || {
             let is_first = self.lanes.at(entry.lane).ready == 0;
-            returned::is_pageable(entry) && !is_first && !self.lanes.is_paging(entry.lane)
+            let has_short_key = self.keys.at(entry.lane).name.len() <= sweep::KEY_BYTES_MAX;
+            returned::is_pageable(entry)
+                && has_short_key
+                && !is_first
+                && !self.lanes.is_paging(entry.lane)
         };
         entry.flags.has(Flags::EXPIRES)
             || self.is_spilled(slot)

@@ -212,7 +212,7 @@ impl Sweep<'_> {
 }
 
 /// Messages with longer fairness keys stay in memory, since few of them would fit into a page.
-const KEY_BYTES_MAX: usize = 1024;
+pub(super) const KEY_BYTES_MAX: usize = 1024;
 
 #[derive(Default)]
 struct Found {

@@ -45,6 +45,8 @@ pub(crate) struct ReplyBuilder {
     answer: Option<u32>,
     /// For the latest multi-queue message, the queues that stored it or passed it to a script.
     pub(crate) stored_in: u32,
+    /// One of the queues of a multi-queue message had it already.
+    pub(crate) has_duplicate: bool,
     pub(crate) reasons: Reasons,
     sent: Vec<Sent>,
 }
@@ -62,6 +64,7 @@ impl ReplyBuilder {
             reply,
             answer: None,
             stored_in: 0,
+            has_duplicate: false,
             reasons: Reasons::default(),
             sent: Vec::new(),
         }
