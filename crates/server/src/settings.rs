@@ -25,6 +25,9 @@ const HOT_OF_LIMIT: u64 = 4;
 const PAGEABLE_OF_LIMIT: u64 = 8;
 const PAGEABLE_BYTES: u64 = 128;
 
+/// An AMQP transaction takes at most 1/N of the memory limit.
+const TRANSACTION_OF_LIMIT: usize = 4;
+
 /// The log's read cache takes at most 1/N of the memory limit.
 const READ_CACHE_OF_LIMIT: u64 = 16;
 
@@ -131,6 +134,7 @@ pub(crate) fn session(
 pub(crate) fn amqp(config: &Config) -> AmqpConfig {
     let heartbeat_s = config.limits_heartbeat.as_secs();
     let ack_timeout_ms = ms(config.limits_ack_timeout);
+    let defaults = AmqpConfig::default();
     AmqpConfig {
         channel_max: u16::try_from(config.limits_channels_max).unwrap_or(u16::MAX),
         frame_max: u32_of(config.limits_amqp_max_frame),
@@ -144,7 +148,12 @@ pub(crate) fn amqp(config: &Config) -> AmqpConfig {
         requests_in_flight_max: count(config.limits_requests_max),
         external: config.tls_client_ca.is_some(),
         entropy: Some(Arc::new(random::SystemEntropy)),
-        ..AmqpConfig::default()
+        // A larger transaction could raise the memory alarm, which would block its own commit.
+        tx_bytes_max: match usize_of(config.memory_limit) {
+            0 => defaults.tx_bytes_max,
+            limit => defaults.tx_bytes_max.min(limit / TRANSACTION_OF_LIMIT),
+        },
+        ..defaults
     }
 }
 

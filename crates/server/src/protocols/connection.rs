@@ -430,8 +430,10 @@ impl<P: Protocol> Connection<P> {
         if self.handshake_done.is_none() {
             return Ok(());
         }
+        // A blocked peer's next frame is not read, and so needs no reservation.
+        let is_blocked = self.session.is_blocked();
         let frame = self.session.announced_bytes(self.input.bytes());
-        self.input.count_frame(frame, &mut buffers);
+        (self.input).count_frame(frame.filter(|_| !is_blocked), &mut buffers);
         buffers.partial_bytes += self.stream.unfinished_bytes();
         let was_paused = self.reservation.is_paused();
         self.reservation.update(self.woke_at, &buffers);
@@ -442,7 +444,7 @@ impl<P: Protocol> Connection<P> {
         }
         let since = self.reservation.obstructs_since();
         let is_late = since.is_some_and(|at| at + self.service.frame_timeout <= self.woke_at);
-        if is_late && self.session.wants_read() && !self.session.is_blocked() {
+        if is_late && (is_blocked || self.session.wants_read()) {
             tracing::warn!("closed a connection whose unfinished request keeps others waiting");
             return Err(io::ErrorKind::TimedOut.into());
         }

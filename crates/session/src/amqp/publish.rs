@@ -292,9 +292,10 @@ impl Open {
             return Ok(());
         };
         if tx.batch.data.len().saturating_add(envelope.len()) > link.config.tx_bytes_max {
-            return Err(Fault::precondition(
-                "the transaction exceeds its size limit",
-            ));
+            let max = link.config.tx_bytes_max;
+            return Err(Fault::precondition(format!(
+                "the transaction exceeds its size limit of {max} bytes; commit more often"
+            )));
         }
         let at = tx.batch.data.len();
         let exchange = envelope

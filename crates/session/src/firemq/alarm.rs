@@ -1,7 +1,7 @@
 //! Resource alarms: the peer is asked to pause, and is blocked if it keeps publishing.
 
 use tanda_wire::firemq::Op;
-use tanda_wire::firemq::frame::{Split, split_frame};
+use tanda_wire::firemq::frame::{LENGTH_BYTES, Split, split_frame};
 
 use super::open::Open;
 
@@ -14,6 +14,13 @@ impl Open {
         }
         self.is_leaving = contains_close(input, frame_max);
         !self.is_leaving
+    }
+
+    /// Whether the incomplete frame in `input` is a publish that must wait. A blocked connection
+    /// would otherwise hold the memory of a whole large message.
+    pub(super) fn must_pause_early(&self, input: &[u8]) -> bool {
+        let op = input.get(LENGTH_BYTES).copied().map(Op::from_wire);
+        self.is_paused && !self.is_leaving && op == Some(Op::Publish)
     }
 }
 

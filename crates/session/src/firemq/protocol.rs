@@ -106,6 +106,7 @@ impl OpenState<Fire> for Open {
             }
             let (frame, consumed) = match Fire::split(rest, link.frame_max) {
                 Ok(Some(found)) => found,
+                Ok(None) if self.must_pause_early(rest) => return Stop::Stalled(Stall::Alarm),
                 Ok(None) => return Stop::Stalled(Stall::None),
                 Err(fault) => return Stop::Aborted(fault),
             };

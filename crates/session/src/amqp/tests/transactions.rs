@@ -264,6 +264,7 @@ fn a_transaction_is_bounded() {
     peer.send(&plain(1, "q", &[0; 600]));
     assert_eq!(peer.bytes(), b"");
     peer.send(&plain(1, "q", &[0; 600]));
-    let text = "PRECONDITION_FAILED - the transaction exceeds its size limit";
+    let text = "PRECONDITION_FAILED - the transaction exceeds its size limit of 1000 bytes; \
+                commit more often";
     peer.expect_channel_close(1, 406, text, (60, 40));
 }

@@ -108,3 +108,16 @@ fn a_limit_pauses_the_connection_and_a_rejection_has_its_text() {
     let nack = "confirm seq=1 nack=true code=506 msg=q is large";
     assert_eq!(peer.lines(), ["flow pause=true", nack, "flow"]);
 }
+
+#[test]
+fn a_paused_publisher_is_not_read_to_the_end_of_a_large_message() {
+    let mut peer = Peer::open();
+    peer.session.on_alarm(peer.now, Some("memory"));
+    let large = message(1, "q", &vec![b'x'; 1 << 20]);
+    let (start, rest) = large.split_at(300 << 10);
+    peer.send(start);
+    assert!(peer.session.is_blocked() && !peer.session.wants_read());
+    peer.session.on_alarm(peer.now, None);
+    peer.send(rest);
+    assert_eq!(peer.published().1.items.len(), 1);
+}
