@@ -1,6 +1,6 @@
 """What FireMQ clients see of a broker that runs short of memory: `fire_alarm.py URL CHECK`.
 
-Delayed messages stay in memory, so enough of them raise the alarm.
+Deduplication keys stay in memory, so enough of them get their queue restricted.
 """
 
 import sys
@@ -19,17 +19,18 @@ def publishers_wait():
     fire.publish("", "now", b"before")
     refused = fire.confirmed()
     assert refused == {}, refused
-    in_an_hour = {"x-delay": 3_600_000}
     for _ in range(ROUNDS_MAX):
         for _ in range(200):
-            fire.publish("", "later", b"", headers=in_an_hour)
+            once = {"x-idempotency-key": str(fire.seq)}
+            fire.publish("", "later", b"", headers=once, persistent=True)
         fire.until(lambda: fire.flows or not fire.unsettled, "confirms or a pause")
         if fire.flows:
             break
     assert fire.flows == [True], fire.flows
 
-    # Who comes now is told as well; who ignores it is not read from its first message on.
+    # Another publisher to that queue is paused as well, and is not read if it ignores that.
     other = Fire(URL)
+    other.publish("", "later", b"")
     other.until(lambda: other.flows, "the pause")
     other.publish("", "now", b"meanwhile")
     consumer = Fire(URL)

@@ -1,6 +1,6 @@
 """What pika sees of a broker that runs short of memory: `pika_alarm.py PORT CHECK`.
 
-Delayed messages stay in memory, so enough of them raise the alarm.
+Deduplication keys stay in memory, so enough of them get their queue restricted.
 """
 
 import sys
@@ -37,21 +37,23 @@ def publishers_wait():
     for queue in ("later", "now"):
         channel.queue_declare(queue, durable=True)
     channel.basic_publish("", "now", b"before")
-    in_an_hour = pika.BasicProperties(headers={"x-delay": 3_600_000})
     for number in range(MESSAGES_MAX):
-        channel.basic_publish("", "later", b"", in_an_hour)
+        once = pika.BasicProperties(delivery_mode=2, headers={"x-idempotency-key": str(number)})
+        channel.basic_publish("", "later", b"", once)
         if number % 500 == 0:
             publisher.process_data_events(0)
         if told:
             break
-    assert told == ["low on memory"], told
+    assert len(told) == 1 and told[0].startswith("low on memory: queue 'later'"), told
 
-    # A publisher that comes now waits from its first message on; a consumer goes on.
+    # A publisher that comes now waits after its first message to that queue; a consumer goes on.
     other = connect()
     other_told = []
     other.add_on_connection_blocked_callback(lambda _, frame: other_told.append("waits"))
-    other.channel().basic_publish("", "now", b"meanwhile")
+    other_channel = other.channel()
+    other_channel.basic_publish("", "later", b"")
     wait_for(other, lambda: other_told, "the second publisher heard nothing")
+    other_channel.basic_publish("", "now", b"meanwhile")
     consumer = connect()
     consuming = consumer.channel()
     assert consuming.basic_get("now", auto_ack=True)[2] == b"before"
@@ -59,7 +61,7 @@ def publishers_wait():
 
     consuming.queue_delete("later")
     wait_for(publisher, lambda: len(told) == 2, "the publisher waits for ever")
-    assert told == ["low on memory", "over"], told
+    assert told[1:] == ["over"], told
     bodies = []
 
     def arrived():

@@ -82,12 +82,14 @@ class Operations(unittest.TestCase):
             "port-listener": URL.rsplit(":", 1)[1],
             "protocol-listener": "amqp",
             "within": 1,
+            "kind": "vhost",
             "unit": "days",
             "component": "operator_policy",
             "properties_key": "~",
         }
         # Keys and redrives are in the default virtual host.
-        key = call("post", "/api/tanda/keys", {"name": "k", "is_superadmin": True}).json()["key"]
+        created = call("post", "/api/tanda/keys", {"name": "k", "is_superadmin": True}).json()
+        key, cls.values["key-limits"] = created["key"], created["key_id"]
         command = ["amaquet", "--amaquet", os.environ["AMAQUET"], "value.set", NAME, "x"]
         subprocess.run([os.environ["TANDA"], *command], env={"TANDA_API_KEY": key}, check=True)
         job = call("post", f"/api/tanda/queues/{SEGMENT}/redrives", {"dry_run": True})

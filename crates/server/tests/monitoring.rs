@@ -207,26 +207,16 @@ fn long_lists_come_in_pages() {
 
 #[test]
 fn a_refusal_for_lack_of_memory_names_memory() {
-    let (_dir, server) = started(&[("memory.limit", "2MiB")]);
-    let mut peer = server.connect();
-    let mut queues = 0;
-    while server.get("/api/tanda/health").1["status"] != "memory_full" {
-        queues += 1;
-        assert!(queues < 1000, "the limit is never reached");
-        let name = format!("q{queues}");
-        peer.send(
-            crate::support::CREATE_QUEUE,
-            1,
-            &crate::support::create_queue(&name),
-        );
-        peer.answer();
-        peer.send(
-            crate::support::ENQUEUE,
-            2,
-            &crate::support::enqueue(&name, &[&b"x"[..]; 2000]),
-        );
-        peer.answer();
+    // A running broker restricts the cause early, so only a lowered limit can be exceeded.
+    let (dir, server) = started(&[]);
+    let (mut peer, queues) = (server.connect(), 900);
+    for number in 1..=queues {
+        peer.create_queue(&format!("q{number}"));
     }
+    drop(peer);
+    server.stop();
+    let server = TestServer::start(dir.path(), &[("memory.limit", "1MiB")]);
+    blocked::wait_until(|| server.get("/api/tanda/health").1["status"] == "memory_full");
     let (status, answer) = server.http("PUT /api/vhosts/dev HTTP/1.1\r\nHost: localhost");
     assert_eq!(status, 507);
     assert_eq!(answer["error"]["message"], "memory.limit is reached");

@@ -338,9 +338,9 @@ options! {
     /// disk reads. The default is capped at an eighth of `memory.limit`. A value above half of
     /// `memory.limit` is lowered to an eighth, with a warning.
     memory_log_cache: ByteSize = "memory.log_cache", "64MiB", "1MiB" ..= "64GiB";
-    /// Memory limit for queued messages and the log cache. Above it, new messages are rejected
-    /// while settlements continue. 0B: 60% of the memory of the machine or the process's control
-    /// group.
+    /// Memory limit for queues, deliveries, buffers and the log cache. Near it, the largest users
+    /// are restricted; above it, new messages are rejected. 0B: 60% of the memory of the machine or
+    /// the process's control group.
     memory_limit: ByteSize = "memory.limit", "0B", "0B" ..= "16TiB";
     /// Bytes of log written between snapshots, and so roughly the most that startup replays. The
     /// default is lower on a small volume.

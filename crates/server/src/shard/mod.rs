@@ -68,6 +68,10 @@ use crate::{
 type ShardInbox<D> = Inbox<Finished<D>, Control<D>>;
 type ShardTaken<D> = Taken<Finished<D>, Control<D>>;
 
+/// Records that wait for the disk take at most 1/N of the memory limit. Nothing else slows a
+/// publisher whose confirms wait for no sync.
+const BACKLOG_OF_LIMIT: usize = 8;
+
 /// Longer than any call to a healthy disk.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -163,13 +167,17 @@ impl Shard {
             principals: publisher,
             alarms: alarms.clone(),
         };
+        let backlog_bytes_max = match usize::try_from(node.stats().memory_limit_bytes) {
+            Ok(0) | Err(_) => limits.bytes_max,
+            Ok(limit) => limits.bytes_max.min(limit / BACKLOG_OF_LIMIT),
+        };
         let driver = Driver::new(
             node,
             watches,
             clock,
             Arc::clone(&inbox),
             helpers,
-            limits.bytes_max,
+            backlog_bytes_max,
         );
         let shard = std::thread::Builder::new()
             .name("tanda-shard".to_owned())

@@ -289,9 +289,11 @@ fn a_batch_with_costly_routing_lets_others_pass_and_gets_one_answer() {
 fn a_failed_sync_confirms_nothing_more_and_the_shard_stays_up_for_diagnosis() {
     let bench = Bench::start();
     bench.create("q");
-    bench
-        .disk
-        .inject(DiskCall::Sync, 1, Fault::Fail(io::ErrorKind::Other));
+    // The background thread may sync the snapshot files first.
+    for nth in 1..=8 {
+        let fault = Fault::Fail(io::ErrorKind::Other);
+        bench.disk.inject(DiskCall::Sync, nth, fault);
+    }
     let lost = bench.publish("q");
     assert!(
         matches!(lost, Event::StorageFailed { token: 2 }),

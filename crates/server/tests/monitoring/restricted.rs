@@ -115,7 +115,7 @@ fn a_restriction_outlasts_a_restart_and_its_name_needs_a_login() {
     server.stop();
     let key = "a-bootstrap-key-of-sufficient-length";
     let options = [
-        ("memory.limit", "7MiB"),
+        ("memory.limit", "6MiB"),
         LIMITS[1],
         ("auth.bootstrap_apikey", key),
     ];

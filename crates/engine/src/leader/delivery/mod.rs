@@ -137,6 +137,9 @@ impl Engine {
     /// Runs one turn of a queue, unless messages that expired by `expired_by` must be removed
     /// first.
     pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
+        if self.state.queues.at(index).groups.wants_page() {
+            self.pager().load_for_groups(cx, index, &mut { READS_MAX });
+        }
         if self.state.queues.at(index).has_expired(expired_by) {
             return;
         }

@@ -92,7 +92,11 @@ impl Returned {
             0 => &self.queue_ttl,
             _ => &self.own_expiry,
         };
-        let second = list.slots.keys().next().map_or(0, |first| first + 1);
+        let second = list
+            .slots
+            .keys()
+            .next()
+            .map_or(0, |first| first.saturating_add(1));
         let later = list.slots.range(second.max(from.position)..);
         later.map(|(position, slot)| (*position, *slot))
     }

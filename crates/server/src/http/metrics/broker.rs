@@ -146,6 +146,10 @@ pub(super) fn restrictions(out: &mut Families, status: &ShardStatus, viewer: &Pr
     out.one("tanda_memory_restrictions", help, all.len() as u64);
     let help = "Memory of a queue, keyspace or virtual host that is over its share";
     let family = out.family("tanda_memory_restricted_bytes", help);
+    if all.is_empty() {
+        let labels = ["scope", "vhost", "queue"].map(|name| (name, String::new()));
+        family.add(labels.to_vec(), 0.0);
+    }
     for it in all.iter().filter(|it| alerts::can_see(viewer, it)) {
         let labels = vec![
             ("scope", it.user.kind().to_owned()),
