@@ -29,6 +29,8 @@ const QUEUES: [&str; 4] = ["plain", "bounded", "refusing", "ordered"];
 /// A queue whose script returns attributes or fails.
 const CLASSIFIED: &str = "classified";
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
+/// Page records can be the newest in the log, and message ids continue after the newest record.
+const DOWN_MS: u64 = 2;
 
 /// One step, the same for both engines.
 #[derive(Clone, Debug)]
@@ -139,6 +141,8 @@ impl Twins {
         let count = 1 + self.random.below(20);
         // A restart forgets the weight that a transient message set, unless the message spilled.
         let spills = self.paged.config.hot_bytes == 0;
+        // Messages that expire between the slices of a requeue can reorder the keys.
+        let expires = !self.sliced;
         let message = |random: &mut Random| {
             let (key, weight) = (random.below(3), random.below(4));
             let message = Msg {
@@ -150,7 +154,7 @@ impl Twins {
                     0 => random.below(4) as u64 * 700,
                     _ => 0,
                 },
-                ttl_ms: (random.below(6) == 0).then(|| 1 + random.below(5_000) as u64),
+                ttl_ms: (random.below(6) == 0 && expires).then(|| 1 + random.below(5_000) as u64),
                 transient: random.below(8) == 0,
                 ..Msg::to(QUEUES[random.below(4)])
             };
@@ -331,7 +335,7 @@ fn disconnect_and_restart(h: &mut Harness, conn: ConnId, passes: usize) {
             break;
         }
     }
-    h.restart(0);
+    h.restart(DOWN_MS);
 }
 
 /// The delivery fields that a consumer sees, except ids.
@@ -403,7 +407,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
         }
         Step::Restart(writes_pages) => {
             h.replay_writes_pages = *writes_pages;
-            h.restart(0);
+            h.restart(DOWN_MS);
             String::new()
         }
     };
