@@ -46,6 +46,10 @@ pub use api::auth::user_request::{
 pub use api::auth::user_table::{
     PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
 };
+pub use api::cluster::{
+    ClusterChange, ClusterChangeError, ClusterView, Membership, NodeId, NodeInfo, NodeRole,
+    NodeView, OwnState,
+};
 pub use api::config::{Defaults, EngineConfig, Limits};
 pub use api::content::{Content, ContentError, Form, Headers};
 pub use api::counts::QueueCounts;

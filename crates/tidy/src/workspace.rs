@@ -51,6 +51,10 @@ pub fn closure(root: &Path, package: &str) -> Result<Vec<String>, Error> {
     let args = [
         "tree", "-p", package, "-e", "normal", "--prefix", "none", "--locked",
     ];
+    // `raft` links `rand` for election timeouts, which `tanda-consensus` overwrites (ADR 3).
+    let has_raft = parse_tree(&cargo(root, &args)?).contains(&"raft".to_owned());
+    let pruned: &[&str] = if has_raft { &["--prune", "raft"] } else { &[] };
+    let args = [&args, pruned].concat();
     Ok(parse_tree(&cargo(root, &args)?))
 }
 

@@ -16,6 +16,9 @@ pub struct EngineConfig {
     /// Whether a script host runs the jobs from [`crate::Engine::take_script_jobs`]. Without one,
     /// queues with scripts are rejected.
     pub has_script_host: bool,
+    /// Whether followers apply the log. The leader then logs transient state too, and a new leader
+    /// keeps it for the clients that are still connected.
+    pub is_replicated: bool,
     /// The log's segment of position `p` is `p >> segment_shift`.
     pub segment_shift: u32,
     /// Messages per page.
@@ -50,6 +53,7 @@ impl Default for EngineConfig {
             limits: Limits::default(),
             quantum: 1,
             has_script_host: false,
+            is_replicated: false,
             segment_shift: 26,
             page_messages: 512,
             lane_hot: 8192,

@@ -5,6 +5,7 @@ pub mod admin_call;
 pub(crate) mod args;
 pub(crate) mod auth;
 pub(crate) mod binding;
+pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod content;
 pub(crate) mod counts;

@@ -1,0 +1,1 @@
+//! Request forwarding between the nodes.
