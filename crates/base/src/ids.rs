@@ -2,9 +2,13 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// Engine time: Unix milliseconds, anchored to the wall clock at start and advanced by the
 /// monotonic clock, so it never runs backwards while the process lives (ADR-0002).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Millis(pub u64);
 
 impl Millis {
@@ -30,7 +34,9 @@ impl Millis {
 ///
 /// Positions only grow, also across restarts; the position of a record is that of its first
 /// payload byte.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Lsn(pub u64);
 
 impl Lsn {
@@ -56,7 +62,9 @@ impl fmt::Display for Lsn {
 }
 
 /// A virtual host's id in the log; never reused. The default, `/`, is 0 and always exists.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct VhostId(pub u32);
 
 impl VhostId {
@@ -65,11 +73,13 @@ impl VhostId {
 }
 
 /// A connection id, unique within the process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct ConnId(pub u64);
 
 /// The destination of a reply: a connection and a session token (Fila: the request id).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplyTo {
     /// The requesting connection.
     pub conn: ConnId,

@@ -3,6 +3,7 @@
 //!
 //! Nothing here knows about queues, keys or protocols.
 
+pub mod as_bytes;
 pub mod collections;
 pub mod encode;
 pub mod glob;

@@ -70,7 +70,7 @@ pub use api::manage;
 pub use api::memory::{MemoryUser, QueueMemory, Restriction, Size};
 pub use api::meter::{Meter, Reading};
 pub use api::output::{
-    DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
+    DeliveryBatch, DeliveryItem, Event, Outcome, Output, QueueEvent, SubscriptionEnd, WatchEvent,
 };
 pub use api::parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
 pub use api::parameter::{ParameterKey, VhostMetadata};

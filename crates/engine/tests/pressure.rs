@@ -106,7 +106,8 @@ impl Broker {
                 | Event::Kv { .. }
                 | Event::Watch(..)
                 | Event::Admin { .. }
-                | Event::StorageFailed { .. } => {}
+                | Event::StorageFailed { .. }
+                | Event::Unavailable { .. } => {}
             }
         }
         told

@@ -298,7 +298,8 @@ impl World {
             | Event::Kv { .. }
             | Event::Watch(..)
             | Event::Blocked(_)
-            | Event::StorageFailed { .. } => None,
+            | Event::StorageFailed { .. }
+            | Event::Unavailable { .. } => None,
         });
         match stats.next() {
             Some(AdminReply::Stats(Ok(stats))) => Some(stats.counts.depth + stats.counts.in_flight),

@@ -3,8 +3,10 @@
 use core::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 /// The encoding of a [`Datum`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum DatumForm {
     /// The text of one JSON value.
@@ -27,11 +29,12 @@ impl DatumForm {
 }
 
 /// One payload. Clones share the bytes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Datum {
     /// The encoding.
     pub form: DatumForm,
     /// The bytes.
+    #[serde(with = "tanda_base::as_bytes")]
     pub bytes: Arc<[u8]>,
 }
 
@@ -73,7 +76,7 @@ impl fmt::Debug for Datum {
 }
 
 /// The type of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum KeyType {
     /// One payload with a version.

@@ -1,11 +1,12 @@
 //! Key-value commands and their replies.
 
+use serde::{Deserialize, Serialize};
 use tanda_base::{Millis, VhostId};
 
 use crate::datum::{Datum, KeyType};
 
 /// A key-value request. `F` is the [`KeyFilter`] of a scan.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KvRequest<F> {
     /// The virtual host.
     pub vhost: VhostId,
@@ -16,7 +17,7 @@ pub struct KvRequest<F> {
 }
 
 /// An end of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ListSide {
     /// Before the first item.
     Front,
@@ -26,7 +27,7 @@ pub enum ListSide {
 
 /// An inclusive index range of a list or ranking. Indices start at 0; negative ones count from the
 /// end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexRange {
     /// The first index.
     pub start: i64,
@@ -47,7 +48,7 @@ impl IndexRange {
 }
 
 /// Selects members of a ranking.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum RankingSpan {
     /// By rank; counted from the highest score if reversed.
     Ranks(IndexRange),
@@ -61,7 +62,7 @@ pub enum RankingSpan {
 }
 
 /// Preconditions of a write.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// The key must not exist.
     pub if_absent: bool,
@@ -70,7 +71,7 @@ pub struct Condition {
 }
 
 /// A key-value command. Key names have at most 65,535 bytes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KvOp<F> {
     /// Reads a key.
     Read {
@@ -114,7 +115,7 @@ pub enum KvOp<F> {
 }
 
 /// A read of one key.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KvRead {
     /// Whether the key exists. Reply: `Bool`.
     Exists,
@@ -153,7 +154,7 @@ pub enum KvRead {
 
 /// A write to one key. `ttl_ms` is above zero and, unless stated otherwise, applies only if the
 /// write creates the key.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KvWrite {
     /// Deletes the key. Reply: `Bool`.
     Delete,
@@ -228,7 +229,7 @@ pub enum KvWrite {
 }
 
 /// Elements to add to a collection.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum AddedPart {
     /// Sets a map field. Reply: `Bool`, whether it is new.
     Field {
@@ -263,7 +264,7 @@ pub enum AddedPart {
 }
 
 /// Elements to remove from a collection.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum RemovedPart {
     /// A map field. Reply: `Bool`.
     Field(Box<str>),
@@ -276,7 +277,7 @@ pub enum RemovedPart {
 }
 
 /// A range query on a ranking.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RankingPart {
     /// The members to return.
     pub span: RankingSpan,
@@ -287,7 +288,7 @@ pub struct RankingPart {
 }
 
 /// A scan of keys.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeyScan<F> {
     /// Only keys that this [`KeyFilter`] allows are returned.
     pub caller: F,
@@ -310,7 +311,7 @@ pub trait KeyFilter {
 }
 
 /// A value with its version.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionedDatum {
     /// The value.
     pub value: Datum,
@@ -319,7 +320,7 @@ pub struct VersionedDatum {
 }
 
 /// The result of a successful command.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KvReply {
     /// Whether the key or element exists, or was deleted, persisted, renamed, created or released.
     Bool(bool),
@@ -386,7 +387,7 @@ pub enum KvReply {
 }
 
 /// The origin of a popped item.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakenFrom {
     /// The list.
     pub key: Box<str>,
@@ -399,7 +400,7 @@ pub struct TakenFrom {
 }
 
 /// Why a command failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvError {
     /// The key, field or member does not exist.
     NotFound,

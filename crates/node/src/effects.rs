@@ -214,7 +214,8 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
         Event::Admin { .. }
         | Event::Kv { .. }
         | Event::Blocked(_)
-        | Event::StorageFailed { .. } => false,
+        | Event::StorageFailed { .. }
+        | Event::Unavailable { .. } => false,
     }
 }
 
@@ -264,7 +265,8 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
         | Event::Watch(..)
         | Event::Blocked(_)
         | Event::Admin { .. }
-        | Event::StorageFailed { .. } => None,
+        | Event::StorageFailed { .. }
+        | Event::Unavailable { .. } => None,
     }
 }
 
@@ -284,7 +286,8 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
         | Event::Admin { token, .. }
         | Event::Kv { token, .. }
         | Event::Watch(token, WatchEvent::Started(_))
-        | Event::StorageFailed { token } => *token,
+        | Event::StorageFailed { token }
+        | Event::Unavailable { token, .. } => *token,
         Event::Queue(
             _,
             QueueEvent::Delivery(_) | QueueEvent::Reasons(_) | QueueEvent::SubscriptionEnded(_),
@@ -323,7 +326,8 @@ fn event_bytes(event: &Event) -> usize {
         }
         Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::Blocked(_)
-        | Event::StorageFailed { .. } => 0,
+        | Event::StorageFailed { .. }
+        | Event::Unavailable { .. } => 0,
     };
     size_of::<Waiting>() + held
 }
@@ -376,6 +380,7 @@ fn reply_bytes(reply: &AdminReply) -> usize {
         | AdminReply::Config(_)
         | AdminReply::RebalancingSet
         | AdminReply::ClusterStatus(_)
+        | AdminReply::ClusterChanged(_)
         | AdminReply::Explained(_)
         | AdminReply::ApiKeyCreated(_)
         | AdminReply::Bootstrapped(_)

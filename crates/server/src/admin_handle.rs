@@ -9,7 +9,7 @@ use std::{
 
 use tanda_engine::{
     AdminCall, AdminReply, ConnId, ConnLimits, ConnRequest, Event, KvError, KvInput, KvReply,
-    KvRequest, ReplyTo, Request,
+    KvRequest, Outcome, ReplyTo, Request,
 };
 use tokio::{sync::oneshot, time::timeout};
 
@@ -28,6 +28,8 @@ pub(crate) enum AdminError {
     Stopped,
     /// The log failed.
     StorageFailed,
+    /// The cluster could not answer.
+    Unavailable(Outcome),
 }
 
 /// A handle for admin requests. Cheap to clone.
@@ -128,6 +130,7 @@ impl AdminHandle {
         }
         match timeout(REPLY_TIMEOUT, receiver).await {
             Ok(Ok(Event::StorageFailed { .. })) => Err(AdminError::StorageFailed),
+            Ok(Ok(Event::Unavailable { outcome, .. })) => Err(AdminError::Unavailable(outcome)),
             Ok(Ok(event)) => Ok(event),
             Ok(Err(_)) | Err(_) => {
                 self.pending().answers.remove(&token);
@@ -166,9 +169,10 @@ pub(crate) fn reply_to<C: AdminCall>(reply: AdminReply) -> Result<C::Reply, Admi
 
 const fn token_of(event: &Event) -> Option<u32> {
     match event {
-        Event::Admin { token, .. } | Event::Kv { token, .. } | Event::StorageFailed { token } => {
-            Some(*token)
-        }
+        Event::Admin { token, .. }
+        | Event::Kv { token, .. }
+        | Event::StorageFailed { token }
+        | Event::Unavailable { token, .. } => Some(*token),
         Event::Queue(..) | Event::Watch(..) | Event::Blocked(_) => None,
     }
 }

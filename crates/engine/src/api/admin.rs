@@ -1,16 +1,18 @@
 //! Administrative requests and their replies.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     AclOf, ApiKeyHash, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped,
-    BucketStats, CreateApiKeyError, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo,
-    ExchangeSpec, Grant, MessageId, Millis, NewApiKey, QueueChanges, QueueConfig, QueueCounts,
-    QueueExplanation, QueueInfo, QueueSpec, QueueStats, QueueSummary, SetAclError,
-    ThrottleNotFound, ThrottleStats, TopologyError, UserReply, UserRequest, VhostCounts, VhostId,
-    VhostInfo,
+    BucketStats, ClusterChange, ClusterChangeError, CreateApiKeyError, DeclareQueue, DeclaredQueue,
+    Destination, ExchangeInfo, ExchangeSpec, Grant, MessageId, Millis, NewApiKey, QueueChanges,
+    QueueConfig, QueueCounts, QueueExplanation, QueueInfo, QueueSpec, QueueStats, QueueSummary,
+    SetAclError, ThrottleNotFound, ThrottleStats, TopologyError, UserReply, UserRequest,
+    VhostCounts, VhostId, VhostInfo,
 };
 
 /// An administrative request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum AdminRequest {
     /// Create a queue and its dead-letter queue.
     CreateQueue(Box<QueueSpec>),
@@ -108,6 +110,8 @@ pub enum AdminRequest {
     SetRebalancing(Rebalancing),
     /// This node's cluster status.
     ClusterStatus,
+    /// Drain or remove a node, or move the leadership. A single node finds no such node.
+    ChangeCluster(ClusterChange),
     /// Explain why a queue or a message is not being delivered.
     Explain {
         /// The virtual host.
@@ -293,6 +297,7 @@ impl AdminRequest {
             | Self::RemoveOwnQueues
             | Self::SetRebalancing(_)
             | Self::ClusterStatus
+            | Self::ChangeCluster(_)
             | Self::Bootstrap { .. }
             | Self::ListApiKeys => 0,
         }
@@ -301,7 +306,7 @@ impl AdminRequest {
 
 /// Which dead letters a redrive passes to the queue's `on_enqueue` script. Without a script, all
 /// are moved unchanged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reclassify {
     /// All dead letters.
     #[default]
@@ -313,7 +318,7 @@ pub enum Reclassify {
 }
 
 /// The reply to an [`AdminRequest`].
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum AdminReply {
     /// The new queue's public id.
     Created(Result<String, CreateQueueError>),
@@ -348,6 +353,8 @@ pub enum AdminReply {
     RebalancingSet,
     /// This node's cluster status.
     ClusterStatus(ClusterStatus),
+    /// The change to the cluster has taken effect.
+    ClusterChanged(Result<(), ClusterChangeError>),
     /// Why messages are not being delivered.
     Explained(Result<QueueExplanation, QueueNotFound>),
     /// The new API key.
@@ -402,7 +409,7 @@ pub enum AdminReply {
 }
 
 /// How leadership is rebalanced.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rebalancing {
     /// Automatically.
     #[default]
@@ -417,7 +424,7 @@ pub enum Rebalancing {
 }
 
 /// This node's cluster status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
     /// The current mode; an expired pause is reported as enabled.
     pub rebalancing: Rebalancing,
@@ -428,11 +435,11 @@ pub struct ClusterStatus {
 }
 
 /// The queue does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueNotFound;
 
 /// Why a queue was not created.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CreateQueueError {
     /// The virtual host does not exist.
     VhostNotFound,
@@ -443,7 +450,7 @@ pub enum CreateQueueError {
     /// A setting has an invalid value.
     InvalidSetting {
         /// The setting's name.
-        setting: &'static str,
+        setting: String,
         /// What is wrong and what is allowed.
         problem: String,
     },
@@ -471,7 +478,7 @@ pub enum CreateQueueError {
 }
 
 /// Why a queue was not changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpdateQueueError {
     /// The queue does not exist.
     NotFound,
@@ -480,7 +487,7 @@ pub enum UpdateQueueError {
     /// A setting has an invalid value.
     InvalidSetting {
         /// The setting's name.
-        setting: &'static str,
+        setting: String,
         /// What is wrong and what is allowed.
         problem: String,
     },
@@ -496,7 +503,7 @@ pub enum UpdateQueueError {
 }
 
 /// Why scripts failed validation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CheckScriptsError {
     /// The engine has no script host.
     Unsupported,
@@ -508,7 +515,7 @@ pub enum CheckScriptsError {
 }
 
 /// Why a queue was not deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeleteQueueError {
     /// The queue does not exist.
     NotFound,
@@ -519,7 +526,7 @@ pub enum DeleteQueueError {
 }
 
 /// Why a queue was not purged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PurgeQueueError {
     /// The queue does not exist.
     NotFound,
@@ -528,7 +535,7 @@ pub enum PurgeQueueError {
 }
 
 /// A queue's policies and counters.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueDetails {
     /// The queue's public id.
     pub id: String,
@@ -547,7 +554,7 @@ pub struct QueueDetails {
 }
 
 /// The outcome of a redrive.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redriven {
     /// Messages moved back.
     pub redriven: u64,
@@ -558,7 +565,7 @@ pub struct Redriven {
 }
 
 /// Why a redrive failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RedriveError {
     /// The queue does not exist.
     NotFound,
@@ -567,7 +574,7 @@ pub enum RedriveError {
 }
 
 /// Why a runtime configuration entry was not set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RuntimeConfigError {
     /// The key is empty or too long.
     BadKey {

@@ -71,6 +71,8 @@ admin_calls! {
         => Explained: Result<QueueExplanation, QueueNotFound>;
     ThrottleStats { name: String, top_buckets: u32 }
         => Throttle: Result<crate::ThrottleStats, crate::ThrottleNotFound>;
+    ChangeCluster { change: crate::ClusterChange } = AdminRequest::ChangeCluster(change)
+        => ClusterChanged: Result<(), crate::ClusterChangeError>;
     Bootstrap { hash: ApiKeyHash } => Bootstrapped: Result<Bootstrapped, CreateApiKeyError>;
     CreateApiKey { new: crate::NewApiKey } = AdminRequest::CreateApiKey(Box::new(new))
         => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;

@@ -1,5 +1,6 @@
 //! A binding, as the state and the records hold it.
 
+use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::Table;
 
 use super::args;
@@ -7,7 +8,7 @@ use super::ids::ExchangeId;
 use crate::QueueId;
 
 /// A binding's destination.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Target {
     Queue(QueueId),
     Exchange(ExchangeId),
@@ -18,13 +19,15 @@ pub(crate) enum Target {
 /// Bindings that differ only in the encoding of their arguments are equivalent. An existing log can
 /// hold several of those, and its records tell them apart by `args`, so that field counts for
 /// equality too. A client never creates a second one, and unbinds all of them at once.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Binding {
     pub(crate) target: Target,
     pub(crate) key: Box<str>,
     /// [`args::normal`] of `args`. Declared first so that equivalent bindings sort adjacently.
+    #[serde(with = "tanda_base::as_bytes")]
     normal_args: Box<[u8]>,
     /// In the order of [`args::canonical`].
+    #[serde(with = "tanda_base::as_bytes")]
     pub(crate) args: Box<[u8]>,
     /// In an `x-consistent-hash` exchange the hash of the destination's name, so that a queue keeps
     /// its messages when it is declared again; otherwise 0.

@@ -1,9 +1,11 @@
 //! Queue counters.
 
+use serde::{Deserialize, Serialize};
+
 use crate::Millis;
 
 /// A queue's counters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueCounts {
     /// Pending messages: ready, delayed or waiting for their ordering group.
     pub depth: u64,

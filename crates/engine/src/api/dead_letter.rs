@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::QueueId;
 
 /// Maximum reports kept until the server takes them. Queue counters remain exact.
 const REPORTS_MAX: usize = 100;
 
 /// Why a dead letter did not reach its target queues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DeadLetterProblem {
     /// The exchange does not exist, or routes the message to no queue.
     NoRoute,

@@ -3,10 +3,12 @@
 //! The cause is a hidden attribute, so it follows the message into pages, snapshots and backups and
 //! costs no memory.
 
+use serde::{Deserialize, Serialize};
+
 use crate::Content;
 
 /// Why a message was dead-lettered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum DeadLetterReason {
     /// A consumer rejected the message.
@@ -28,7 +30,7 @@ pub enum DeadLetterReason {
 }
 
 /// The reason and the last error of a dead letter.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetterCause {
     /// The reason.
     pub reason: DeadLetterReason,

@@ -1,5 +1,9 @@
 //! The results of an explain request.
 
+use core::cell::Cell;
+
+use serde::{Deserialize, Deserializer, Serialize, de};
+
 use crate::manage::consumers::ConsumerInfo;
 use crate::manage::routing::UnroutableAt;
 use crate::{
@@ -8,7 +12,7 @@ use crate::{
 };
 
 /// Why a queue is or is not delivering.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueExplanation {
     /// The queue's name.
     pub name: String,
@@ -43,7 +47,7 @@ pub struct QueueExplanation {
 }
 
 /// Where a message is and what it waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageStatus {
     /// Not in this queue: never published, acknowledged, expired or moved elsewhere.
     Unknown,
@@ -81,6 +85,7 @@ pub enum MessageStatus {
         /// The head's id.
         head: MessageId,
         /// The head's status.
+        #[serde(deserialize_with = "nested")]
         head_place: Box<Self>,
     },
     /// Delivered and not yet settled.
@@ -108,6 +113,7 @@ pub enum MessageStatus {
         /// The first unclassified message.
         first_unclassified: MessageId,
         /// That message's status.
+        #[serde(deserialize_with = "nested")]
         place: Box<Self>,
     },
     /// The delivery failed and `on_failure` is deciding what happens next.
@@ -120,7 +126,7 @@ pub enum MessageStatus {
     /// Being sent to the queue's dead-letter exchange.
     DeadLettering {
         /// The reason, as written to `x-death`.
-        reason: &'static str,
+        reason: String,
     },
     /// In the queue's dead-letter queue.
     DeadLettered {
@@ -130,7 +136,7 @@ pub enum MessageStatus {
 }
 
 /// The objects behind a queue's counters. Each list is a bounded sample.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplanationDetails {
     /// Whether this is the dead-letter queue of a Fila queue.
     pub is_dead_letter_queue: bool,
@@ -178,7 +184,7 @@ pub struct ExplanationDetails {
 }
 
 /// A fairness key at the queue's `max-length-per-key`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FullKey {
     /// The key, or the start of a long one.
     pub key: String,
@@ -189,7 +195,7 @@ pub struct FullKey {
 }
 
 /// The oldest lease of a queue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OldestLease {
     /// The message.
     pub id: MessageId,
@@ -200,7 +206,7 @@ pub struct OldestLease {
 }
 
 /// An ordering group with messages behind its head.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldGroup {
     /// The parts of the key, with the head's values; `None` if the head cannot be read now. Empty
     /// in a queue that is ordered as a whole.
@@ -214,7 +220,7 @@ pub struct HeldGroup {
 }
 
 /// A length limit that a queue has reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReachedLimit {
     /// The limit.
     pub max: u64,
@@ -222,4 +228,18 @@ pub struct ReachedLimit {
     pub is_bytes: bool,
     /// What happens to the next message.
     pub overflow: Overflow,
+}
+
+/// Limits the nesting of statuses, with which a short input could overflow the stack.
+fn nested<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<MessageStatus>, D::Error> {
+    const DEPTH_MAX: u8 = 8;
+    thread_local!(static DEPTH: Cell<u8> = const { Cell::new(0) });
+    let depth = DEPTH.get();
+    if depth == DEPTH_MAX {
+        return Err(de::Error::custom("a message's status is nested too deeply"));
+    }
+    DEPTH.set(depth + 1);
+    let status = Box::deserialize(deserializer);
+    DEPTH.set(depth);
+    status
 }

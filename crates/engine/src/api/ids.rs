@@ -2,13 +2,16 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 pub use tanda_base::{ConnId, Lsn, Millis, ReplyTo, VhostId};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
 /// A message id: a UUIDv7 as a big-endian number, stable across redrives. The first 48 bits are
 /// `enqueued_at`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct MessageId(pub u128);
 
 impl MessageId {
@@ -52,7 +55,9 @@ impl fmt::Display for MessageId {
 pub struct PageSlot(pub u32);
 
 /// A queue's id in the log; never reused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct QueueId(pub u32);
 
 impl fmt::Display for QueueId {
@@ -62,7 +67,7 @@ impl fmt::Display for QueueId {
 }
 
 /// A subscription: the connection and the session's token for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SubId {
     /// The subscribing connection.
     pub conn: ConnId,
@@ -71,7 +76,7 @@ pub struct SubId {
 }
 
 /// A range inside a batch's shared bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// First byte.
     pub start: u32,
@@ -103,7 +108,7 @@ pub(crate) type QueueIndex = u32;
 
 /// An exchange's id in the log; never reused. Predeclared exchanges are not logged; their ids
 /// derive from the virtual host's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct ExchangeId(pub(crate) u64);
 
 /// The first id of predeclared exchanges.

@@ -1,9 +1,11 @@
 //! The limits that refuse a message or block its publisher.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{QueueId, VhostId};
 
 /// A limit that is reached, and what it applies to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Limit {
     /// The share of memory of a queue, together with its dead-letter queue.
     QueueMemory(QueueId),

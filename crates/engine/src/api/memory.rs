@@ -3,8 +3,10 @@
 use core::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 /// A user of memory that is over its share. Its publishers are blocked or refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restriction {
     /// The virtual host's name.
     pub vhost: Arc<str>,
@@ -17,7 +19,7 @@ pub struct Restriction {
 }
 
 /// A part of a virtual host that can be restricted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemoryUser {
     /// A queue, together with its dead-letter queue.
     Queue(Arc<str>),
@@ -28,7 +30,7 @@ pub enum MemoryUser {
 }
 
 /// The approximate memory of one queue, in bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueMemory {
     /// Messages that are neither throttled nor unacknowledged, and the queue itself.
     pub messages: u64,

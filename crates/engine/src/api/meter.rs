@@ -2,6 +2,8 @@
 
 use core::ops::{Add, AddAssign};
 
+use serde::{Deserialize, Serialize};
+
 use crate::Millis;
 
 /// A rate covers the current window and the one before it.
@@ -19,7 +21,7 @@ pub struct Meter {
 }
 
 /// The value of a [`Meter`] at one time. Readings can be summed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reading {
     /// Events since startup.
     pub total: u64,

@@ -1,8 +1,10 @@
 //! Events that the engine sends to connections.
 
+use core::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::settle::holder_of;
 use crate::{
@@ -24,7 +26,7 @@ pub struct Output {
 
 /// An event for a session, grouped by family so that code can skip a family as a whole. A token
 /// is the one that the session chose for the request, subscription or watch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Event {
     /// An event about queued messages or a subscription.
     Queue(u32, QueueEvent),
@@ -54,11 +56,36 @@ pub enum Event {
         /// The request's token.
         token: u32,
     },
+    /// The cluster could not answer the token's request. The connection stays open.
+    Unavailable {
+        /// The request's token.
+        token: u32,
+        /// Whether the request may have taken effect.
+        outcome: Outcome,
+    },
+}
+
+/// What became of a request that the cluster could not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// The request had no effect, so the client may repeat it.
+    NotExecuted,
+    /// The request may have taken effect.
+    Unknown,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotExecuted => "this node reaches no leader; the request was not executed",
+            Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
+        })
+    }
 }
 
 /// An event caused by a [`crate::QueueRequest`] or a subscription. A list of results has one entry
 /// per item, in request order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum QueueEvent {
     /// Reply to `Publish`.
     Published(Vec<PublishResult>),
@@ -81,7 +108,7 @@ pub enum QueueEvent {
 }
 
 /// An event of a watch on a topic exchange.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum WatchEvent {
     /// Reply to `Start`; precedes the first `Message`.
     Started(Result<(), TopologyError>),
@@ -92,7 +119,7 @@ pub enum WatchEvent {
 }
 
 /// Why the broker ended a subscription.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SubscriptionEnd {
     /// The queue was deleted.
     QueueDeleted,
@@ -104,7 +131,7 @@ pub enum SubscriptionEnd {
 }
 
 /// Messages delivered together to one subscription, leased in the same instant.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DeliveryBatch {
     /// The broker's number for the consumer that holds the leases.
     pub consumer: u64,
@@ -119,6 +146,7 @@ pub struct DeliveryBatch {
     /// The messages, in delivery order.
     pub items: Vec<DeliveryItem>,
     /// The items' fairness keys, concatenated.
+    #[serde(with = "tanda_base::as_bytes")]
     pub keys: Vec<u8>,
     /// The batch is charged to throttles: call [`crate::Engine::released`] when it is sent.
     pub throttled: bool,
@@ -189,7 +217,7 @@ impl DeliveryBatch {
 }
 
 /// One delivered message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeliveryItem {
     /// The message id.
     pub id: MessageId,

@@ -1,11 +1,12 @@
 //! Publish requests and their results.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{ConnId, Form, Limit, MessageId, QueueId, Span, VhostId};
 
 /// Messages that arrived together and share one reply. All spans point into `data`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PublishBatch {
     /// The virtual host of the queue and exchange names.
     pub vhost: VhostId,
@@ -54,7 +55,7 @@ impl PublishBatch {
 }
 
 /// A message's destination.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PublishTarget {
     /// One queue, by name.
     Name(Span),
@@ -72,7 +73,7 @@ pub enum PublishTarget {
 }
 
 /// One message.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct PublishItem {
     /// The destination.
     pub target: PublishTarget,
@@ -102,7 +103,7 @@ pub struct PublishItem {
 }
 
 /// The result for one message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PublishResult {
     /// Stored under this id.
     Stored(MessageId),
@@ -121,7 +122,7 @@ pub enum PublishResult {
 }
 
 /// The texts for the rejected messages of a batch, where a [`PublishError`] does not say enough.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Reasons {
     /// The errors of `on_enqueue`, by item.
     scripts: Vec<(u32, String)>,
@@ -182,7 +183,7 @@ impl Reasons {
 }
 
 /// Why a message was not stored. Affects only that message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PublishError {
     /// The queue does not exist.
     QueueNotFound,

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{AmqpPolicy, Defaults, VhostId};
 
 /// Settings for a new queue. Zero and `None` select the broker's default.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueSpec {
     /// The virtual host.
     pub vhost: VhostId,
@@ -81,7 +83,7 @@ const fn non_zero(value: u64, default: u64) -> u64 {
 }
 
 /// Changes to a live queue; `None` leaves a setting as it is, zero sets the broker's default.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueChanges {
     /// `Some(None)` removes the script.
     pub on_enqueue: Option<Option<String>>,
@@ -164,7 +166,7 @@ impl QueueChanges {
 }
 
 /// A queue's effective policies, with defaults filled in.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueConfig {
     /// Lease duration.
     pub lease_ms: u64,
@@ -220,7 +222,7 @@ impl QueueConfig {
 }
 
 /// How failed deliveries are retried.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetryPolicy {
     /// Deliveries in total before dead-lettering; at least 1.
     pub max_attempts: u32,
@@ -250,7 +252,7 @@ impl RetryPolicy {
 }
 
 /// Shape of the retry delay.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Backoff {
     /// Retry at once.
     None,
@@ -261,7 +263,7 @@ pub enum Backoff {
 }
 
 /// Which messages are delivered one at a time, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ordering {
     /// No ordering.
     #[default]
@@ -278,7 +280,7 @@ pub enum Ordering {
 }
 
 /// What happens to a message that lacks a part of the ordering key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MissingOrderingKey {
     /// The message is rejected.
     Reject,
@@ -287,7 +289,7 @@ pub enum MissingOrderingKey {
 }
 
 /// One component of an ordering, deduplication or throttle key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyPart {
     /// The message property.
     pub kind: KeyKind,
@@ -296,7 +298,7 @@ pub struct KeyPart {
 }
 
 /// The message property used by a key part.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyKind {
     /// A header.
     Header,
@@ -313,7 +315,7 @@ pub enum KeyKind {
 }
 
 /// What happens to a message when `on_enqueue` fails.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptFailure {
     /// The message is rejected.
     #[default]
@@ -323,7 +325,7 @@ pub enum ScriptFailure {
 }
 
 /// Whether leases and acks must be durable.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeliveryDurability {
     /// Leases and acks are on disk before they take effect.
     #[default]
@@ -333,7 +335,7 @@ pub enum DeliveryDurability {
 }
 
 /// A queue's length limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaxLength {
     /// Maximum pending messages.
     pub messages: u64,
@@ -342,7 +344,7 @@ pub struct MaxLength {
 }
 
 /// What happens when a queue is full.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overflow {
     /// The oldest pending messages are dropped.
     DropHead,

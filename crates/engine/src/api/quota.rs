@@ -7,13 +7,15 @@ use core::fmt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::ApiKeyId;
 
 /// The quotas that have at least one limit.
 pub type QuotaTable = BTreeMap<Subject, Quota>;
 
 /// What a quota applies to.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
     /// A virtual host, by name.
     Vhost(Arc<str>),
@@ -34,7 +36,7 @@ impl fmt::Display for Subject {
 }
 
 /// What a limit counts. Records contain the numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Resource {
     /// Open connections of all messaging protocols.
@@ -79,7 +81,7 @@ impl Resource {
 }
 
 /// The limits of one subject. As in RabbitMQ, a negative value is stored and means no limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota(pub BTreeMap<Resource, i64>);
 
 impl Quota {
@@ -91,7 +93,7 @@ impl Quota {
 }
 
 /// A subject's use of one resource.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// The current use.
     pub used: u64,
@@ -100,7 +102,7 @@ pub struct Usage {
 }
 
 /// A refusal because of a quota.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaExceeded {
     /// The quota's subject.
     pub subject: Subject,

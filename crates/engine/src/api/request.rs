@@ -1,5 +1,7 @@
 //! Requests from connections to the engine.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     AdminRequest, ConnId, DeliveryBatch, GetSpec, Held, KvReply, KvRequest, PoolChange,
     PublishBatch, ReplyTo, ScriptJob, ScriptOutcome, SettleBatch, SubId, SubscribeSpec, VhostId,
@@ -7,7 +9,7 @@ use crate::{
 };
 
 /// Per-connection limits, set by the session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnLimits {
     /// Unsent delivery bytes ([`crate::DeliveryBatch::budget_bytes`]) at which the scheduler skips
     /// the connection. A single large message may exceed it.
@@ -17,7 +19,7 @@ pub struct ConnLimits {
 }
 
 /// An input to the engine, grouped by family so that code can skip a family as a whole.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// A request about a connection.
     Conn(ConnId, ConnRequest),
@@ -37,7 +39,8 @@ pub enum Request {
         request: AdminRequest,
     },
     /// Completes a job from [`crate::Engine::take_script_jobs`]. Must never be rejected for lack of
-    /// capacity, because replies wait for it. No reply.
+    /// capacity, because replies wait for it. No reply. It stays on its node, so encoding it fails.
+    #[serde(skip)]
     ScriptDone {
         /// The job, unchanged.
         job: Box<ScriptJob>,
@@ -47,7 +50,7 @@ pub enum Request {
 }
 
 /// A request about a connection. None has a reply.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ConnRequest {
     /// Opens the connection.
     Connect(ConnLimits),
@@ -68,7 +71,7 @@ pub enum ConnRequest {
 }
 
 /// An operation on queued messages. The reply is a [`crate::QueueEvent`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum QueueRequest {
     /// Stores messages. Reply: `Published`.
     Publish(PublishBatch),
@@ -81,7 +84,7 @@ pub enum QueueRequest {
 }
 
 /// A request about a subscription to a queue. Its events are [`crate::QueueEvent`]s.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SubRequest {
     /// Starts the subscription. Reply: `Subscribed` or `SubscribeFailed`.
     Subscribe(SubscribeSpec),
@@ -93,7 +96,7 @@ pub enum SubRequest {
 }
 
 /// A request about a key-value command.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KvInput {
     /// Runs the command. The reply, [`crate::Event::Kv`], is immediate or follows a wait.
     Command(KvRequest),
@@ -103,7 +106,7 @@ pub enum KvInput {
 }
 
 /// A request about a watch on a topic exchange. Its events are [`crate::WatchEvent`]s.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum WatchRequest {
     /// Starts the watch, replacing any watch with the same id. Reply: `Started`, then `Message`
     /// events and possibly `Ended`.

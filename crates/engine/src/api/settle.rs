@@ -1,11 +1,12 @@
 //! Settlement requests and their results.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{DeliveryBatch, DeliveryItem, FrameLimit, MessageId, Millis, QueueId, Span, VhostId};
 
 /// Settlements that arrived together and share one reply. Spans point into `data`.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SettleBatch {
     /// The virtual host of the queue names.
     pub vhost: VhostId,
@@ -22,7 +23,7 @@ impl SettleBatch {
 }
 
 /// One message's settlement.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct SettleItem {
     /// The queue the message was delivered from.
     pub queue: SettleQueue,
@@ -33,7 +34,7 @@ pub struct SettleItem {
 }
 
 /// How a settlement identifies its queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettleQueue {
     /// By name.
     Name(Span),
@@ -73,7 +74,7 @@ pub(crate) fn holder_of(consumer: u64) -> u32 {
 }
 
 /// The outcome for a leased message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Settlement {
     /// Processed successfully: remove the message.
     Ack,
@@ -131,7 +132,7 @@ pub enum Settlement {
 pub type SettleResult = Result<Millis, SettleError>;
 
 /// Why an item was not settled. Affects only that item.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettleError {
     /// The queue does not exist or the message is not leased.
     MessageNotFound,

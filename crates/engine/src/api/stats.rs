@@ -1,11 +1,12 @@
 //! Statistics and listings of queues.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{QueueCounts, QueueKind, ThrottleSummary};
 
 /// A queue's statistics.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueStats {
     /// The counters.
     pub counts: QueueCounts,
@@ -19,7 +20,7 @@ pub struct QueueStats {
 }
 
 /// One fairness key of a queue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyStats {
     /// The key; empty for the unkeyed group.
     pub key: String,
@@ -32,7 +33,7 @@ pub struct KeyStats {
 }
 
 /// An entry of a queue listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueSummary {
     /// Its name.
     pub name: String,
@@ -41,7 +42,7 @@ pub struct QueueSummary {
 }
 
 /// Object counts of a virtual host.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VhostCounts {
     /// Key-value entries.
     pub keys: u64,
@@ -50,7 +51,7 @@ pub struct VhostCounts {
 }
 
 /// An entry of a virtual host's queue listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueInfo {
     /// Its name.
     pub name: String,
@@ -71,7 +72,7 @@ pub struct QueueInfo {
 }
 
 /// How a queue was created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QueueOrigin {
     /// Declared over AMQP or FireMQ; its arguments suffice to recreate it.
     Declared,

@@ -1,9 +1,11 @@
 //! Subscription and fetch requests.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{DeliveryBatch, Form, ThrottleSpec, TopologyError, VhostId};
 
 /// A subscription's options.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscribeSpec {
     /// The queue's virtual host.
     pub vhost: VhostId,
@@ -38,7 +40,7 @@ pub struct SubscribeSpec {
 /// The largest message a consumer's connection can carry. A message reported as
 /// [`crate::Settlement::Oversized`] is offered only to consumers with larger frames or another
 /// protocol.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FrameLimit {
     /// Every message fits.
     #[default]
@@ -89,7 +91,7 @@ const fn rounded(bytes: u32) -> u32 {
 }
 
 /// How an unsettled lease ends.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseMode {
     /// After the queue's visibility timeout, as a failed attempt; outlives the connection.
     #[default]
@@ -103,7 +105,7 @@ pub enum LeaseMode {
 }
 
 /// What happens to a cancelled subscription's connection-scoped leases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Held {
     /// The messages are requeued at their original positions.
     Requeue,
@@ -112,7 +114,7 @@ pub enum Held {
 }
 
 /// A change to a prefetch pool shared by a connection's consumers. A pool is unlimited until set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PoolChange {
     /// Removes the limit.
     Unlimited,
@@ -128,7 +130,7 @@ pub enum PoolChange {
 }
 
 /// A request for messages without a subscription.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetSpec {
     /// The queue's virtual host.
     pub vhost: VhostId,
@@ -141,7 +143,7 @@ pub struct GetSpec {
 }
 
 /// The fetch mode of a [`GetSpec`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Take {
     /// One message, removed on delivery; see [`LeaseMode::NoAck`].
     NoAck,
@@ -180,7 +182,7 @@ impl Default for Take {
 }
 
 /// The reply to a [`GetSpec`].
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Got {
     /// The messages; `None` when none is ready.
     pub batch: Option<DeliveryBatch>,
@@ -189,7 +191,7 @@ pub struct Got {
 }
 
 /// Why a fetch failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GetError {
     /// The queue does not exist.
     NotFound,
@@ -198,7 +200,7 @@ pub enum GetError {
 }
 
 /// Why a subscription was rejected.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SubscribeError {
     /// The queue does not exist.
     QueueNotFound,

@@ -1,9 +1,11 @@
 //! Throttle declarations and their validation (fila.md, 'Throttle declarations').
 
+use serde::{Deserialize, Serialize};
+
 use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit};
 
 /// A throttle as one subscriber declares it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleSpec {
     /// Subscribers that declare the same name share its buckets.
     pub name: String,
@@ -16,7 +18,7 @@ pub struct ThrottleSpec {
 }
 
 /// What a throttle does with a message that lacks a part of its key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MissingThrottleKey {
     /// All such messages share one bucket.
     #[default]

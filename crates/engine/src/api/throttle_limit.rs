@@ -1,7 +1,9 @@
 //! One limit of a throttle.
 
+use serde::{Deserialize, Serialize};
+
 /// A maximum number of deliveries in any sliding window of this length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ThrottleLimit {
     /// Length of the window in milliseconds; at least 1.
     pub window_ms: u64,

@@ -1,9 +1,11 @@
 //! Statistics of throttles and their buckets.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{KeyPart, Millis, MissingThrottleKey, ThrottleLimit};
 
 /// A throttle's effective settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleSummary {
     /// Its name.
     pub name: String,
@@ -18,7 +20,7 @@ pub struct ThrottleSummary {
 }
 
 /// The state of a throttle.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleStats {
     /// The throttle; its subscribers are counted over all queues.
     pub summary: ThrottleSummary,
@@ -35,7 +37,7 @@ pub struct ThrottleStats {
 }
 
 /// The state of a bucket.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketStats {
     /// Whether this is the shared bucket for messages that lack a key part.
     pub shared: bool,
@@ -50,5 +52,5 @@ pub struct BucketStats {
 }
 
 /// No subscriber declares a throttle of that name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleNotFound;

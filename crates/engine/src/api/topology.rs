@@ -3,12 +3,13 @@
 use core::fmt;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::args;
 use crate::VhostId;
 
 /// The class of a topology error; each protocol maps it to its own code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopologyCode {
     /// Not permitted: AMQP 403.
     AccessRefused,
@@ -35,7 +36,7 @@ pub enum TopologyCode {
 }
 
 /// A failed topology request. Nothing was changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyError {
     /// The error class.
     pub code: TopologyCode,
@@ -56,7 +57,7 @@ impl fmt::Display for TopologyError {
 }
 
 /// An exchange declaration.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExchangeSpec {
     /// The virtual host.
     pub vhost: VhostId,
@@ -77,7 +78,7 @@ pub struct ExchangeSpec {
 }
 
 /// A binding's destination.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Destination {
     /// A queue, by name.
     Queue(String),
@@ -86,7 +87,7 @@ pub enum Destination {
 }
 
 /// A binding to create or remove.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingSpec {
     /// The virtual host of both ends.
     pub vhost: VhostId,
@@ -101,7 +102,7 @@ pub struct BindingSpec {
 }
 
 /// An AMQP or FireMQ queue declaration by the requesting connection.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeclareQueue {
     /// The virtual host.
     pub vhost: VhostId,
@@ -122,7 +123,7 @@ pub struct DeclareQueue {
 }
 
 /// The reply to a queue declaration.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeclaredQueue {
     /// The queue's name.
     pub name: String,
@@ -133,7 +134,7 @@ pub struct DeclaredQueue {
 }
 
 /// An entry of a virtual host listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VhostInfo {
     /// The id.
     pub id: VhostId,
@@ -142,7 +143,7 @@ pub struct VhostInfo {
 }
 
 /// An exchange type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExchangeKind {
     /// Routes to bindings whose key equals the routing key.
     #[default]
@@ -212,7 +213,7 @@ impl ExchangeKind {
 }
 
 /// An entry of an exchange listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExchangeInfo {
     /// The name; empty for the default exchange.
     pub name: String,
@@ -233,7 +234,7 @@ pub struct ExchangeInfo {
 }
 
 /// An entry of a binding listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingInfo {
     /// The source exchange.
     pub source: String,

@@ -1,11 +1,12 @@
 //! Watches: best-effort subscriptions to topic exchanges.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{Content, DeliveryItem, Form, Millis, VhostId};
 
 /// A watch's options.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchSpec {
     /// The exchange's virtual host.
     pub vhost: VhostId,
@@ -18,7 +19,7 @@ pub struct WatchSpec {
 }
 
 /// A message routed through a watched exchange.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchedMessage {
     /// Headers and payload in the layout of [`Content`], shared by all watches.
     pub content: Bytes,

@@ -112,6 +112,7 @@ const CLUSTER_STATUS: Generator = |script| {
         queue_leaderships: script.u32(),
     })
 };
+const CLUSTER_CHANGED: Generator = |_| AdminReply::ClusterChanged(Ok(()));
 const REBALANCING_SET: Generator = |_| AdminReply::RebalancingSet;
 const THROTTLE: Generator = |script| AdminReply::Throttle(Ok(throttle_stats(script)));
 const THROTTLE_REFUSED: Generator = |_| AdminReply::Throttle(Err(ThrottleNotFound));
@@ -173,6 +174,7 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
         AdminRequest::ListConfig { .. } => &[CONFIG_LIST],
         AdminRequest::SetRebalancing(_) => &[REBALANCING_SET],
         AdminRequest::ClusterStatus => &[CLUSTER_STATUS],
+        AdminRequest::ChangeCluster(_) => &[CLUSTER_CHANGED],
         AdminRequest::Explain { .. } => &[EXPLAINED],
         AdminRequest::CreateApiKey(_) => &[KEY_CREATED, KEY_REFUSED],
         AdminRequest::Bootstrap { .. } => &[BOOTSTRAPPED],
@@ -242,7 +244,7 @@ fn create_refused(script: &mut Script<'_>) -> CreateQueueError {
         4 => CreateQueueError::TooManyQueues { max: script.u32() },
         5 => CreateQueueError::VhostNotFound,
         _ => CreateQueueError::InvalidSetting {
-            setting: "lease",
+            setting: "lease".to_owned(),
             problem: text(script),
         },
     }
@@ -427,7 +429,7 @@ mod tests {
             AdminReply::Config(_) => 12,
             AdminReply::ConfigList(_) => 13,
             AdminReply::RebalancingSet => 14,
-            AdminReply::ClusterStatus(_) => 15,
+            AdminReply::ClusterStatus(_) | AdminReply::ClusterChanged(_) => 15,
             AdminReply::Explained(_) => 16,
             AdminReply::ApiKeyCreated(_) => 17,
             AdminReply::Bootstrapped(_) => 18,

@@ -84,6 +84,7 @@ fn name(released: (ConnId, Event)) -> String {
         Event::Watch(token, WatchEvent::Message(_)) => format!("watched {token}"),
         Event::Watch(token, WatchEvent::Ended) => format!("watch ended {token}"),
         Event::Blocked(reason) => format!("blocked {reason:?}"),
+        Event::Unavailable { token, .. } => format!("unavailable {token}"),
         Event::StorageFailed { token } => format!("failed {token}"),
     };
     format!("{} {what}", conn.0)

@@ -69,6 +69,7 @@ pub(super) fn unanswered(error: AdminError) -> String {
         AdminError::Busy => "the broker is overloaded",
         AdminError::Stopped => "the broker does not respond",
         AdminError::StorageFailed => "the broker cannot write its log",
+        AdminError::Unavailable(outcome) => return outcome.to_string(),
     };
     reason.to_owned()
 }

@@ -6,8 +6,8 @@ use super::{Draft, Facts, text::quoted};
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let applied = &facts.details().policy;
-    let pending = |key: &&str| {
-        let ends = match *key {
+    let pending = |key: &String| {
+        let ends = match key.as_str() {
             "ordering-key" => "The change applies when consumers have emptied the queue.",
             _ => "The change applies when no consumer declares that throttle with another key.",
         };

@@ -69,9 +69,7 @@ pub(super) fn place(message: &MessageStatus) -> Location {
         },
         MessageStatus::Deciding { attempts } => Location::Deciding { attempts },
         MessageStatus::Redriving => Location::Redriving,
-        MessageStatus::DeadLettering { reason } => Location::DeadLettering {
-            reason: reason.to_owned(),
-        },
+        MessageStatus::DeadLettering { reason } => Location::DeadLettering { reason },
         MessageStatus::DeadLettered { queue } => Location::DeadLettered { queue },
     }
 }

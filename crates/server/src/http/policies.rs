@@ -206,8 +206,8 @@ struct Targets {
 
 impl Targets {
     fn among<'a>(&self, all: impl Iterator<Item = (&'a str, &'a AppliedPolicy)>) -> Vec<Target> {
-        let own = |keys: &[&str]| {
-            let own = self.keys.iter().filter(|key| keys.contains(&key.as_str()));
+        let own = |keys: &[String]| {
+            let own = self.keys.iter().filter(|key| keys.contains(key));
             own.cloned().collect()
         };
         let selected = all.filter(|(_, it)| {

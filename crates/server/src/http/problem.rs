@@ -9,6 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{Error, ErrorResponse, RabbitError};
+use tanda_engine::Outcome;
 
 use super::{
     body::{Json, bad},
@@ -105,6 +106,21 @@ impl Problem {
         )
     }
 
+    pub(super) fn unavailable(outcome: Outcome) -> Self {
+        let (code, hint) = match outcome {
+            Outcome::NotExecuted => (
+                "no_leader",
+                "try again; GET /api/tanda/cluster shows which nodes are missing",
+            ),
+            Outcome::Unknown => (
+                "outcome_unknown",
+                "check whether the request took effect before you repeat it",
+            ),
+        };
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        Self::new(status, code, outcome.to_string(), hint)
+    }
+
     /// For errors that do not carry their cause.
     pub(super) fn storage_full() -> Self {
         Self::insufficient_storage("the broker is out of memory or storage".to_owned())
@@ -141,6 +157,7 @@ impl From<AdminError> for Problem {
             AdminError::Busy => Self::busy(),
             AdminError::Stopped => Self::stopped(),
             AdminError::StorageFailed => Self::storage_failed(),
+            AdminError::Unavailable(outcome) => Self::unavailable(outcome),
         }
     }
 }

@@ -145,12 +145,7 @@ impl Row for QueueRow<'_> {
             policy: it.policy.policy.as_deref().map(str::to_owned),
             operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
             effective_policy_definition: arguments_json(&it.policy.definition),
-            pending_policy_keys: it
-                .policy
-                .pending
-                .iter()
-                .map(|&key| key.to_owned())
-                .collect(),
+            pending_policy_keys: it.policy.pending.clone(),
             node: NODE.to_owned(),
             state: "running".to_owned(),
             memory: it.memory_bytes,

@@ -37,7 +37,7 @@ use std::{
 };
 
 use prometheus_client::metrics::histogram::Histogram;
-use tanda_engine::{ConnId, Request, VhostId};
+use tanda_engine::{ClusterView, ConnId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
@@ -110,6 +110,7 @@ pub(crate) struct ShardStatus {
 pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
+    cluster: Option<watch::Receiver<Arc<ClusterView>>>,
     quotas: Arc<Ledger>,
     alarms: watch::Sender<Alarms>,
     deleted_vhosts: watch::Sender<DeletedVhosts>,
@@ -187,6 +188,7 @@ impl Shard {
             Self {
                 inbox,
                 principals,
+                cluster: None,
                 quotas,
                 alarms,
                 deleted_vhosts,
@@ -206,6 +208,11 @@ impl Shard {
     /// Watches the durable API keys and users. A change appears here before its reply is sent.
     pub(crate) fn principals(&self) -> watch::Receiver<Principals> {
         self.principals.clone()
+    }
+
+    /// Watches this node's view of its cluster; `None` on a single node.
+    pub(crate) fn cluster(&self) -> Option<watch::Receiver<Arc<ClusterView>>> {
+        self.cluster.clone()
     }
 
     /// The durable quotas and their use. A change appears here before its reply is sent.

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use tanda_engine::{
-    ConnId, Event, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, Reasons,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
+    ConnId, Event, Outcome, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest,
+    Reasons, ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
 };
 
 /// The connection ID for pieces, which no real connection has.
@@ -52,6 +52,7 @@ enum Part {
     Published(Vec<PublishResult>),
     Settled(Vec<SettleResult>),
     Failed,
+    Unavailable(Outcome),
 }
 
 impl Pieces {
@@ -129,6 +130,7 @@ impl Pieces {
             }
             Event::Queue(token, QueueEvent::Settled(results)) => (token, Part::Settled(results)),
             Event::StorageFailed { token } => (token, Part::Failed),
+            Event::Unavailable { token, outcome } => (token, Part::Unavailable(outcome)),
             Event::Queue(token, QueueEvent::Reasons(reasons)) => {
                 let owed = self.owed.get_mut(&self.out.get(&token)?.0)?;
                 owed.reasons.add_limits_of(reasons);
@@ -220,8 +222,15 @@ impl PendingReply {
     fn answer(self) -> Event {
         let token = self.reply.token;
         let (mut published, mut settled) = (Vec::new(), Vec::new());
+        let is_untouched = |part: &_| matches!(part, Some(Part::Unavailable(Outcome::NotExecuted)));
+        let outcome = if self.parts.iter().all(is_untouched) {
+            Outcome::NotExecuted
+        } else {
+            Outcome::Unknown
+        };
         for part in self.parts {
             match part {
+                Some(Part::Unavailable(_)) => return Event::Unavailable { token, outcome },
                 Some(Part::Published(results)) => published.extend(results),
                 Some(Part::Settled(results)) => settled.extend(results),
                 Some(Part::Failed) | None => return Event::StorageFailed { token },

@@ -45,7 +45,9 @@ impl Link {
             Event::Watch(token, WatchEvent::Started(result)) => self.on_watching(token, result),
             Event::Watch(token, WatchEvent::Ended) => self.on_watch_ended(token),
             Event::Admin { token, reply } if token == VHOST_TOKEN => self.on_vhost(&reply),
-            Event::StorageFailed { token } => self.reply_storage_failed(token),
+            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
+                self.reply_storage_failed(token)
+            }
             Event::Kv { token, .. }
             | Event::Queue(
                 token,
@@ -207,7 +209,8 @@ fn memory_bytes(event: &Event) -> usize {
         | Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::Admin { .. }
         | Event::Blocked(_)
-        | Event::StorageFailed { .. } => 0,
+        | Event::StorageFailed { .. }
+        | Event::Unavailable { .. } => 0,
     };
     size_of::<Event>().saturating_add(held)
 }

@@ -115,7 +115,7 @@ impl Link {
                 format!("queue is {queue:?}; the .dlq suffix is reserved for dead-letter queues"),
             ),
             CreateQueueError::InvalidSetting { setting, problem } => {
-                let setting = match *setting {
+                let setting = match setting.as_str() {
                     "name" => "queue",
                     setting => setting,
                 };

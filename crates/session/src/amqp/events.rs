@@ -59,7 +59,9 @@ impl Open {
                     self.on_committed(link, number, &sent, held, results);
                 }
             }
-            Event::StorageFailed { token } => return self.on_storage_failed(link, token),
+            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
+                return self.on_storage_failed(link, token);
+            }
             // The lifecycle handles this.
             Event::Blocked(_) => {}
             // These belong to Amaquet.

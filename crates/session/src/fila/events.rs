@@ -44,7 +44,9 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
             }
         }
         Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
-        Event::StorageFailed { token } => storage_failed(link, token),
+        Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
+            storage_failed(link, token)
+        }
         // Fila never sends the requests that cause these.
         Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
         | Event::Kv { .. }

@@ -73,6 +73,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         | AdminReply::ConfigList(_)
         | AdminReply::RebalancingSet
         | AdminReply::ClusterStatus(_)
+        | AdminReply::ClusterChanged(_)
         | AdminReply::Explained(_)
         | AdminReply::Throttle(_)
         | AdminReply::ThrottleBucket(_)

@@ -105,6 +105,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         | AdminReply::User(_)
         | AdminReply::ScriptsChecked(_)
         | AdminReply::Explained(_)
+        | AdminReply::ClusterChanged(_)
         | AdminReply::Bootstrapped(_) => {
             let problem = "internal error: unexpected reply from the engine";
             link.outbound

@@ -146,6 +146,9 @@ impl HandshakeState<Fire> for Handshake {
     fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
         let (token, reply) = match event {
             Event::Admin { token, reply } => (token, reply),
+            Event::Unavailable { outcome, .. } => {
+                return Turn::Failed(Fault::new(ReplyCode::InternalError, outcome.to_string()));
+            }
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
             }

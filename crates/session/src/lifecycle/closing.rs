@@ -62,7 +62,9 @@ impl Closing {
     /// Handles an event while closing.
     pub(super) fn on_last_event<P: Protocol>(&mut self, link: &mut Link<P>, event: &Event) {
         let token = match event {
-            Event::Admin { token, .. } | Event::StorageFailed { token } => *token,
+            Event::Admin { token, .. }
+            | Event::StorageFailed { token }
+            | Event::Unavailable { token, .. } => *token,
             Event::Queue(token, QueueEvent::Delivery(batch)) => {
                 // Otherwise a no-ack consumer would empty its queue while nothing is sent.
                 if link.is_connected {

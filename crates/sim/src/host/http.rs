@@ -47,6 +47,7 @@ impl Host {
         self.http.answer = match event {
             Event::Admin { reply, .. } => Some(Answer::Said(reply)),
             Event::StorageFailed { .. }
+            | Event::Unavailable { .. }
             | Event::Queue(..)
             | Event::Kv { .. }
             | Event::Watch(..)

@@ -444,6 +444,7 @@ const fn name_of(event: &Event) -> &'static str {
         Event::Admin { .. } => "admin",
         Event::Blocked(_) => "blocked",
         Event::StorageFailed { .. } => "storage failed",
+        Event::Unavailable { .. } => "unavailable",
     }
 }
 

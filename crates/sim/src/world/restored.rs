@@ -201,7 +201,8 @@ impl Drain<'_> {
                 | Event::Kv { .. }
                 | Event::Watch(..)
                 | Event::Blocked(_)
-                | Event::StorageFailed { .. } => {}
+                | Event::StorageFailed { .. }
+                | Event::Unavailable { .. } => {}
             }
         }
         Ok(true)

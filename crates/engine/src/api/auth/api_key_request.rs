@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis};
 
 /// An API key to create.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewApiKey {
     /// A display name: at most 255 bytes, without control characters.
     pub name: String,
@@ -18,7 +20,7 @@ pub struct NewApiKey {
 }
 
 /// An API key as listed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeyInfo {
     /// The id.
     pub id: ApiKeyId,
@@ -45,7 +47,7 @@ impl From<&ApiKey> for ApiKeyInfo {
 }
 
 /// An API key and its permissions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AclOf {
     /// The API key.
     pub key: ApiKeyInfo,
@@ -54,7 +56,7 @@ pub struct AclOf {
 }
 
 /// The outcome of creating the bootstrap key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bootstrapped {
     /// The key was created, replacing any earlier bootstrap key.
     Made {
@@ -71,7 +73,7 @@ pub enum Bootstrapped {
 }
 
 /// Why an API key was not created.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CreateApiKeyError {
     /// The name is too long, or has control characters.
     BadName {
@@ -90,7 +92,7 @@ pub enum CreateApiKeyError {
 }
 
 /// Why permissions were not set.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetAclError {
     /// The API key does not exist.
     NotFound,
@@ -114,5 +116,5 @@ pub enum SetAclError {
 }
 
 /// The API key does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeyNotFound;

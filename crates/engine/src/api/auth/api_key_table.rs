@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
+use serde::{Deserialize, Serialize};
 
 use crate::{ApiKeyHash, CredentialError, Grant, Millis, Permission};
 
@@ -12,7 +13,7 @@ use crate::{ApiKeyHash, CredentialError, Grant, Millis, Permission};
 const SECRET_BYTES_MAX: usize = 4096;
 
 /// An API key's id, displayed as `k7`; never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ApiKeyId(pub u64);
 
 impl ApiKeyId {
@@ -33,7 +34,7 @@ impl fmt::Display for ApiKeyId {
 }
 
 /// An API key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKey {
     /// The id.
     pub id: ApiKeyId,

@@ -3,10 +3,12 @@
 use core::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{ApiKey, ApiKeyId, Permission, Subject};
 
 /// The principal of a request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Caller {
     /// Any client, because authentication is disabled.
     Anyone,

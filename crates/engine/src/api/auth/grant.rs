@@ -1,9 +1,10 @@
 //! Permissions of API keys.
 
+use serde::{Deserialize, Serialize};
 use tanda_base::glob::{is_everything, matches_glob};
 
 /// A class of operations on a queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Permission {
     /// Enqueue.
@@ -29,7 +30,7 @@ impl Permission {
 }
 
 /// A permission on all queues whose names match a pattern.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// The permitted operations.
     pub permission: Permission,

@@ -1,9 +1,11 @@
 //! Request and reply types for users.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{PasswordHash, TopicPermissions, VhostPermissions};
 
 /// A user management request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum UserRequest {
     /// Create or update a user.
     Put(Box<NewUser>),
@@ -89,7 +91,7 @@ fn hash_bytes(change: &PasswordChange) -> usize {
 }
 
 /// The reply to a [`UserRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserReply {
     /// True if the user was created rather than updated.
     Put(Result<bool, PutUserError>),
@@ -104,7 +106,7 @@ pub enum UserReply {
 }
 
 /// A user to create or update.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewUser {
     /// The name: 1 to 255 bytes without control characters.
     pub name: String,
@@ -115,7 +117,7 @@ pub struct NewUser {
 }
 
 /// A change to a user's password.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PasswordChange {
     /// Keep the current password; a new user gets none.
     Keep,
@@ -126,7 +128,7 @@ pub enum PasswordChange {
 }
 
 /// Replaces a user's permissions in a virtual host.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewVhostPermissions {
     /// The user's name.
     pub user: String,
@@ -137,7 +139,7 @@ pub struct NewVhostPermissions {
 }
 
 /// Replaces a user's topic permissions for an exchange.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTopicPermissions {
     /// The user's name.
     pub user: String,
@@ -150,7 +152,7 @@ pub struct NewTopicPermissions {
 }
 
 /// Why a user was not created or updated.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PutUserError {
     /// The name is empty, too long, or has control characters; or tags or hash are too long.
     Invalid {
@@ -167,7 +169,7 @@ pub enum PutUserError {
 }
 
 /// Why permissions were not changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PermissionError {
     /// The user does not exist.
     UserNotFound,
@@ -188,5 +190,5 @@ pub enum PermissionError {
 }
 
 /// The user does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserNotFound;

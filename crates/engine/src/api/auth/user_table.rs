@@ -5,12 +5,14 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 /// A user's id. Never reused, so a recreated user differs from a deleted one with the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserId(pub u64);
 
 /// A password hash, opaque to the engine and redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PasswordHash(Arc<str>);
 
 impl PasswordHash {
@@ -34,7 +36,7 @@ impl fmt::Debug for PasswordHash {
 }
 
 /// A user's permissions in one virtual host, as regular expressions over exchange and queue names.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VhostPermissions {
     /// Resources that may be created and deleted.
     pub configure: Arc<str>,
@@ -45,7 +47,7 @@ pub struct VhostPermissions {
 }
 
 /// The routing keys that a user may use with one exchange, as regular expressions.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicPermissions {
     /// When publishing.
     pub write: Arc<str>,

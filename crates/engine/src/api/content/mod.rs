@@ -21,6 +21,7 @@ use std::borrow::Cow;
 
 use envelope::Envelope;
 use fila::Fila;
+use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::Properties;
 use tanda_wire::mapping::{FireMessage, write_fila_headers_of_amqp, write_fila_headers_of_fire};
 
@@ -30,7 +31,9 @@ use self::fila::Pairs;
 const TEXTS_BYTES_MAX: usize = 16 << 20;
 
 /// The layout of a content.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub enum Form {
     /// Published over Fila.
     #[default]

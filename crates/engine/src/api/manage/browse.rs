@@ -7,6 +7,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
 use crate::{Form, MessageId, Millis, QueueId, Reclassify, VhostId};
 
 family! { Browse:
@@ -54,7 +57,7 @@ family! { Browse:
 }
 
 /// Selects the messages that match every field.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
     /// The message's state.
     pub state: Option<MessageState>,
@@ -69,7 +72,7 @@ pub struct Filter {
 }
 
 /// What a message waits for; see [`crate::MessageStatus`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the variants are those of `MessageStatus`")]
 pub enum MessageState {
     Ready,
@@ -85,7 +88,7 @@ pub enum MessageState {
 }
 
 /// Why a queue's messages cannot be examined or moved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BrowseError {
     /// The queue does not exist.
     NotFound,
@@ -98,7 +101,7 @@ pub enum BrowseError {
 }
 
 /// The reply to [`Peek`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// In position order.
     pub messages: Vec<Peeked>,
@@ -107,7 +110,7 @@ pub struct Page {
 }
 
 /// A copy of a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peeked {
     /// The message's position.
     pub position: u64,
@@ -134,7 +137,7 @@ pub struct Peeked {
     /// The layout of `content`.
     pub form: Form,
     /// The content with a truncated payload and without attributes; `None` if it is unreadable.
-    pub content: Option<Vec<u8>>,
+    pub content: Option<Bytes>,
     /// The size of the whole payload.
     pub payload_bytes: u64,
     /// Set if the message has been dead-lettered.
@@ -142,7 +145,7 @@ pub struct Peeked {
 }
 
 /// A message's latest dead-lettering.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
     /// A [`crate::DeadLetterReason::name`], the reason in a client's `x-death`, or `unknown`.
     pub reason: String,
@@ -153,7 +156,7 @@ pub struct DeadLetter {
 }
 
 /// The reply to [`OpenRedrive`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RedriveSource {
     /// The queue.
     pub queue: QueueId,
@@ -164,7 +167,7 @@ pub struct RedriveSource {
 }
 
 /// A number of messages and their payload bytes, where those count against a limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are enough")]
 pub struct Load {
     pub messages: u64,
@@ -172,7 +175,7 @@ pub struct Load {
 }
 
 /// What one [`RedriveStep`] did.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RedriveProgress {
     /// The position to continue at.
     pub next: u64,
@@ -189,7 +192,7 @@ pub struct RedriveProgress {
 }
 
 /// Why a redrive leaves a matching message in its queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Skip {
     /// The message has no `x-death`, and the request names no destination.
     NoDestination,
@@ -221,7 +224,7 @@ impl Load {
 
 impl Peeked {
     pub(crate) fn weight_bytes(&self) -> usize {
-        size_of::<Self>() + self.fairness_key.len() + self.content.as_ref().map_or(0, Vec::len)
+        size_of::<Self>() + self.fairness_key.len() + self.content.as_ref().map_or(0, Bytes::len)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{ConnId, LeaseMode, MessageId, Millis, QueueNotFound, VhostId};
 
 family! { Consumers:
@@ -34,7 +36,7 @@ family! { Consumers:
 pub const CONSUMERS_MAX: usize = 1024;
 
 /// A position in the list of all consumers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     pub(crate) queue: u32,
     /// The lowest consumer number that is still to be listed in that queue.
@@ -42,7 +44,7 @@ pub struct Cursor {
 }
 
 /// The reply to [`ListConsumers`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerSlice {
     /// May be empty although more follow.
     pub consumers: Vec<ConsumerInfo>,
@@ -51,7 +53,7 @@ pub struct ConsumerSlice {
 }
 
 /// The reply to [`ConsumersOfQueue`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueConsumers {
     /// The first consumers.
     pub consumers: Vec<ConsumerInfo>,
@@ -60,7 +62,7 @@ pub struct QueueConsumers {
 }
 
 /// A consumer and its unacknowledged messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerInfo {
     /// The broker's id for the consumer; never reused.
     pub number: u64,
@@ -101,7 +103,7 @@ pub struct ConsumerInfo {
 }
 
 /// Whether a consumer can take a message. The first reason that applies is given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConsumerStatus {
     /// It can.
     Ready,
@@ -124,7 +126,7 @@ pub enum ConsumerStatus {
 }
 
 /// A consumer's oldest unacknowledged message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OldestUnacked {
     /// The message.
     pub id: MessageId,

@@ -8,13 +8,13 @@ macro_rules! family {
         $name:ident { $($(#[$field_doc:meta])* $field:ident: $type:ty),* $(,)? } -> $reply:ty;
     )*) => {
         /// A request of this family.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
         pub enum Request {
             $($(#[$doc])* $name($name),)*
         }
 
         /// The reply to the request of the same name.
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum Reply {
             $($(#[$doc])* $name($reply),)*
         }
@@ -27,7 +27,7 @@ macro_rules! family {
 
         $(
             $(#[$doc])*
-            #[derive(Clone, Debug)]
+            #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
             pub struct $name {
                 $($(#[$field_doc])* pub $field: $type,)*
             }
@@ -62,7 +62,7 @@ pub mod routing;
 pub mod throttles;
 
 /// A management request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum Request {
     /// Reads and moves messages.
     Browse(browse::Request),
@@ -81,7 +81,7 @@ pub enum Request {
 }
 
 /// The reply to a [`Request`] of the same family.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum Reply {
     /// See [`Request::Browse`].
     Browse(browse::Reply),

@@ -4,6 +4,7 @@ use core::ops::{Add, AddAssign, Index};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{DeadLetterReason, Millis, QueueCounts, QueueId, QueueKind, Reading, VhostId};
 
@@ -54,7 +55,7 @@ impl Reply {
 }
 
 /// One step of a walk over all queues. A queue that exists throughout is in exactly one slice.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Slice<T> {
     /// The result for the queues of this slice.
     pub part: T,
@@ -63,7 +64,7 @@ pub struct Slice<T> {
 }
 
 /// An event that is counted for each queue and for the broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Counter {
     /// A message entered the queue.
     Enqueue,
@@ -92,7 +93,7 @@ impl Counter {
 }
 
 /// The value of every [`Counter`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readings {
     pub(crate) counters: [Reading; Counter::COUNT],
     pub(crate) by_reason: [u64; DeadLetterReason::ALL.len()],
@@ -137,7 +138,7 @@ impl AddAssign<&Self> for Readings {
 }
 
 /// The counters of the whole broker.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerReadings {
     /// The sums over all queues.
     pub queues: Readings,
@@ -158,7 +159,7 @@ pub struct BrokerReadings {
 }
 
 /// The depths of one queue, or their sums over several.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Depths {
     /// Queues in the sum.
     pub queues: u64,
@@ -224,7 +225,7 @@ impl Add for Depths {
 }
 
 /// One queue at one time.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QueueSample {
     /// Its id.
     pub id: QueueId,
@@ -273,7 +274,7 @@ impl QueueSample {
 }
 
 /// The deliveries of one queue by fairness key.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
     /// The keys with the highest recent rate first. The empty key stands for messages without one.
     pub keys: Vec<(String, Reading)>,

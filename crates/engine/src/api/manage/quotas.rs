@@ -1,5 +1,7 @@
 //! Quotas.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{Quota, Resource, Subject, TopologyError, Usage};
 
 family! { Quotas:
@@ -19,7 +21,7 @@ family! { Quotas:
 }
 
 /// A subject's limits, and its use of queues and stored bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaStatus {
     /// The virtual host, user or API key.
     pub subject: Subject,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::api::binding::Binding;
 use crate::api::ids::{ExchangeId, QueueIndex};
@@ -50,7 +51,7 @@ impl Reply {
 }
 
 /// A part of a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slice<T, C> {
     /// May be empty even if more follow.
     pub items: Vec<T>,
@@ -59,7 +60,7 @@ pub struct Slice<T, C> {
 }
 
 /// An exchange with its statistics.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExchangeSample {
     /// The virtual host.
     pub vhost: VhostId,
@@ -74,7 +75,7 @@ pub struct ExchangeSample {
 }
 
 /// Selects bindings; `None` matches everything.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BindingFilter {
     /// Must be set if `source` or `destination` is.
     pub vhost: Option<VhostId>,
@@ -85,10 +86,10 @@ pub struct BindingFilter {
 }
 
 /// A position in the list of bindings. It stays valid when bindings change.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingCursor(pub(crate) BindingPosition);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum BindingPosition {
     /// The default exchange's bindings, from this queue on.
     Queues(QueueIndex),
@@ -103,7 +104,7 @@ impl Default for BindingCursor {
 }
 
 /// An entry of a list of bindings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingRow {
     /// The virtual host.
     pub vhost: VhostId,
@@ -120,7 +121,7 @@ pub struct BindingRow {
 }
 
 /// Where a message would go.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteTrace {
     /// The queues that would receive it.
     pub queues: Vec<Arc<str>>,
@@ -132,7 +133,7 @@ pub struct RouteTrace {
 
 /// Messages that clients have published to an exchange since startup. A message counts only at the
 /// exchange that it names, not at those that it passes afterwards.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExchangeCounts<T = u64> {
     /// Messages received.
     pub publish_in: T,
@@ -156,7 +157,7 @@ impl<T> ExchangeCounts<T> {
 }
 
 /// The routing key of recent unroutable messages.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentKey {
     /// The routing key.
     pub key: String,
@@ -167,7 +168,7 @@ pub struct RecentKey {
 }
 
 /// An exchange that has had unroutable messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnroutableAt {
     /// The name; empty for the default exchange.
     pub exchange: String,

@@ -4,6 +4,8 @@ pub(crate) mod definition;
 pub(crate) mod pattern;
 pub(crate) mod policy;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{ApiKeyId, QueueKind, VhostId};
 
 /// The component that holds a virtual host's metadata, under the empty name.
@@ -15,7 +17,7 @@ pub(crate) const USER_QUOTA_COMPONENT: &str = "user-limits";
 pub(crate) const KEY_QUOTA_COMPONENT: &str = "key-limits";
 
 /// Identifies a parameter.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ParameterKey {
     /// The virtual host, with which the parameter is deleted; `None` for a global parameter.
     pub vhost: Option<VhostId>,
@@ -74,7 +76,7 @@ impl ParameterKey {
 }
 
 /// A virtual host's description and defaults.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VhostMetadata {
     /// Free text.
     pub description: String,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::definition::Definition;
 use super::pattern::Pattern;
@@ -12,7 +13,7 @@ use crate::{ParameterKey, TopologyError, VhostId};
 const NAME_BYTES_MAX: usize = 255;
 
 /// A policy or an operator policy.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// The name, unique in its virtual host and kind.
     pub name: String,
@@ -67,7 +68,7 @@ impl Policy {
 }
 
 /// Whether a policy belongs to the users of a virtual host or to its operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PolicyKind {
     /// A policy.
     Regular,
@@ -98,7 +99,7 @@ impl PolicyKind {
 }
 
 /// The objects that a policy can match.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ApplyTo {
     /// Queues and exchanges.
     #[default]
@@ -147,7 +148,7 @@ impl ApplyTo {
 }
 
 /// The policies of one queue or exchange. The default means that none matches.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedPolicy {
     /// The name of the policy.
     pub policy: Option<Arc<str>>,
@@ -157,7 +158,7 @@ pub struct AppliedPolicy {
     pub definition: Bytes,
     /// Keys whose change cannot take effect yet: `ordering-key` until the queue is empty, and
     /// `throttles` while a consumer declares the same name with another key.
-    pub pending: Vec<&'static str>,
+    pub pending: Vec<String>,
     /// Keys that do not apply to this object, or that one of its arguments overrides.
-    pub without_effect: Vec<&'static str>,
+    pub without_effect: Vec<String>,
 }

@@ -5,9 +5,10 @@ pub(crate) mod arguments;
 pub(crate) mod equivalence;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 /// The policies of a queue that AMQP or FireMQ declared.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AmqpPolicy {
     /// The queue survives a restart. Never set together with `exclusive`.
     pub durable: bool,
@@ -50,7 +51,7 @@ pub struct AmqpPolicy {
 }
 
 /// `x-queue-type`. Both types share one implementation and differ in validation and defaults.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QueueKind {
     /// `classic`, the default.
     #[default]
@@ -60,7 +61,7 @@ pub enum QueueKind {
 }
 
 /// `x-overflow`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AmqpOverflow {
     /// Drop the oldest messages, dead-lettering them if an exchange is configured.
     #[default]

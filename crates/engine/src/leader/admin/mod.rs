@@ -102,6 +102,9 @@ impl Engine {
             AdminRequest::ClusterStatus => {
                 AdminReply::ClusterStatus(self.cluster_admin().status(cx.now))
             }
+            AdminRequest::ChangeCluster(_) => {
+                AdminReply::ClusterChanged(Err(crate::ClusterChangeError::NodeNotFound))
+            }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
                 self.try_execute(cx, self.api_key_admin().create(cx.now, &new)),
             ),

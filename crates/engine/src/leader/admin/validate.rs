@@ -55,8 +55,7 @@ pub(crate) fn check_changes(
         if !engine.has_script_host {
             return Err(UpdateQueueError::ScriptsUnsupported);
         }
-        check_script(script, &engine.limits)
-            .map_err(|problem| UpdateQueueError::InvalidSetting { setting, problem })?;
+        check_script(script, &engine.limits).map_err(|problem| invalid_change(setting, problem))?;
     }
     for (setting, ms) in [
         ("visibility_timeout_ms", changes.lease_ms),
@@ -66,7 +65,7 @@ pub(crate) fn check_changes(
         ("reclaim_grace_ms", changes.reclaim_grace_ms),
     ] {
         check_duration(setting, ms.unwrap_or(0))
-            .map_err(|problem| UpdateQueueError::InvalidSetting { setting, problem })?;
+            .map_err(|problem| invalid_change(setting, problem))?;
     }
     Ok(())
 }
@@ -93,7 +92,7 @@ pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), Updat
     };
     let problem =
         format!("{setting} does not apply to a queue that was declared by AMQP or FireMQ");
-    Err(UpdateQueueError::InvalidSetting { setting, problem })
+    Err(invalid_change(setting, problem))
 }
 
 fn check_script(script: &str, limits: &Limits) -> Result<(), String> {
@@ -182,6 +181,12 @@ fn check_duration(setting: &str, ms: u64) -> Result<(), String> {
     Ok(())
 }
 
-const fn invalid(setting: &'static str, problem: String) -> CreateQueueError {
+fn invalid(setting: &str, problem: String) -> CreateQueueError {
+    let setting = setting.to_owned();
     CreateQueueError::InvalidSetting { setting, problem }
+}
+
+fn invalid_change(setting: &str, problem: String) -> UpdateQueueError {
+    let setting = setting.to_owned();
+    UpdateQueueError::InvalidSetting { setting, problem }
 }

@@ -121,7 +121,8 @@ impl Peeking {
             due_at: found.due.filter(|_| state == MessageState::Delayed),
             is_transient: found.is_transient,
             form: flags.form(),
-            content: content.and_then(|it| truncated(it, self.request.payload_bytes_max)),
+            content: content
+                .and_then(|it| Some(truncated(it, self.request.payload_bytes_max)?.into())),
             payload_bytes: payload.map_or(0, |it| it.len() as u64),
             dead_letter: content.and_then(|it| dead_letter_of(queues, index, it)),
         })

@@ -312,7 +312,9 @@ fn a_message_that_cannot_be_read_or_stored_now_stays() {
         assert_eq!(w.stats("in"), (0, 1, 0));
         assert_eq!(
             w.location("in"),
-            MessageStatus::DeadLettering { reason: "rejected" }
+            MessageStatus::DeadLettering {
+                reason: "rejected".to_owned()
+            }
         );
         w.run();
         w.advance(999);

@@ -119,7 +119,8 @@ impl Inspector<'_> {
                 reason: queue
                     .pending_dead_letters
                     .reason_of(slot, entry)
-                    .unwrap_or_default(),
+                    .unwrap_or_default()
+                    .to_owned(),
             },
             Location::HeldForRedrive => MessageStatus::Redriving,
             Location::Free | Location::New => MessageStatus::Unknown,

@@ -204,7 +204,7 @@ impl Engine {
             exchange.alternate = name.and_then(Option::as_deref).map(Into::into);
             effects = &[Effect::Exchanges];
         }
-        let applied = matched.map(|it| it.describe(it.definition.keys_except(effects)));
+        let applied = matched.map(|it| it.describe(&it.definition.keys_except(effects)));
         exchange.policy = applied.map(Box::new);
         work
     }

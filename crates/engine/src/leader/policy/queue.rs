@@ -47,13 +47,13 @@ impl QueuePolicy {
 
     pub(crate) fn describe(&self) -> AppliedPolicy {
         let overlay = self.overlay.as_ref();
-        let applied = overlay.map(|it| it.matched.describe(it.without_effect.clone()));
+        let applied = overlay.map(|it| it.matched.describe(&it.without_effect));
         let pending = [
             self.awaits_empty.then_some("ordering-key"),
             self.lacks_throttles().then_some("throttles"),
         ];
         AppliedPolicy {
-            pending: pending.into_iter().flatten().collect(),
+            pending: pending.into_iter().flatten().map(str::to_owned).collect(),
             ..applied.unwrap_or_default()
         }
     }
@@ -88,6 +88,7 @@ impl QueuePolicy {
         };
         let name = self.describe().policy.unwrap_or_default();
         let problem = format!("policy '{name}' sets {setting}; change its key '{key}' instead");
+        let setting = setting.to_owned();
         Err(UpdateQueueError::InvalidSetting { setting, problem })
     }
 

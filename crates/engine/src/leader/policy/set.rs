@@ -38,14 +38,14 @@ pub(crate) struct Matched {
 type Names = [Option<Arc<str>>; 2];
 
 impl Matched {
-    pub(super) fn describe(&self, without_effect: Vec<&'static str>) -> AppliedPolicy {
+    pub(super) fn describe(&self, without_effect: &[&str]) -> AppliedPolicy {
         let [policy, operator_policy] = self.names.clone();
         AppliedPolicy {
             policy,
             operator_policy,
             definition: self.definition.table.clone(),
             pending: Vec::new(),
-            without_effect,
+            without_effect: without_effect.iter().map(|&key| key.to_owned()).collect(),
         }
     }
 }

@@ -48,6 +48,7 @@ impl Connection {
         match event.map_err(|_elapsed| AdminError::Stopped)? {
             Event::Queue(_, event) => Ok(event),
             Event::StorageFailed { .. } => Err(AdminError::StorageFailed),
+            Event::Unavailable { outcome, .. } => Err(AdminError::Unavailable(outcome)),
             Event::Admin { .. } | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
                 Err(AdminError::Stopped)
             }

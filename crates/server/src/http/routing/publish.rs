@@ -193,6 +193,9 @@ impl<'a> Connection<'a> {
                         return Ok((*results.first().ok_or_else(unconfirmed)?, reasons));
                     }
                     Event::StorageFailed { .. } => return Err(Problem::storage_failed()),
+                    Event::Unavailable { outcome, .. } => {
+                        return Err(Problem::unavailable(outcome));
+                    }
                     Event::Queue(..)
                     | Event::Kv { .. }
                     | Event::Watch(..)

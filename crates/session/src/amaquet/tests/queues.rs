@@ -183,7 +183,7 @@ fn queue_creation_errors_are_reported() {
         ),
         (
             CreateQueueError::InvalidSetting {
-                setting: "name",
+                setting: "name".to_owned(),
                 problem: "too long".to_owned(),
             },
             "BAD_REQUEST",

@@ -232,7 +232,7 @@ fn create_queue_answers() {
         ..CreateQueue::default()
     };
     let invalid = CreateQueueError::InvalidSetting {
-        setting: "name",
+        setting: "name".to_owned(),
         problem: String::new(),
     };
     for (reply, error_code, queue_id) in [
@@ -386,7 +386,7 @@ fn update_and_delete_answers() {
         ..UpdateQueue::default()
     };
     let invalid = UpdateQueueError::InvalidSetting {
-        setting: "x",
+        setting: "x".to_owned(),
         problem: String::new(),
     };
     for (reply, error_code) in [
