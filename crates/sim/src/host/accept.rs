@@ -19,6 +19,7 @@ const RETURNED_BYTES: u64 = 300_000;
 impl Host {
     /// Accepts a Fila connection; `None` while the process is down.
     pub(crate) fn accept(&mut self, client: usize, now: Millis) -> Option<u64> {
+        let now = self.clock.local(now);
         let config = Arc::clone(&self.session_config);
         let bounds = Bounds {
             outbound_bytes: config.outbound_bytes_max,
@@ -32,6 +33,7 @@ impl Host {
 
     /// Accepts an AMQP connection; `None` while the process is down.
     pub(crate) fn accept_amqp(&mut self, client: usize, now: Millis) -> Option<u64> {
+        let now = self.clock.local(now);
         let config = Arc::clone(&self.amqp_config);
         let bounds = Bounds {
             outbound_bytes: config.outbound_bytes_max,
@@ -48,6 +50,7 @@ impl Host {
 
     /// Accepts a FireMQ connection; `None` while the process is down.
     pub(crate) fn accept_fire(&mut self, client: usize, now: Millis) -> Option<u64> {
+        let now = self.clock.local(now);
         let config = Arc::clone(&self.fire_config);
         let bounds = Bounds {
             outbound_bytes: config.outbound_bytes_max,
@@ -70,6 +73,7 @@ impl Host {
 
     /// Accepts an Amaquet connection; `None` while the process is down.
     pub(crate) fn accept_amaquet(&mut self, client: usize, now: Millis) -> Option<u64> {
+        let now = self.clock.local(now);
         let config = Arc::clone(&self.amaquet_config);
         let bounds = Bounds {
             outbound_bytes: config.limits.outbound_bytes_max,

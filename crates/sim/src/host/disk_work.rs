@@ -44,6 +44,7 @@ impl DiskWork {
 
 impl Host {
     pub(crate) fn take_flush(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         if self.work.flush.is_some() || self.work.flushed.is_some() {
             return false;
         }
@@ -54,6 +55,7 @@ impl Host {
 
     /// Runs the flush job, as the sync thread would.
     pub(crate) fn run_flush(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         if now < self.work.flush_until {
             return false;
         }
@@ -66,6 +68,7 @@ impl Host {
 
     /// Passes the flush outcome to the node.
     pub(crate) fn finish_flush(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         let (Some(node), Some(outcome)) = (&mut self.node, self.work.flushed.take()) else {
             return false;
         };
@@ -74,6 +77,7 @@ impl Host {
     }
 
     pub(crate) fn take_background(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         if self.work.background.is_some() || self.work.done.is_some() {
             return false;
         }
@@ -84,6 +88,7 @@ impl Host {
 
     /// Runs the job, as the background thread would.
     pub(crate) fn run_background(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         if now < self.work.background_until {
             return false;
         }
@@ -96,6 +101,7 @@ impl Host {
 
     /// Passes the job's outcome to the node.
     pub(crate) fn finish_background(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         let (Some(node), Some(outcome)) = (&mut self.node, self.work.done.take()) else {
             return false;
         };

@@ -115,6 +115,7 @@ impl Host {
 
     /// Wakes up to `most` sessions whose key table is stale.
     pub(crate) fn wake_for_keys(&mut self, most: usize, now: Millis) -> usize {
+        let now = self.clock.local(now);
         let numbers: Vec<u64> = self.conns.keys().copied().collect();
         let told = numbers
             .into_iter()

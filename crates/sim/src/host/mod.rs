@@ -7,8 +7,10 @@ mod accept;
 mod alarms;
 mod backup;
 mod canary;
+mod clock;
 mod conn;
 mod disk_work;
+mod hosts;
 mod http;
 mod keys;
 pub(crate) mod quotas;
@@ -39,9 +41,11 @@ use crate::trace::Trace;
 use backup::Backup;
 pub(crate) use backup::BackupStep;
 use canary::CanaryCounters;
+pub(crate) use clock::Clock;
 pub(crate) use conn::{Conn, FarEnd, Load, SOCKET_TIMEOUT_MS};
 use disk_work::DiskWork;
 pub(crate) use disk_work::Pace;
+pub(crate) use hosts::Hosts;
 pub(crate) use http::Answer;
 use http::{HTTP_CONN, HttpApi};
 pub(crate) use keys::{ROOT_SECRET, StartError};
@@ -52,6 +56,9 @@ use settings::Settings;
 const CHANNEL_MAX: usize = 64;
 /// Above this backlog the node gets no requests while a flush is in flight.
 const BACKLOG_BYTES_MAX: usize = 256 << 10;
+
+/// The connections of a host are numbered from its index times this.
+const CONNS_PER_HOST: u64 = 1_000_000;
 
 /// How the process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +71,9 @@ pub(crate) enum Death {
 
 pub(crate) struct Host {
     pub(crate) disk: MemDisk,
+    pub(crate) clock: Clock,
+    /// The earliest next start while the process is down, by its clock.
+    pub(crate) down_until: Millis,
     canary: Canary,
     pub(crate) config: NodeConfig,
     pub(crate) session_config: Arc<SessionConfig>,
@@ -93,7 +103,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(seed: u64, canary: Canary) -> Self {
+    fn new(seed: u64, index: usize, canary: Canary) -> Self {
         let Settings {
             config,
             session,
@@ -103,7 +113,9 @@ impl Host {
             window_bytes,
         } = Settings::draw(seed);
         Self {
-            disk: MemDisk::new(Random::stream(seed, "disk").draw()),
+            disk: MemDisk::new(Random::stream(seed, "disk").draw() ^ index as u64),
+            clock: Clock::default(),
+            down_until: Millis(0),
             canary,
             config,
             session_config: Arc::new(session),
@@ -123,7 +135,7 @@ impl Host {
             backup: Backup::None,
             window_bytes,
             released: Vec::new(),
-            next_conn: 0,
+            next_conn: index as u64 * CONNS_PER_HOST,
             pages_written: Arc::default(),
             canary_counters: CanaryCounters::default(),
         }
@@ -191,6 +203,7 @@ impl Host {
 
     /// Passes up to `most` bytes from the network to the session.
     pub(crate) fn receive(&mut self, number: u64, most: usize, now: Millis) -> usize {
+        let now = self.clock.local(now);
         self.sync_keys(number, now);
         self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
@@ -210,6 +223,7 @@ impl Host {
 
     /// Passes up to `most` bytes from the session to the network.
     pub(crate) fn transmit(&mut self, number: u64, most: usize, now: Millis) -> usize {
+        let now = self.clock.local(now);
         self.sync_keys(number, now);
         self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
@@ -232,6 +246,7 @@ impl Host {
 
     /// Passes up to `most` events from the node to the session.
     pub(crate) fn deliver_mail(&mut self, number: u64, most: usize, now: Millis) -> usize {
+        let now = self.clock.local(now);
         self.sync_keys(number, now);
         self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
@@ -248,6 +263,7 @@ impl Host {
 
     /// Fires the due session and socket timers.
     pub(crate) fn session_timers(&mut self, now: Millis) -> usize {
+        let now = self.clock.local(now);
         if self.canary == Canary::NoTimers {
             return 0;
         }
@@ -309,6 +325,7 @@ impl Host {
 
     /// Passes up to `most` requests from the channel to the node.
     pub(crate) fn handle(&mut self, most: usize, now: Millis) -> usize {
+        let now = self.clock.local(now);
         let Some(node) = &self.node else { return 0 };
         if self.work.is_flushing() && node.backlog_bytes() > BACKLOG_BYTES_MAX {
             return 0;
@@ -343,6 +360,7 @@ impl Host {
 
     /// Runs one pass of the node. Returns `true` if it has more work.
     pub(crate) fn run_node(&mut self, now: Millis) -> bool {
+        let now = self.clock.local(now);
         self.squeeze_memory();
         let more = self.node.as_mut().is_some_and(|node| node.run(now));
         self.take_script_jobs(now);
@@ -397,13 +415,14 @@ impl Host {
     }
 
     /// The next deadline of the node or a session.
-    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<Millis> {
         let node = self.node.as_ref().and_then(Node::next_deadline);
         let sessions = self
             .conns
             .values()
             .filter_map(|conn| conn.next_deadline())
             .filter(|_| self.canary != Canary::NoTimers);
+        let sessions = sessions.map(|at| self.clock.global(at));
         sessions.chain(node).min()
     }
 

@@ -143,6 +143,7 @@ impl Host {
 
     /// Returns one completed job to the node. The result is 1 if there was one.
     pub(crate) fn finish_script(&mut self, now: Millis) -> usize {
+        let now = self.clock.local(now);
         let jobs = self.scripts.jobs.iter().enumerate();
         let done: Vec<usize> = jobs.filter(|(_, it)| it.0 <= now).map(|(n, _)| n).collect();
         let Some(index) = self.scripts.random.pick(&done).copied() else {

@@ -13,8 +13,8 @@ use crate::random::Random;
 const DRAIN_MS_MAX: u64 = 60_000;
 
 impl World {
-    pub(super) fn connect_amaquet(&mut self, index: usize) {
-        let conn = self.host.accept_amaquet(index, self.now);
+    pub(super) fn connect_amaquet(&mut self, index: usize, host: usize) {
+        let conn = self.hosts[host].accept_amaquet(index, self.now);
         if let Some(conn) = conn
             && let Some(Client {
                 role: Role::Amaquet(client),

@@ -25,7 +25,7 @@ const DRAIN_MS_MAX: u64 = 120_000;
 type Counted = BTreeMap<String, (u64, u64)>;
 
 impl World {
-    pub(super) fn connect_amqp(&mut self, index: usize) {
+    pub(super) fn connect_amqp(&mut self, index: usize, host: usize) {
         let Some(Client {
             role: Role::Amqp(client),
             ..
@@ -34,8 +34,8 @@ impl World {
             return;
         };
         let conn = match client.protocol {
-            Protocol::Amqp => self.host.accept_amqp(index, self.now),
-            Protocol::Fire => self.host.accept_fire(index, self.now),
+            Protocol::Amqp => self.hosts[host].accept_amqp(index, self.now),
+            Protocol::Fire => self.hosts[host].accept_fire(index, self.now),
         };
         if let Some(conn) = conn {
             client.connect(conn);
@@ -202,12 +202,14 @@ impl World {
 
     /// Sends an administrative request to the idle broker and waits for the reply.
     pub(super) fn admin_request(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
-        drop(self.host.take_http_response());
-        ensure(self.host.send_http(request), unexpected::NAME, || {
-            "an administrative request is already pending".to_owned()
-        })?;
+        drop(self.hosts.operated_mut().take_http_response());
+        ensure(
+            self.hosts.operated_mut().send_http(request),
+            unexpected::NAME,
+            || "an administrative request is already pending".to_owned(),
+        )?;
         self.run_until_idle()?;
-        match self.host.take_http_response() {
+        match self.hosts.operated_mut().take_http_response() {
             Some(Answer::Said(reply)) => Ok(*reply),
             Some(Answer::Unknown) | None => Err(unexpected::of(
                 "an administrative request got no response".to_owned(),

@@ -32,9 +32,9 @@ impl World {
         if !self.backups {
             return Ok(0);
         }
-        if self.host.is_backing_up() {
+        if self.hosts.operated().is_backing_up() {
             if self.process.one_in(DROP_OF) {
-                self.host.drop_backup();
+                self.hosts.operated_mut().drop_backup();
                 return Ok(1);
             }
             return self.continue_backup();
@@ -48,7 +48,7 @@ impl World {
 
     fn begin_backup(&mut self) {
         let tick = self.history.tick();
-        let step = self.host.begin_backup();
+        let step = self.hosts.operated_mut().begin_backup();
         self.trace.event(self.now, "backup", 0, &[]);
         if matches!(step, BackupStep::Asked) {
             self.backup_asked = self.history.amqp.clone();
@@ -60,7 +60,7 @@ impl World {
     }
 
     fn continue_backup(&mut self) -> Result<usize, Violation> {
-        match self.host.continue_backup(&mut self.process) {
+        match self.hosts.operated_mut().continue_backup(&mut self.process) {
             BackupStep::Nothing => return Ok(0),
             BackupStep::Ready => self.backup_span.ready = self.history.tick(),
             BackupStep::Asked | BackupStep::Read | BackupStep::Refused => {}
@@ -84,16 +84,18 @@ impl World {
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_when_idle(&mut self) -> Check {
         self.begin_backup();
-        ensure(self.host.is_backing_up(), recovers::NAME, || {
-            "an idle broker rejects a backup".to_owned()
-        })?;
+        ensure(
+            self.hosts.operated().is_backing_up(),
+            recovers::NAME,
+            || "an idle broker rejects a backup".to_owned(),
+        )?;
         self.end_backup()
     }
 
     /// Waits for the backup in progress, if any, to end.
     pub(super) fn end_backup(&mut self) -> Check {
         let until = self.now.after_ms(READY_MS_MAX);
-        while self.host.is_backing_up() {
+        while self.hosts.operated().is_backing_up() {
             self.run_until_idle()?;
             if self.continue_backup()? == 0 {
                 self.wait()?;
@@ -161,7 +163,7 @@ impl World {
 
     fn restore(&self, disk: &MemDisk, records: &[Vec<u8>]) -> Result<(), String> {
         let disk = Arc::new(SimDisk::new(disk.clone(), Canary::None));
-        let config = self.host.config.log.clone();
+        let config = self.hosts.operated().config.log.clone();
         let mut log = Restore::begin(disk, config).map_err(|error| error.to_string())?;
         for record in records {
             log.push(record).map_err(|error| error.to_string())?;
@@ -170,7 +172,8 @@ impl World {
     }
 
     fn open_restored(&self, disk: &MemDisk) -> Result<Node<SimDisk>, Violation> {
-        self.host
+        self.hosts
+            .operated()
             .open_copy(disk, self.now)
             .map_err(|error| Violation {
                 invariant: one_moment::NAME,

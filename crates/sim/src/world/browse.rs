@@ -34,10 +34,11 @@ impl World {
                 filter: Filter::default(),
                 payload_bytes_max: 8,
             };
-            return usize::from(self.host.send_http(peek.into_request()));
+            return usize::from(self.hosts.operated_mut().send_http(peek.into_request()));
         }
         let is_sent = self
-            .host
+            .hosts
+            .operated_mut()
             .send_http(OpenRedrive { vhost, name }.into_request());
         if let Some(facts) = self.history.queues.get_mut(&main) {
             facts.redrives += u32::from(is_sent);
@@ -87,7 +88,7 @@ impl World {
             reclassify: Reclassify::All,
             dry_run: None,
         };
-        self.host.send_http(step.into_request());
+        self.hosts.operated_mut().send_http(step.into_request());
     }
 }
 

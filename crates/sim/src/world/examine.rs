@@ -40,15 +40,15 @@ impl World {
 
     fn open_twice(&mut self) -> Check {
         let ids = self.sample();
-        let first = copy_of(&self.host.disk);
-        let second = copy_of(&self.host.disk);
+        let first = copy_of(&self.hosts.operated().disk);
+        let second = copy_of(&self.hosts.operated().disk);
         let locations = self.locations_on(&first, &ids)?;
         one_place::when_opened(&self.history, &locations)?;
         replay_same::equal(&locations, &self.locations_on(&second, &ids)?)?;
         // Kill the node during startup and reopen it.
         let again = self.locations_on(&first.kill(), &ids)?;
         replay_same::as_many(&locations, &again)?;
-        self.compare_topology(&copy_of(&self.host.disk))?;
+        self.compare_topology(&copy_of(&self.hosts.operated().disk))?;
         self.empty_copies()
     }
 
@@ -57,11 +57,11 @@ impl World {
         if !self.history.amqp.exists() {
             return Ok(());
         }
-        let first = self.emptied_on(&copy_of(&self.host.disk))?;
+        let first = self.emptied_on(&copy_of(&self.hosts.operated().disk))?;
         amqp::one_moment::when_opened(&self.history.amqp, &self.history.amqp, &first)?;
-        let second = self.emptied_on(&copy_of(&self.host.disk))?;
+        let second = self.emptied_on(&copy_of(&self.hosts.operated().disk))?;
         replay_same::equal_amqp(&first, &second)?;
-        let third = copy_of(&self.host.disk);
+        let third = copy_of(&self.hosts.operated().disk);
         drop(self.opened(&third)?);
         let again = self.emptied_on(&third.kill())?;
         replay_same::as_many_amqp(&self.history.amqp, &first, &again)
@@ -75,7 +75,7 @@ impl World {
 
     /// Flips a bit on a copy of the disk and checks recovery.
     fn damage_a_copy(&mut self) -> Check {
-        let copy = copy_of(&self.host.disk);
+        let copy = copy_of(&self.hosts.operated().disk);
         let names = copy.names();
         let Some(name) = self.looks.pick(&names).cloned() else {
             return Ok(());
@@ -85,7 +85,7 @@ impl World {
         let newest = newest_segment(&copy);
         copy.damage(&name, offset);
         let ids = self.sample();
-        let mut node = match self.host.open_copy(&copy, self.now) {
+        let mut node = match self.hosts.operated().open_copy(&copy, self.now) {
             Ok(node) => node,
             Err(error) => return damage_is_told::on_refused(&error),
         };
@@ -117,7 +117,7 @@ impl World {
     }
 
     fn opened(&self, disk: &MemDisk) -> Result<Node<SimDisk>, Violation> {
-        let opened = self.host.open_copy(disk, self.now);
+        let opened = self.hosts.operated().open_copy(disk, self.now);
         opened.map_err(|error| Violation {
             invariant: recovers::NAME,
             detail: format!("a copy of the disk does not open: {error}"),

@@ -1,7 +1,5 @@
 //! The healing phase of a run: faults stop, and all queues are counted and drained.
 
-use tanda_engine::Millis;
-
 use crate::clients::{Behavior, Client, Consumer, Role};
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{Conn, FarEnd};
@@ -12,10 +10,6 @@ use crate::random::Random;
 
 use super::World;
 
-/// Limit on rounds until the system is idle.
-const ROUNDS_MAX: usize = 20_000;
-/// Limit on consecutive passes of the node.
-const PASSES_MAX: usize = 10_000;
 /// Limit on deadlines until all leases have ended or all messages are drained.
 const DEADLINES_MAX: usize = 20_000;
 /// Simulated time that draining may take: the longest lease, delay and backoff several times.
@@ -30,24 +24,7 @@ const SETTLE_MS: u64 = 60_000;
 impl World {
     pub(super) fn heal(&mut self) -> Check {
         self.trace.event(self.now, "heal", 0, &[]);
-        self.host.disk.set_capacity(None);
-        self.host.disk.mend();
-        self.host.hurry();
-        self.host.passes = None;
-        if self.host.quotas.lift() {
-            // Paused publishers notice within this time.
-            self.now = self.now.after_ms(250);
-        }
-        self.host.drop_backup();
-        let is_ill = self
-            .host
-            .node
-            .as_ref()
-            .is_none_or(|node| node.failed().is_some());
-        // A restart cancels planned faults that have not triggered yet.
-        if is_ill || self.plan.has_disk_faults() || self.process.one_in(2) {
-            self.restart()?;
-        }
+        self.end_faults()?;
         for client in &mut self.clients {
             client.is_resting = true;
         }
@@ -76,18 +53,41 @@ impl World {
             statistics::after_drain(&self.history, queue, *counted)?;
         }
         nothing_lost::when_drained(&self.history)?;
-        fair_in_windows::when_drained(&self.history, self.host.config.engine.quantum)?;
+        fair_in_windows::when_drained(&self.history, self.hosts.operated().config.engine.quantum)?;
         self.shrink()?;
         self.restart()?;
         self.run_until_idle()?;
         self.check_zero()
     }
 
+    fn end_faults(&mut self) -> Check {
+        let mut had_quotas = false;
+        for host in self.hosts.iter_mut() {
+            host.disk.set_capacity(None);
+            host.disk.mend();
+            host.hurry();
+            host.passes = None;
+            had_quotas |= host.quotas.lift();
+            host.drop_backup();
+        }
+        if had_quotas {
+            // Paused publishers notice within this time.
+            self.now = self.now.after_ms(250);
+        }
+        let node = self.hosts.operated().node.as_ref();
+        let is_ill = node.is_none_or(|node| node.failed().is_some());
+        // A restart cancels planned faults that have not triggered yet.
+        if is_ill || self.plan.has_disk_faults() || self.process.one_in(2) {
+            self.restart()?;
+        }
+        Ok(())
+    }
+
     fn restart(&mut self) -> Check {
         let death = self.draw_death();
-        self.die(death)?;
-        self.now = self.now.max(self.down_until);
-        self.start(true)
+        self.die(0, death)?;
+        self.now = self.now.max(self.hosts[0].down_until);
+        self.start(0, true)
     }
 
     /// Checks that the broker closes the connections of vanished clients.
@@ -103,8 +103,8 @@ impl World {
         }
         let since = self.now;
         loop {
-            let is_gone = |conn: &Conn| conn.far_end == FarEnd::Vanished;
-            if !self.host.conns.values().any(is_gone) {
+            let is_gone = |(_, conn): (_, &Conn)| conn.far_end == FarEnd::Vanished;
+            if !self.hosts.conns().any(is_gone) {
                 return self.run_until_idle();
             }
             self.note_conns();
@@ -116,7 +116,7 @@ impl World {
 
     /// Adds the state of each connection to the trace, for debugging.
     pub(super) fn note_conns(&mut self) {
-        for (number, conn) in &mut self.host.conns {
+        for (number, conn) in self.hosts.conns_mut() {
             let waiting = conn.session.output().len();
             let (session, load) = (&conn.session, conn.load);
             self.trace.note(self.now, || {
@@ -149,9 +149,9 @@ impl World {
                 format!("a request of client {index} gets no response")
             })?;
         }
-        let numbers: Vec<u64> = self.host.conns.keys().copied().collect();
+        let numbers: Vec<u64> = self.hosts.conn_numbers();
         for number in numbers {
-            let client = self.host.conns.get(&number).map(|conn| conn.client);
+            let client = self.hosts.conn(number).map(|conn| conn.client);
             // The first client is the administrator, which still requests statistics.
             if client != Some(0) {
                 self.cut(number)?;
@@ -209,15 +209,16 @@ impl World {
             self.run_until_idle()?;
         }
         self.renew_snapshot()?;
-        let Some(node) = &self.host.node else {
+        let host = self.hosts.operated();
+        let Some(node) = &host.node else {
             return Ok(());
         };
-        let files = self.host.disk.names().into_iter().map(|name| {
-            let content = self.host.disk.content(&name);
+        let files = host.disk.names().into_iter().map(|name| {
+            let content = host.disk.content(&name);
             (name, content.map_or(0, |content| content.len() as u64))
         });
         let fixed = Fixed {
-            log: &self.host.config.log,
+            log: &host.config.log,
             queues: self.history.queues.len() as u64,
             keys: node.keys().len() as u64,
         };
@@ -228,12 +229,12 @@ impl World {
     /// Takes a final snapshot, which holds only settings.
     fn renew_snapshot(&mut self) -> Check {
         let sequence = |world: &Self| {
-            let node = world.host.node.as_ref();
+            let node = world.hosts.operated().node.as_ref();
             node.and_then(tanda_node::Node::published_snapshot)
                 .map_or(0, |published| published.sequence)
         };
         let before = sequence(self);
-        if let Some(node) = &mut self.host.node {
+        if let Some(node) = &mut self.hosts.operated_mut().node {
             node.want_snapshot();
         }
         let until = self.now.after_ms(SNAPSHOT_MS_MAX);
@@ -316,96 +317,5 @@ impl World {
             invariant: protocol::NAME,
             detail: format!("GetStats of {queue:?} was not answered"),
         })
-    }
-
-    /// Advances time to the next deadline.
-    pub(super) fn wait(&mut self) -> Check {
-        let next = self.host.next_deadline();
-        let is_ahead = next.is_none_or(|at| at > self.now);
-        ensure(is_ahead, recovers::NAME, || {
-            format!("idle at {:?}, but work is due at {next:?}", self.now)
-        })?;
-        self.now = next.unwrap_or_else(|| self.now.after_ms(1_000));
-        self.history.amqp.on_time(self.now);
-        self.trace.event(self.now, "wait", 0, &[]);
-        Ok(())
-    }
-
-    /// Runs all components until they are idle, without advancing time.
-    pub(super) fn run_until_idle(&mut self) -> Check {
-        for _ in 0..ROUNDS_MAX {
-            self.step += 1;
-            let before = self.now;
-            if !self.round()? {
-                debug_assert_eq!(before, self.now, "time must not advance");
-                return Ok(());
-            }
-        }
-        Err(recovers::stuck("the broker does not become idle"))
-    }
-
-    /// Runs every component once. Returns `true` on progress.
-    fn round(&mut self) -> Result<bool, Violation> {
-        let now: Millis = self.now;
-        self.history.amqp.on_time(now);
-        let mut moved = self.host.session_timers(now);
-        for index in 0..self.clients.len() {
-            let client = self.clients.get(index);
-            // The administrator and the draining clients reconnect.
-            if client.is_some_and(|c| index == 0 || !c.is_resting || !c.is_away()) {
-                self.act_as(index);
-            }
-        }
-        moved += self.host.wake_for_keys(usize::MAX, now);
-        let numbers: Vec<u64> = self.host.conns.keys().copied().collect();
-        self.host.widen();
-        for number in &numbers {
-            moved += self.host.receive(*number, usize::MAX, now);
-        }
-        moved += self.host.handle(usize::MAX, now);
-        moved += self.passes(now)?;
-        moved += self.finish_script();
-        moved += usize::from(self.host.take_flush(now));
-        moved += usize::from(self.host.run_flush(now));
-        moved += usize::from(self.host.finish_flush(now));
-        moved += usize::from(self.host.take_background(now));
-        moved += usize::from(self.host.run_background(now));
-        moved += usize::from(self.host.finish_background(now));
-        moved += self.host.release(now, &mut self.trace);
-        for number in &numbers {
-            moved += self.host.deliver_mail(*number, usize::MAX, now);
-            moved += self.host.transmit(*number, usize::MAX, now);
-            let waiting = self
-                .host
-                .conns
-                .get(number)
-                .filter(|conn| conn.is_read())
-                .map_or(0, |conn| conn.to_client.len());
-            moved += waiting;
-            self.arrive(*number, usize::MAX)?;
-            let before = self.host.conns.len();
-            self.look_at(*number)?;
-            moved += before - self.host.conns.len();
-        }
-        self.host.assert_invariants();
-        let failed = self.host.node.as_ref().and_then(|node| node.failed());
-        ensure(failed.is_none(), recovers::NAME, || {
-            format!("the node failed without a fault: {failed:?}")
-        })?;
-        let on_the_way = self
-            .host
-            .conns
-            .values()
-            .any(|conn| !conn.to_broker.is_empty() && conn.session.wants_read());
-        Ok(moved > 0 || on_the_way)
-    }
-
-    fn passes(&mut self, now: Millis) -> Result<usize, Violation> {
-        for count in 0..PASSES_MAX {
-            if !self.host.run_node(now) {
-                return Ok(count);
-            }
-        }
-        Err(recovers::stuck("the node's passes do not end"))
     }
 }

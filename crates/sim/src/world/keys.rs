@@ -52,7 +52,7 @@ impl World {
             let holder = Holder::Key(number);
             for client in &mut self.clients {
                 let peer = client.peer.as_ref().filter(|peer| peer.holder == holder);
-                let conn = peer.and_then(|peer| self.host.conns.get(&peer.conn));
+                let conn = peer.and_then(|peer| self.hosts.conn(peer.conn));
                 let Some(sent_bytes) = conn.map(|conn| conn.sent_bytes) else {
                     continue;
                 };
@@ -67,8 +67,8 @@ impl World {
     }
 
     /// Checks the recovered keys against the confirmed ones.
-    pub(super) fn compare_keys(&self) -> Check {
-        match &self.host.node {
+    pub(super) fn compare_keys(&self, host: usize) -> Check {
+        match &self.hosts[host].node {
             Some(node) => authority::when_started(&self.history.keys, node.keys()),
             None => Ok(()),
         }

@@ -26,8 +26,7 @@ impl World {
             return Ok(());
         }
         let last = self.clients.len().saturating_sub(1);
-        let mut conns = self.host.conns.iter();
-        let drainer = conns.find(|(_, conn)| conn.client == last);
+        let drainer = self.hosts.conns().find(|(_, conn)| conn.client == last);
         if let Some(number) = drainer.map(|(number, _)| *number) {
             self.cut(number)?;
         }

@@ -4,6 +4,7 @@ mod amaquet;
 mod amqp;
 mod backup;
 mod browse;
+mod crashes;
 mod emptied;
 mod examine;
 mod heal;
@@ -15,6 +16,7 @@ mod policies;
 mod purge;
 mod quotas;
 mod restored;
+mod rounds;
 mod scripts;
 mod step;
 mod topology;
@@ -25,14 +27,13 @@ use tanda_engine::Millis;
 
 use crate::Options;
 use crate::clients::{Client, Cx, Role};
-use crate::failure::{Check, Failure, Violation, ensure};
-use crate::faults::{FaultKind, Plan};
+use crate::failure::{Check, Failure, Violation};
+use crate::faults::Plan;
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
 use crate::history::amqp::{Amqp, AmqpCounts};
 use crate::history::{Counts, History, Keys};
-use crate::host::{Death, Host};
+use crate::host::{Death, Hosts};
 use crate::invariants::one_moment::Span;
-use crate::invariants::recovers;
 use crate::random::Random;
 use crate::trace::Trace;
 
@@ -100,17 +101,17 @@ struct World {
     now: Millis,
     step: u64,
     starts: u64,
-    host: Host,
+    hosts: Hosts,
     clients: Vec<Client>,
     history: History,
     trace: Trace,
     plan: Plan,
-    /// Earliest next start while the process is down.
-    down_until: Millis,
     schedule: Random,
     network: Random,
     clock: Random,
     process: Random,
+    /// Chooses the host of a step, a fault or a connection.
+    placement: Random,
     /// The random stream of checks that do not affect the run.
     looks: Random,
     /// The random stream of the final AMQP purge.
@@ -139,7 +140,8 @@ impl World {
             .iter()
             .map(|(step, weight)| (*step, weight * schedule.between(1, 6)))
             .collect();
-        let host = Host::new(seed, options.canary);
+        let hosts = Hosts::new(seed, 1, options.canary);
+        let host = hosts.operated();
         let is_small = host.config.memory_limit_bytes > 0;
         let keys = Keys::new(host.requires_keys());
         let mut amqp = Amqp::draw(seed);
@@ -152,7 +154,7 @@ impl World {
             now: EPOCH,
             step: 0,
             starts: 0,
-            host,
+            hosts,
             clients: clients(seed, &amqp, &amaquet),
             history: History {
                 queues: queues(seed),
@@ -164,7 +166,6 @@ impl World {
             },
             trace: Trace::new(options.keeps_log),
             plan,
-            down_until: EPOCH,
             weight_sum: weights.iter().map(|(_, weight)| weight).sum(),
             weights,
             purges: schedule.one_in(4),
@@ -178,6 +179,7 @@ impl World {
             network: Random::stream(seed, "network"),
             clock: Random::stream(seed, "clock"),
             process: Random::stream(seed, "process"),
+            placement: Random::stream(seed, "placement"),
             looks: Random::stream(seed, "looks"),
             amqp_rest: Random::stream(seed, "amqp at rest"),
         }
@@ -190,9 +192,9 @@ impl World {
             events: self.trace.events(),
             starts: self.starts,
             backups: self.backups_done,
-            pages: (self.host.pages_written.each_ref())
+            pages: (self.hosts.operated().pages_written.each_ref())
                 .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
-            blocks: self.host.blocks,
+            blocks: self.hosts.iter().map(|host| host.blocks).sum(),
             counts: self.history.counts,
             amqp: self.history.amqp.counts,
             amaquet: self.history.amaquet.counts,
@@ -213,7 +215,9 @@ impl World {
             if let Some(strike) = self.plan.next() {
                 self.strike(strike)?;
             }
-            self.keep_process()?;
+            for host in 0..self.hosts.len() {
+                self.keep_process(host)?;
+            }
             for _ in 0..DRAWS_MAX {
                 let step = self.draw_step();
                 if self.do_step(step)? {
@@ -236,9 +240,15 @@ impl World {
         Step::Clock
     }
 
+    fn draw_host(&mut self) -> usize {
+        self.placement.index(self.hosts.len())
+    }
+
     /// Returns `false` if there was nothing to do.
     fn do_step(&mut self, step: Step) -> Result<bool, Violation> {
         let now = self.now;
+        let index = self.draw_host();
+        let host = &mut self.hosts[index];
         let count = match step {
             Step::Act => self.act(),
             Step::ToBroker => self.arrive_at_broker()?,
@@ -247,28 +257,28 @@ impl World {
             Step::Mail => self.mail(),
             Step::Handle => {
                 let most = self.schedule.length(20);
-                self.host.handle(most, now)
+                host.handle(most, now)
             }
             Step::Run => {
                 // Trace the pass even if it leaves no more work.
                 self.trace.event(now, "run", 0, &[]);
-                return Ok(self.host.run_node(now));
+                return Ok(host.run_node(now));
             }
-            Step::TakeFlush => usize::from(self.host.take_flush(now)),
-            Step::RunFlush => usize::from(self.host.run_flush(now)),
-            Step::FinishFlush => usize::from(self.host.finish_flush(now)),
-            Step::TakeBackground => usize::from(self.host.take_background(now)),
-            Step::RunBackground => usize::from(self.host.run_background(now)),
-            Step::FinishBackground => usize::from(self.host.finish_background(now)),
-            Step::Release => self.host.release(now, &mut self.trace),
-            Step::Timers => self.host.session_timers(now),
+            Step::TakeFlush => usize::from(host.take_flush(now)),
+            Step::RunFlush => usize::from(host.run_flush(now)),
+            Step::FinishFlush => usize::from(host.finish_flush(now)),
+            Step::TakeBackground => usize::from(host.take_background(now)),
+            Step::RunBackground => usize::from(host.run_background(now)),
+            Step::FinishBackground => usize::from(host.finish_background(now)),
+            Step::Release => host.release(now, &mut self.trace),
+            Step::Timers => host.session_timers(now),
             Step::Clock => self.pass_time(),
             Step::Http => self.step_http()?,
             Step::Backup => self.back_up()?,
-            Step::Script => self.finish_script(),
+            Step::Script => self.finish_script(index),
             Step::Keys => {
                 let most = self.schedule.length(4);
-                self.host.wake_for_keys(most, now)
+                host.wake_for_keys(most, now)
             }
         };
         if count > 0 {
@@ -279,7 +289,10 @@ impl World {
 
     /// Advances time, usually a little, sometimes to the next deadline or far beyond.
     fn pass_time(&mut self) -> usize {
-        let next = self.host.next_deadline().map_or(0, |at| self.now.until(at));
+        let next = self
+            .hosts
+            .next_deadline()
+            .map_or(0, |at| self.now.until(at));
         let ms = match self.clock.below(20) {
             0 => next,
             1 => self.clock.below(2_000),
@@ -299,17 +312,18 @@ impl World {
 
     /// Returns the number of bytes that the client sent.
     fn act_as(&mut self, index: usize) -> usize {
+        let host = self.draw_host();
         let Some(client) = self.clients.get_mut(index) else {
             return 0;
         };
         if matches!(client.role, Role::Amqp(_)) && client.is_away() {
-            self.connect_amqp(index);
+            self.connect_amqp(index, host);
         } else if matches!(client.role, Role::Amaquet(_)) && client.is_away() {
-            self.connect_amaquet(index);
+            self.connect_amaquet(index, host);
         } else if client.is_away() {
             let hello = keys::hello(&self.history.keys, client, self.now);
             if let Some(hello) = hello
-                && let Some(conn) = self.host.accept(index, self.now)
+                && let Some(conn) = self.hosts[host].accept(index, self.now)
             {
                 client.connect(conn, &hello);
                 self.trace.event(self.now, "connect", conn, &[]);
@@ -326,132 +340,21 @@ impl World {
         self.collect(index)
     }
 
-    fn strike(&mut self, strike: FaultKind) -> Check {
-        self.trace.event(self.now, "strike", strike as u64, &[]);
-        self.trace.note(self.now, || format!("  {strike:?}"));
-        match strike {
-            FaultKind::PowerLoss => self.die(Death::PowerLoss),
-            FaultKind::Kill => self.die(Death::Kill),
-            FaultKind::Cut => self.cut_one(),
-            FaultKind::Vanish => self.lose_one_silently(),
-            FaultKind::HalfClose => {
-                self.half_close_one();
-                Ok(())
-            }
-            FaultKind::Stall => {
-                self.stall_one();
-                Ok(())
-            }
-            FaultKind::PowerLossSoon
-            | FaultKind::DiskError
-            | FaultKind::ShortCall
-            | FaultKind::Full
-            | FaultKind::Room
-            | FaultKind::Slow
-            | FaultKind::Quick
-            | FaultKind::Rot
-            | FaultKind::Mend => {
-                self.plan.prepare(strike, &mut self.host);
-                Ok(())
-            }
-        }
-    }
-
-    /// Ends the process if the disk is down, and restarts it as an operator would.
-    fn keep_process(&mut self) -> Check {
-        if self.host.disk.is_down() {
-            return self.die(Death::PowerLoss);
-        }
-        let Some(node) = &self.host.node else {
-            if self.now >= self.down_until && self.process.one_in(5) {
-                return self.start(false);
-            }
-            return Ok(());
-        };
-        if node.failed().is_some() && self.process.one_in(60) {
-            let death = self.draw_death();
-            return self.die(death);
-        }
-        Ok(())
-    }
-
-    fn draw_death(&mut self) -> Death {
-        if self.process.one_in(2) {
-            Death::PowerLoss
-        } else {
-            Death::Kill
-        }
-    }
-
-    fn die(&mut self, death: Death) -> Check {
-        self.trace.event(self.now, "die", death as u64, &[]);
-        self.history.amqp.on_time(self.now);
-        self.lose_wires()?;
-        let lost = self.host.die(death);
-        self.history.on_crash(self.now, death);
-        for index in lost {
-            self.lose(index)?;
-        }
-        let pause_ms = match self.clock.below(4) {
-            0 => 0,
-            1 => self.clock.below(20_000),
-            _ => self.clock.below(200),
-        };
-        self.down_until = self.now.after_ms(pause_ms);
-        if self.process.one_in(2) {
-            self.now = self.down_until;
-        }
-        Ok(())
-    }
-
-    /// Starts the process. This may fail only while the disk has faults.
-    fn start(&mut self, disk_is_sound: bool) -> Check {
-        // Undo bit rot, which would require a manual repair.
-        self.host.disk.mend();
-        self.examine()?;
-        // The wall clock may have been set back while the process was down, or the start is slow.
-        let back_ms = if self.clock.one_in(4) {
-            self.clock.below(10_000)
-        } else {
-            0
-        };
-        let wall = Millis(self.now.0 - back_ms);
-        let opened = self.host.open(wall, &mut self.process);
-        self.trace
-            .event(self.now, "start", u64::from(opened.is_ok()), &[]);
-        let Err(error) = opened else {
-            self.starts += 1;
-            let floor = self.host.node.as_ref().map(|node| node.clock_floor());
-            let floor = floor.unwrap_or(self.now);
-            ensure(floor <= self.now.after_ms(1), recovers::NAME, || {
-                format!(
-                    "the clock is to start at {floor:?}, and it is {:?}",
-                    self.now
-                )
-            })?;
-            self.now = self.now.max(floor);
-            if let Some(node) = &mut self.host.node {
-                node.on_serving(self.now);
-            }
-            self.history.amqp.on_up(self.now);
-            return self.compare_keys();
-        };
-        self.trace.note(self.now, || format!("  {error}"));
-        recovers::on_start_failed(&error, disk_is_sound)?;
-        let death = self.draw_death();
-        self.die(death)
-    }
-
     fn after_step(&mut self) -> Check {
-        // Nothing that happened after a power loss may be observed.
-        if self.host.disk.is_down() {
-            return self.die(Death::PowerLoss);
+        for index in 0..self.hosts.len() {
+            let host = &mut self.hosts[index];
+            // Nothing that happened after a power loss may be observed.
+            if host.disk.is_down() {
+                self.die(index, Death::PowerLoss)?;
+                continue;
+            }
+            // Reads block, so they advance the clock.
+            self.now = self.now.after_ms(host.reads_took_ms());
+            self.history.amqp.on_time(self.now);
+            host.assert_invariants();
+            crate::invariants::quotas::after_step(host, self.quotas.confirmed)?;
+            host.check_loads()?;
         }
-        // Reads block, so they advance the clock.
-        self.now = self.now.after_ms(self.host.reads_took_ms());
-        self.history.amqp.on_time(self.now);
-        self.host.assert_invariants();
-        crate::invariants::quotas::after_step(&self.host, self.quotas.confirmed)?;
-        self.host.check_loads()
+        Ok(())
     }
 }

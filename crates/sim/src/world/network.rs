@@ -14,7 +14,7 @@ impl World {
             return 0;
         };
         let count = out.len();
-        if let Some(conn) = self.host.conns.get_mut(&number)
+        if let Some(conn) = self.hosts.conn_mut(number)
             && conn.far_end == FarEnd::Open
         {
             conn.to_broker.extend_from_slice(out);
@@ -25,7 +25,7 @@ impl World {
 
     /// Picks a connection that has work.
     fn draw_conn(&mut self, has_work: impl Fn(&mut Conn) -> bool) -> Option<u64> {
-        let conns = self.host.conns.iter_mut();
+        let conns = self.hosts.conns_mut();
         let busy = conns.filter_map(|(number, conn)| has_work(conn).then_some(*number));
         let busy: Vec<u64> = busy.collect();
         self.network.pick(&busy).copied()
@@ -50,7 +50,7 @@ impl World {
             return Ok(0);
         };
         let size = self.draw_size();
-        let count = self.host.receive(number, size, self.now);
+        let count = self.hosts.of_conn(number).receive(number, size, self.now);
         self.trace
             .event(self.now, "received", number, &count.to_be_bytes());
         self.look_at(number)?;
@@ -59,7 +59,7 @@ impl World {
 
     /// Closes a connection that has ended on either side.
     pub(super) fn look_at(&mut self, number: u64) -> Check {
-        let Some(conn) = self.host.conns.get_mut(&number) else {
+        let Some(conn) = self.hosts.conn_mut(number) else {
             return Ok(());
         };
         let is_empty = conn.to_broker.is_empty();
@@ -77,10 +77,10 @@ impl World {
             // Buffered bytes may still arrive.
             self.arrive(number, usize::MAX)?;
         }
-        let conn = self.host.conns.get(&number);
+        let conn = self.hosts.conn(number);
         let client = conn.filter(|_| is_read).map(|conn| conn.client);
         self.trace.event(self.now, "close", number, &[]);
-        self.host.close(number);
+        self.hosts.of_conn(number).close(number);
         client.map_or(Ok(()), |client| self.lose(client))
     }
 
@@ -89,7 +89,7 @@ impl World {
             return 0;
         };
         let size = self.draw_size();
-        let count = self.host.transmit(number, size, self.now);
+        let count = self.hosts.of_conn(number).transmit(number, size, self.now);
         self.trace
             .event(self.now, "sent", number, &count.to_be_bytes());
         count
@@ -100,7 +100,10 @@ impl World {
             return 0;
         };
         let most = self.network.length(20);
-        let count = self.host.deliver_mail(number, most, self.now);
+        let count = self
+            .hosts
+            .of_conn(number)
+            .deliver_mail(number, most, self.now);
         self.trace
             .event(self.now, "mailed", number, &count.to_be_bytes());
         count
@@ -123,7 +126,7 @@ impl World {
 
     /// Delivers up to `most` bytes to a client.
     pub(super) fn arrive(&mut self, number: u64, most: usize) -> Check {
-        let Some(conn) = self.host.conns.get_mut(&number) else {
+        let Some(conn) = self.hosts.conn_mut(number) else {
             return Ok(());
         };
         if !conn.is_read() {
@@ -168,7 +171,7 @@ impl World {
     /// Shuts down a client's sending side. Bytes already sent still arrive.
     pub(super) fn half_close_one(&mut self) {
         let number = self.draw_conn(|conn| conn.far_end == FarEnd::Open);
-        let conn = number.and_then(|number| self.host.conns.get_mut(&number));
+        let conn = number.and_then(|number| self.hosts.conn_mut(number));
         let Some(conn) = conn else { return };
         conn.far_end = FarEnd::HalfClosed;
         if let Some(client) = self.clients.get_mut(conn.client) {
@@ -186,7 +189,7 @@ impl World {
         let until = self.now.after_ms(ms);
         let is_to_broker = self.network.one_in(2);
         let number = self.draw_conn(|conn| conn.is_read());
-        if let Some(conn) = number.and_then(|number| self.host.conns.get_mut(&number)) {
+        if let Some(conn) = number.and_then(|number| self.hosts.conn_mut(number)) {
             if is_to_broker {
                 conn.to_broker_from = until;
             } else {
@@ -202,7 +205,7 @@ impl World {
             return Ok(());
         };
         self.cut(number)?;
-        if let Some(conn) = self.host.conns.get_mut(&number) {
+        if let Some(conn) = self.hosts.conn_mut(number) {
             conn.far_end = FarEnd::Vanished;
         }
         Ok(())
@@ -215,7 +218,7 @@ impl World {
             let size = self.draw_size();
             self.arrive(number, size)?;
         }
-        let Some(conn) = self.host.conns.get_mut(&number) else {
+        let Some(conn) = self.hosts.conn_mut(number) else {
             return Ok(());
         };
         if !conn.is_read() {
@@ -232,8 +235,8 @@ impl World {
     }
 
     /// Delivers some of the bytes that the dying process has already sent.
-    pub(super) fn lose_wires(&mut self) -> Check {
-        let numbers: Vec<u64> = self.host.conns.keys().copied().collect();
+    pub(super) fn lose_wires(&mut self, host: usize) -> Check {
+        let numbers: Vec<u64> = self.hosts[host].conns.keys().copied().collect();
         for number in numbers {
             if self.network.one_in(2) {
                 let size = self.draw_size();

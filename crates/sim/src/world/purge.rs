@@ -18,7 +18,7 @@ const PURGE_OF: u64 = 12;
 impl World {
     /// Reads the pending response or sends a request. Returns 0 if there was nothing to do.
     pub(super) fn step_http(&mut self) -> Result<usize, Violation> {
-        if let Some(answer) = self.host.take_http_response() {
+        if let Some(answer) = self.hosts.operated_mut().take_http_response() {
             if self.on_browsed(&answer)? {
                 return Ok(1);
             }
@@ -34,11 +34,15 @@ impl World {
                 .event(self.now, "purged", deleted.unwrap_or(u64::MAX), &[]);
             return Ok(1);
         }
-        if (self.policies.next_request()).is_some_and(|it| self.host.send_http(it)) {
+        if (self.policies.next_request()).is_some_and(|it| self.hosts.operated_mut().send_http(it))
+        {
             self.trace.event(self.now, "policy", 0, &[]);
             return Ok(1);
         }
-        if self.quotas.step(|it| self.host.send_http(it)) {
+        if self
+            .quotas
+            .step(|it| self.hosts.operated_mut().send_http(it))
+        {
             self.trace.event(self.now, "quota", 0, &[]);
             return Ok(1);
         }
@@ -66,7 +70,7 @@ impl World {
             vhost: VhostId::DEFAULT,
             name: name.to_owned(),
         };
-        let is_asked = self.host.send_http(request);
+        let is_asked = self.hosts.operated_mut().send_http(request);
         if is_asked {
             self.history.on_purge_sent(self.now, name);
         }
@@ -82,17 +86,21 @@ impl World {
         let name = name.clone();
         let pending = self.counters(&name)?.depth;
         // Discard any earlier response.
-        drop(self.host.take_http_response());
+        drop(self.hosts.operated_mut().take_http_response());
         self.history.on_purge_ended(self.now);
         if !self.purge(&name) {
             return Ok(());
         }
         self.run_until_idle()?;
         self.history.on_purge_ended(self.now);
-        let answer = self.host.take_http_response().ok_or_else(|| Violation {
-            invariant: protocol::NAME,
-            detail: format!("the purge of {name:?} was not answered"),
-        })?;
+        let answer = self
+            .hosts
+            .operated_mut()
+            .take_http_response()
+            .ok_or_else(|| Violation {
+                invariant: protocol::NAME,
+                detail: format!("the purge of {name:?} was not answered"),
+            })?;
         // A scratch queue may not exist.
         let deleted = deleted(&answer)?.unwrap_or(0);
         counted.depth -= deleted.min(counted.depth);

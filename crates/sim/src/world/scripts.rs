@@ -12,9 +12,9 @@ use super::World;
 
 impl World {
     /// Returns one job to the engine and records its decisions.
-    pub(super) fn finish_script(&mut self) -> usize {
-        let count = self.host.finish_script(self.now);
-        for (call, decision) in self.host.decisions() {
+    pub(super) fn finish_script(&mut self, host: usize) -> usize {
+        let count = self.hosts[host].finish_script(self.now);
+        for (call, decision) in self.hosts[host].decisions() {
             let decided = Decided::new(self.now, &call, decision);
             self.trace
                 .note(self.now, || format!("  {:032x}: {decided:?}", call.id.0));
@@ -26,7 +26,7 @@ impl World {
     /// Replaces every `on_enqueue` script so that parked messages are classified again.
     pub(super) fn renew_scripts(&mut self) -> Check {
         // Discard any earlier response.
-        drop(self.host.take_http_response());
+        drop(self.hosts.operated_mut().take_http_response());
         self.history.on_purge_ended(self.now);
         let queues = self.history.queues.iter();
         let scripted = queues.filter(|(_, facts)| facts.draw.script.classifies);
@@ -58,11 +58,13 @@ impl World {
             name: name.to_owned(),
             changes: Box::new(changes),
         };
-        ensure(self.host.send_http(request), protocol::NAME, || {
-            "an administrative request is already pending".to_owned()
-        })?;
+        ensure(
+            self.hosts.operated_mut().send_http(request),
+            protocol::NAME,
+            || "an administrative request is already pending".to_owned(),
+        )?;
         self.run_until_idle()?;
-        let said = match self.host.take_http_response() {
+        let said = match self.hosts.operated_mut().take_http_response() {
             Some(Answer::Said(reply)) => Some(*reply),
             Some(Answer::Unknown) | None => None,
         };

@@ -20,7 +20,7 @@ impl World {
         if !self.history.amqp.exists() {
             return Ok(());
         }
-        let opened = self.host.open_copy(disk, self.now);
+        let opened = self.hosts.operated().open_copy(disk, self.now);
         let mut node = opened.map_err(|error| Violation {
             invariant: recovers::NAME,
             detail: format!("a copy of the disk does not open: {error}"),

@@ -1,0 +1,135 @@
+//! Injects faults, and ends and restarts processes.
+
+use tanda_engine::Millis;
+
+use super::World;
+use crate::failure::{Check, ensure};
+use crate::faults::FaultKind;
+use crate::host::Death;
+use crate::invariants::recovers;
+
+impl World {
+    pub(super) fn strike(&mut self, strike: FaultKind) -> Check {
+        let host = self.draw_host();
+        self.trace.event(self.now, "strike", strike as u64, &[]);
+        self.trace
+            .note(self.now, || format!("  {strike:?} on h{host}"));
+        match strike {
+            FaultKind::PowerLoss => self.die(host, Death::PowerLoss),
+            FaultKind::Kill => self.die(host, Death::Kill),
+            FaultKind::Cut => self.cut_one(),
+            FaultKind::Vanish => self.lose_one_silently(),
+            FaultKind::HalfClose => {
+                self.half_close_one();
+                Ok(())
+            }
+            FaultKind::Stall => {
+                self.stall_one();
+                Ok(())
+            }
+            FaultKind::PowerLossSoon
+            | FaultKind::DiskError
+            | FaultKind::ShortCall
+            | FaultKind::Full
+            | FaultKind::Slow
+            | FaultKind::Rot => {
+                self.plan.prepare(strike, &mut self.hosts[host]);
+                Ok(())
+            }
+            FaultKind::Room | FaultKind::Quick | FaultKind::Mend => {
+                for host in self.hosts.iter_mut() {
+                    self.plan.prepare(strike, host);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Ends the process if the disk is down, and restarts it as an operator would.
+    pub(super) fn keep_process(&mut self, index: usize) -> Check {
+        let host = &self.hosts[index];
+        if host.disk.is_down() {
+            return self.die(index, Death::PowerLoss);
+        }
+        let Some(node) = &host.node else {
+            if host.clock.local(self.now) >= host.down_until && self.process.one_in(5) {
+                return self.start(index, false);
+            }
+            return Ok(());
+        };
+        if node.failed().is_some() && self.process.one_in(60) {
+            let death = self.draw_death();
+            return self.die(index, death);
+        }
+        Ok(())
+    }
+
+    pub(super) fn draw_death(&mut self) -> Death {
+        if self.process.one_in(2) {
+            Death::PowerLoss
+        } else {
+            Death::Kill
+        }
+    }
+
+    pub(super) fn die(&mut self, index: usize, death: Death) -> Check {
+        self.trace.event(self.now, "die", death as u64, &[]);
+        self.history.amqp.on_time(self.now);
+        self.lose_wires(index)?;
+        let lost = self.hosts[index].die(death);
+        self.history.on_crash(self.now, death);
+        for client in lost {
+            self.lose(client)?;
+        }
+        let pause_ms = match self.clock.below(4) {
+            0 => 0,
+            1 => self.clock.below(20_000),
+            _ => self.clock.below(200),
+        };
+        let host = &mut self.hosts[index];
+        host.down_until = host.clock.local(self.now).after_ms(pause_ms);
+        if self.process.one_in(2) {
+            self.now = self.now.after_ms(pause_ms);
+        }
+        Ok(())
+    }
+
+    /// Starts the process. This may fail only while the disk has faults.
+    pub(super) fn start(&mut self, index: usize, disk_is_sound: bool) -> Check {
+        // Undo bit rot, which would require a manual repair.
+        self.hosts[index].disk.mend();
+        self.examine()?;
+        // The wall clock may have been set back while the process was down, or the start is slow.
+        let back_ms = if self.clock.one_in(4) {
+            self.clock.below(10_000)
+        } else {
+            0
+        };
+        let wall = Millis(self.now.0 - back_ms);
+        let opened = self.hosts[index].open(wall, &mut self.process);
+        self.trace
+            .event(self.now, "start", u64::from(opened.is_ok()), &[]);
+        let Err(error) = opened else {
+            self.starts += 1;
+            return self.on_node_started(index);
+        };
+        self.trace.note(self.now, || format!("  {error}"));
+        recovers::on_start_failed(&error, disk_is_sound)?;
+        let death = self.draw_death();
+        self.die(index, death)
+    }
+
+    fn on_node_started(&mut self, index: usize) -> Check {
+        let Some(node) = &mut self.hosts[index].node else {
+            return Ok(());
+        };
+        let (floor, now) = (node.clock_floor(), self.now);
+        ensure(floor <= now.after_ms(1), recovers::NAME, || {
+            format!("the clock is to start at {floor:?}, and it is {now:?}")
+        })?;
+        self.now = now.max(floor);
+        node.on_serving(self.now);
+        self.history.amqp.on_up(self.now);
+        self.compare_keys(index)
+    }
+}
