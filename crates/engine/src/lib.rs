@@ -32,6 +32,9 @@ pub use api::admin::{
 };
 pub use api::admin_call;
 pub use api::admin_call::AdminCall;
+pub use api::attach::{
+    AttachedConsumer, AttachedWatch, Attachment, ConsumerState, HeldLease, Origin,
+};
 pub use api::auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };
@@ -91,7 +94,7 @@ pub use api::script::{
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
 };
 pub use api::settle::{
-    SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
+    SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, holder_of,
 };
 pub use api::stats::{KeyStats, QueueInfo, QueueOrigin, QueueStats, QueueSummary, VhostCounts};
 pub use api::subscribe::{

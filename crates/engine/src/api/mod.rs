@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 pub mod admin_call;
 pub(crate) mod args;
+pub(crate) mod attach;
 pub(crate) mod auth;
 pub(crate) mod binding;
 pub(crate) mod cluster;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AdminRequest, ConnId, DeliveryBatch, GetSpec, Held, KvReply, KvRequest, PoolChange,
+    AdminRequest, Attachment, ConnId, DeliveryBatch, GetSpec, Held, KvReply, KvRequest, PoolChange,
     PublishBatch, ReplyTo, ScriptJob, ScriptOutcome, SettleBatch, SubId, SubscribeSpec, VhostId,
     WatchSpec,
 };
@@ -68,6 +68,11 @@ pub enum ConnRequest {
     /// connection closed. They are requeued without counting the attempt. Report the newest first.
     /// The batch's `chunks` may be empty.
     GotUndelivered(Box<DeliveryBatch>),
+    /// Opens a connection of a cluster node, and restores what it had before it was detached.
+    Attach(Box<Attachment>),
+    /// Closes a connection whose node was lost. Its connection-scoped leases, its exclusive queues
+    /// and the places of its consumers are kept for five seconds, for its next `Attach`.
+    Detach,
 }
 
 /// An operation on queued messages. The reply is a [`crate::QueueEvent`].

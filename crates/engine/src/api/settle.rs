@@ -69,7 +69,8 @@ impl SettleQueue {
 }
 
 /// The low 32 bits of a consumer's number, enough to distinguish concurrent consumers.
-pub(crate) fn holder_of(consumer: u64) -> u32 {
+#[must_use]
+pub fn holder_of(consumer: u64) -> u32 {
     u32::try_from(consumer & u64::from(u32::MAX)).unwrap_or(0)
 }
 

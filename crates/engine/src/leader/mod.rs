@@ -6,6 +6,7 @@
 pub(crate) mod admin;
 mod agenda;
 pub(crate) mod atomic;
+pub(crate) mod attach;
 pub(crate) mod browse;
 pub(crate) mod cleanup;
 pub(crate) mod dead_letter;
@@ -36,6 +37,7 @@ pub(crate) mod watch;
 use self::admin::catalog::TakenVersions;
 use self::agenda::Agenda;
 use self::atomic::Atomic;
+use self::attach::grace::Grace;
 use self::cleanup::DeletedQueues;
 use self::dead_letter::pending::DeadLettering;
 use self::delivery::PassScratch;
@@ -77,6 +79,7 @@ pub struct Engine {
     // The rest is leader state.
     agenda: Agenda,
     consumers: Consumers,
+    grace: Grace,
     blocked: Blocked,
     pressure: Pressure,
     watches: Watches,
@@ -153,7 +156,9 @@ impl Engine {
         self.monitor.now = now;
         match request {
             Request::Conn(conn, request) => match request {
-                ConnRequest::Connect(limits) => self.consumers.connect(conn, limits),
+                ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
+                ConnRequest::Attach(attachment) => self.on_attach(cx, conn, &attachment),
+                ConnRequest::Detach => self.on_detach(cx, conn),
                 ConnRequest::Disconnect => self.on_disconnect(cx, conn),
                 ConnRequest::Drained(bytes) => self.on_drained(conn, bytes),
                 ConnRequest::Pool(pool, change) => self.on_pool(conn, pool, change),
@@ -196,6 +201,7 @@ impl Engine {
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.apply_pending_policies(cx);
+        self.write_clients(cx);
         self.run_paging(cx, WRITES_MAX);
         self.follow_pressure(cx);
     }
@@ -209,6 +215,7 @@ impl Engine {
         self.routes.end_step();
         self.run_ack_timers(cx);
         self.run_timers(cx);
+        self.run_grace(cx);
         self.run_kv(cx);
         self.run_throttles(cx);
         self.clean_up_deleted(cx);
@@ -223,6 +230,7 @@ impl Engine {
         self.run_waiters(now);
         self.deliver(cx);
         self.apply_pending_policies(cx);
+        self.write_clients(cx);
         self.run_paging(cx, WRITES_MAX);
         self.follow_pressure(cx);
         self.agenda.has_work(now)
@@ -240,7 +248,8 @@ impl Engine {
     pub fn next_deadline(&self) -> Option<Millis> {
         let kv = self.state.keyspaces.next_time();
         let (agenda, waiters) = (&self.agenda, self.consumers.budgets.waiters.next_deadline());
-        let times = [agenda.next_timer(), self.throttles.next_time(), kv, waiters];
+        let (throttles, grace) = (self.throttles.next_time(), self.grace.next_time());
+        let times = [agenda.next_timer(), throttles, kv, waiters, grace];
         times.into_iter().flatten().min()
     }
 

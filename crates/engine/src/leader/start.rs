@@ -3,6 +3,7 @@
 use super::admin::catalog::TakenVersions;
 use super::agenda::Agenda;
 use super::atomic::Atomic;
+use super::attach::grace::Grace;
 use super::cleanup::DeletedQueues;
 use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
@@ -26,7 +27,7 @@ use crate::api::ids::QueueIndex;
 use crate::record::page::encode_page_loaded;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
-use crate::{DeliveryDurability, Engine, Journal, Millis, ReplayError, Replica};
+use crate::{Engine, EngineConfig, Journal, Millis, ReplayError, Replica};
 
 impl Engine {
     /// Makes a replica that has replayed its whole log the leader.
@@ -55,7 +56,8 @@ impl Engine {
             state: replica.state.into_role(),
             storage: replica.storage,
             agenda: Agenda::new(&replica.config),
-            consumers: Consumers::new(&replica.config),
+            consumers: Consumers::new(&replica.config, now),
+            grace: Grace::default(),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),
@@ -103,7 +105,9 @@ impl Engine {
             cx.journal.free_page(slot);
         }
         engine.write_journaled(cx, replica.journaled);
-        engine.delete_transient(cx);
+        if !engine.config.is_replicated {
+            engine.delete_transient(cx);
+        }
         engine.run_timers(cx);
         engine.run_kv(cx);
         engine.drop_overflows(cx);
@@ -119,7 +123,10 @@ impl Engine {
         PageRecovery { pager, index }.run(cx)?;
         let (config, others) = (&self.config, self.queue_bytes);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
-        schedule_all(self.state.queues.at_mut(index), cx.now, is_hot);
+        schedule_all(self.state.queues.at_mut(index), cx.now, config, is_hot);
+        if self.config.is_replicated {
+            self.await_clients(cx.now, index);
+        }
         self.set_scripts(index);
         self.touch(index);
         Ok(())
@@ -158,7 +165,12 @@ impl Engine {
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get
 /// their turns in the order of their first messages.
-fn schedule_all(queue: &mut Queue, now: Millis, is_hot: impl Fn(usize) -> bool) {
+fn schedule_all(
+    queue: &mut Queue,
+    now: Millis,
+    engine: &EngineConfig,
+    is_hot: impl Fn(usize) -> bool,
+) {
     queue.used_at = now;
     let mut pages = Vec::new();
     for (lane, page) in queue.state.keys.pages() {
@@ -187,7 +199,7 @@ fn schedule_all(queue: &mut Queue, now: Millis, is_hot: impl Fn(usize) -> bool) 
         {
             continue;
         }
-        match inherited_lease(queue, slot, now) {
+        match inherited_lease(queue, slot, now, engine) {
             Some(lease) => queue.admit_leased(slot, lease),
             None => queue.schedule(slot, now),
         }
@@ -196,11 +208,11 @@ fn schedule_all(queue: &mut Queue, now: Millis, is_hot: impl Fn(usize) -> bool) 
 }
 
 /// The lease that a consumer of the previous leader may still hold.
-fn inherited_lease(queue: &Queue, slot: Slot, now: Millis) -> Option<Lease> {
+fn inherited_lease(queue: &Queue, slot: Slot, now: Millis, engine: &EngineConfig) -> Option<Lease> {
     let config = queue.config();
-    // AMQP and FireMQ deliveries end with their connection, and a message at or behind an
-    // unclassified one was never delivered.
-    if config.amqp.is_some()
+    // On a single node, AMQP and FireMQ deliveries have ended with their connection. A message at
+    // or behind an unclassified one was never delivered.
+    if config.amqp.is_some() && !engine.is_replicated
         || queue.needs_script(slot)
         || queue.is_stopped(queue.entries.at(slot).position)
     {
@@ -209,9 +221,8 @@ fn inherited_lease(queue: &Queue, slot: Slot, now: Millis) -> Option<Lease> {
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
     let (expires_at, reclaim) = match queue.lease_end(slot) {
         Some(end) if end != Millis::NEVER => (end.max(now.after_ms(config.lease_ms)), false),
-        _ if config.durability == DeliveryDurability::Fast && is_due => {
-            (now.after_ms(config.reclaim_grace_ms), true)
-        }
+        Some(_) if engine.is_replicated => return Some(Lease::unclaimed(slot, now)),
+        _ if queue.is_fast() && is_due => (now.after_ms(config.reclaim_grace_ms), true),
         _ => return None,
     };
     Some(Lease {

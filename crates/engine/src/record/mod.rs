@@ -7,6 +7,7 @@ pub(crate) mod api_keys;
 pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;
+pub(crate) mod clients;
 pub(crate) mod image;
 pub(crate) mod page;
 pub(crate) mod parameter;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::clients::QueueClients;
 use super::policy::{decode_policy, encode_policy};
 use super::reader::Reader;
 use crate::record::{Kind, begin, put_len, put_long, put_short};
@@ -23,6 +24,8 @@ pub(crate) struct QueueRecord {
     pub(crate) dead_letters_next_position: u64,
     pub(crate) config: QueueConfig,
     pub(crate) creator: Option<Arc<Subject>>,
+    /// Only in a cluster.
+    pub(crate) clients: Option<Box<QueueClients>>,
 }
 
 impl QueueRecord {
@@ -33,7 +36,8 @@ impl QueueRecord {
         out.extend_from_slice(&self.next_position.to_be_bytes());
         out.extend_from_slice(&self.dead_letters_next_position.to_be_bytes());
         encode_config(out, &self.config);
-        if self.vhost == VhostId::DEFAULT && self.config.amqp.is_none() && self.creator.is_none() {
+        let is_plain = self.config.amqp.is_none() && self.creator.is_none();
+        if self.vhost == VhostId::DEFAULT && is_plain && self.clients.is_none() {
             encode_scripts_if_any(out, &self.config);
             return;
         }
@@ -44,7 +48,7 @@ impl QueueRecord {
             encode_policy(out, policy);
         }
         match self.creator.as_deref() {
-            None | Some(Subject::Vhost(_)) => {}
+            None | Some(Subject::Vhost(_)) => out.extend(self.clients.is_some().then_some(0)),
             Some(Subject::User(name)) => {
                 out.push(1);
                 put_short(out, name.as_bytes());
@@ -53,6 +57,9 @@ impl QueueRecord {
                 out.push(2);
                 put_u64(out, id.0);
             }
+        }
+        if let Some(clients) = &self.clients {
+            clients.encode(out);
         }
     }
 
@@ -67,6 +74,7 @@ impl QueueRecord {
             dead_letters_next_position: reader.u64()?,
             config: decode_config(reader)?,
             creator: None,
+            clients: None,
         };
         // The record ends here if the queue has no scripts and nothing else follows.
         if reader.has_more() {
@@ -82,11 +90,15 @@ impl QueueRecord {
             };
         }
         if reader.has_more() {
-            record.creator = Some(Arc::new(match reader.u8()? {
-                1 => Subject::User(reader.short()?.into()),
-                2 => Subject::Key(ApiKeyId(reader.u64()?)),
+            record.creator = match reader.u8()? {
+                0 if reader.has_more() => None,
+                1 => Some(Arc::new(Subject::User(reader.short()?.into()))),
+                2 => Some(Arc::new(Subject::Key(ApiKeyId(reader.u64()?)))),
                 n => return Err(unknown(reader, "kind of creator", n)),
-            }));
+            };
+        }
+        if reader.has_more() {
+            record.clients = QueueClients::decode(reader)?.boxed();
         }
         Ok(record)
     }

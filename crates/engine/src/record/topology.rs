@@ -22,7 +22,9 @@ const HAS_SEED: u8 = 0x80;
 mod flag {
     pub(crate) const AUTO_DELETE: u8 = 1;
     pub(crate) const INTERNAL: u8 = 2;
-    pub(crate) const ALL: u8 = 3;
+    /// Only in a cluster.
+    pub(crate) const TRANSIENT: u8 = 4;
+    pub(crate) const ALL: u8 = 7;
 }
 
 /// An exchange's declared properties.
@@ -39,8 +41,8 @@ pub(crate) struct Declaration {
     pub(crate) args: Bytes,
 }
 
-/// A change to the virtual hosts, exchanges or bindings. The leader applies a change that concerns
-/// nothing durable without logging it.
+/// A change to the virtual hosts, exchanges or bindings. A single node applies a change that
+/// concerns nothing durable without logging it.
 #[derive(Clone, Debug)]
 pub(crate) enum TopologyRecord {
     VhostCreated(VhostId, Arc<str>),
@@ -172,7 +174,9 @@ fn put_declaration(out: &mut Vec<u8>, it: &Declaration) {
         ExchangeKind::Delayed => 7,
     });
     out.push(
-        (u8::from(it.auto_delete) * flag::AUTO_DELETE) | (u8::from(it.internal) * flag::INTERNAL),
+        (u8::from(it.auto_delete) * flag::AUTO_DELETE)
+            | (u8::from(it.internal) * flag::INTERNAL)
+            | (u8::from(!it.durable) * flag::TRANSIENT),
     );
     put_long(out, &it.args);
 }
@@ -242,7 +246,7 @@ fn read_declaration(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError>
         vhost,
         name,
         kind,
-        durable: true,
+        durable: flags & flag::TRANSIENT == 0,
         auto_delete: flags & flag::AUTO_DELETE != 0,
         internal: flags & flag::INTERNAL != 0,
         args,

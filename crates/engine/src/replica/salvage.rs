@@ -129,6 +129,7 @@ impl Replica {
                 dead_letters_next_position: 1,
                 config: QueueSpec::default().resolve(&self.config.defaults),
                 creator: None,
+                clients: None,
             })));
             names.push(name);
         }

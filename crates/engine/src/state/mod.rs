@@ -2,7 +2,7 @@
 //!
 //! [`State::apply`] is the only way to change it. The leader calls it for each decision as it
 //! writes the record, and a [`Replica`](crate::Replica) calls it for each record that it reads.
-//! Transient messages and the leases of fast queues are applied without being logged.
+//! A single node applies transient messages and the leases of fast queues without logging them.
 //!
 //! Other modules can also say where a message is stored ([`queue::location`]), link it into the
 //! leader's lists ([`queue::entries`]), drop expired deduplication keys, and note an exchange's

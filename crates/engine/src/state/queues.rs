@@ -6,7 +6,6 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::{Equivalent, HashMap};
 
-use super::lazy::Seed;
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
@@ -114,6 +113,11 @@ impl<Q: QueueRole> Queues<Q> {
         self.slots.get_mut(index as usize)?.as_deref_mut()
     }
 
+    /// Whether the log holds transient state too.
+    pub(super) const fn is_replicated(&self) -> bool {
+        self.config.is_replicated
+    }
+
     /// One more than the highest index.
     pub(crate) fn end(&self) -> QueueIndex {
         u32::try_from(self.slots.len()).unwrap_or(QueueIndex::MAX)
@@ -215,6 +219,7 @@ impl<Q: QueueRole> Queues<Q> {
             dead_letters_next_position: dead_letters.map_or(1, QueueState::next_position),
             config: queue.config().clone(),
             creator: queue.identity().creator.clone(),
+            clients: queue.clients().boxed(),
         }
     }
 
@@ -270,6 +275,9 @@ impl<Q: QueueRole> Queues<Q> {
                 None => _ = self.insert(identity, config, next_position.max(1)),
             }
         }
+        if let Some(index) = self.index_of(record.id) {
+            (self.at_mut(index).state_mut()).set_clients(record.clients.clone());
+        }
     }
 
     pub(super) fn delete(&mut self, id: QueueId) {
@@ -304,13 +312,7 @@ impl<Q: QueueRole> Queues<Q> {
 
     fn insert(&mut self, identity: Identity, config: Arc<QueueConfig>, next: u64) -> QueueIndex {
         let id = identity.id;
-        let state = QueueState::new(
-            identity,
-            config,
-            next,
-            Seed::of(&self.config.hasher()),
-            &self.generation,
-        );
+        let state = QueueState::new(identity, config, next, &self.config, &self.generation);
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.end() - 1

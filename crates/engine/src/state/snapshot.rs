@@ -102,7 +102,7 @@ impl SnapshotProgress {
                 Stage::Topology(cursor) => {
                     // One more, so that every step makes progress.
                     let mut budget = left.saturating_add(1);
-                    let next = cursor.advance(&state.topology, &mut budget, encoder(now, out));
+                    let next = cursor.advance(state, &mut budget, encoder(now, out));
                     left = left.min(budget);
                     next.map_or(Stage::Parameters(None), Stage::Topology)
                 }

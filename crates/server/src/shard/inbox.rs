@@ -436,7 +436,11 @@ const fn admission(request: &Request) -> Admission {
     match request {
         Request::Conn(
             _,
-            ConnRequest::Connect(_) | ConnRequest::Disconnect | ConnRequest::GotUndelivered(_),
+            ConnRequest::Connect(_)
+            | ConnRequest::Disconnect
+            | ConnRequest::GotUndelivered(_)
+            | ConnRequest::Attach(_)
+            | ConnRequest::Detach,
         )
         | Request::Kv(_, KvInput::Undelivered(..))
         | Request::ScriptDone { .. } => Admission::Always,

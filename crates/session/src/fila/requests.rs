@@ -146,7 +146,9 @@ mod tests {
                     _,
                     ConnRequest::Pool(..)
                     | ConnRequest::CancelWait(_)
-                    | ConnRequest::GotUndelivered(_),
+                    | ConnRequest::GotUndelivered(_)
+                    | ConnRequest::Attach(_)
+                    | ConnRequest::Detach,
                 )
                 | Request::Admin { .. }
                 | Request::Kv(..)

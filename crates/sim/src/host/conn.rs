@@ -134,7 +134,9 @@ impl Conn {
                 | ConnRequest::Disconnect
                 | ConnRequest::Pool(..)
                 | ConnRequest::CancelWait(_)
-                | ConnRequest::GotUndelivered(_),
+                | ConnRequest::GotUndelivered(_)
+                | ConnRequest::Attach(_)
+                | ConnRequest::Detach,
             )
             | Request::Sub(..)
             | Request::Queue(_, QueueRequest::Get(_) | QueueRequest::Transaction(..))

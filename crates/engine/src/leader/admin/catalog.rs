@@ -97,7 +97,7 @@ impl Engine {
                 self.commit(cx, record);
                 continue;
             };
-            if is_durable(change, &self.state.topology) {
+            if self.config.is_replicated || is_durable(change, &self.state.topology) {
                 self.catalog_lsn = self.log(cx, &record);
             }
             let declared = match change {
@@ -162,7 +162,10 @@ impl Engine {
             .watches
             .check(spec, conn, bindings, &self.config.limits)
             .and_then(|()| self.open_topic(cx, spec.vhost, &spec.exchange))
-            .map(|exchange| self.watches.add(&mut self.consumers, sub, exchange, spec));
+            .map(|exchange| {
+                self.watches
+                    .add(&mut self.consumers, sub, exchange, spec, 0)
+            });
         let event = Event::Watch(sub.token, WatchEvent::Started(result));
         cx.emit(sub.conn, self.catalog_lsn, event);
     }

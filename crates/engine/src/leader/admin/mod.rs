@@ -249,6 +249,7 @@ impl Engine {
             dead_letters_next_position: 1,
             config: spec.resolve(&self.config.defaults),
             creator: spec.creator.clone().map(Arc::new),
+            clients: None,
         };
         let index = self.put_queue(cx, record);
         self.set_scripts(index);
@@ -320,7 +321,7 @@ impl Engine {
         let own = self.state.queues.at(index).state.config();
         let config = changes.apply(own, &self.config.defaults);
         let both = [Some(index), self.state.queues.dead_letters_of(index)];
-        let was_fast = self.state.queues.at(index).config().durability == DeliveryDurability::Fast;
+        let was_fast = self.state.queues.at(index).is_fast();
         if was_fast && config.durability == DeliveryDurability::Committed {
             for index in both.into_iter().flatten() {
                 self.write_leases_now_committed(cx, index);

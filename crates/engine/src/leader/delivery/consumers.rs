@@ -15,14 +15,21 @@ use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 use crate::{
-    ConnId, ConnLimits, EngineConfig, FrameLimit, LeaseMode, Millis, PoolChange, QueueId, SubId,
-    ThrottleSpec,
+    ConnId, ConnLimits, ConsumerState, EngineConfig, FrameLimit, LeaseMode, Millis, Origin,
+    PoolChange, QueueId, SubId, ThrottleSpec,
 };
+
+/// In a cluster, consumers keep their numbers under later leaders, so a leader numbers its own from
+/// the time at which it starts. An odd factor keeps the low 32 bits apart too.
+const NUMBERS_PER_MS: u64 = 1021;
+const NUMBER_MAX: u64 = 1 << 62;
 
 /// The scheduler's view of a connection.
 #[derive(Debug)]
 pub(crate) struct Conn {
     id: ConnId,
+    /// Set in a cluster.
+    pub(crate) origin: Option<Origin>,
     pub(crate) limits: ConnLimits,
     /// Deliveries not yet written to the socket.
     pub(crate) outbound: Outbound,
@@ -53,16 +60,6 @@ struct Pool {
 pub(crate) struct Once {
     /// Lease duration; `None` = the queue's visibility timeout.
     pub(crate) lease_ms: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConsumerState {
-    /// An active subscription.
-    Live,
-    /// A cancelled subscription with unacknowledged messages.
-    Kept,
-    /// Holds the unacknowledged messages that a connection fetched with `Get`.
-    Getter,
 }
 
 /// A subscription, or a holder of unacknowledged messages.
@@ -101,6 +98,7 @@ pub(crate) struct Consumer {
 pub(crate) struct Consumers {
     /// Index of each connection in `conns`.
     by_conn: HashMap<ConnId, u32, RandomState>,
+    by_origin: BTreeMap<Origin, ConnId>,
     conns: Vec<Option<Conn>>,
     free_conns: Vec<u32>,
     slots: Vec<Option<Consumer>>,
@@ -112,24 +110,28 @@ pub(crate) struct Consumers {
 }
 
 impl Consumers {
-    pub(crate) fn new(config: &EngineConfig) -> Self {
+    pub(crate) fn new(config: &EngineConfig, now: Millis) -> Self {
         let hasher = config.hasher();
         Self {
             by_conn: HashMap::with_hasher(hasher.clone()),
+            by_origin: BTreeMap::new(),
             conns: Vec::new(),
             free_conns: Vec::new(),
             slots: Vec::new(),
             free: Vec::new(),
             by_number: HashMap::with_hasher(hasher.clone()),
             by_sub: HashMap::with_hasher(hasher),
-            next_number: 1,
+            next_number: 1 + u64::from(config.is_replicated)
+                * now.0.saturating_mul(NUMBERS_PER_MS).min(NUMBER_MAX),
             budgets: Budgets::new(config),
         }
     }
 
-    pub(crate) fn connect(&mut self, conn: ConnId, limits: ConnLimits) {
+    pub(crate) fn connect(&mut self, conn: ConnId, limits: ConnLimits, origin: Option<Origin>) {
+        self.by_origin.extend(origin.map(|it| (it, conn)));
         let fresh = Conn {
             id: conn,
+            origin,
             limits,
             outbound: Outbound::default(),
             has_waiters: false,
@@ -155,7 +157,19 @@ impl Consumers {
         self.release(conn, u64::MAX);
         let number = self.by_conn.remove(&conn)?;
         self.free_conns.push(number);
-        self.conns.get_mut(number as usize)?.take()
+        let gone = self.conns.get_mut(number as usize)?.take()?;
+        if let Some(origin) = gone
+            .origin
+            .filter(|it| self.attached_from(*it) == Some(conn))
+        {
+            self.by_origin.remove(&origin);
+        }
+        Some(gone)
+    }
+
+    /// The newest attachment of a cluster node's connection.
+    pub(crate) fn attached_from(&self, origin: Origin) -> Option<ConnId> {
+        self.by_origin.get(&origin).copied()
     }
 
     pub(crate) fn conn(&self, conn: ConnId) -> Option<&Conn> {
@@ -293,6 +307,30 @@ impl Consumers {
     ) -> (u32, u64) {
         let number = self.next_number;
         self.next_number += 1;
+        (
+            self.insert_numbered(sub, queue, options, state, number),
+            number,
+        )
+    }
+
+    /// Reserves the number of an attached consumer. Returns false if it is in use or invalid.
+    pub(crate) fn reserve_number(&mut self, number: u64) -> bool {
+        let is_free = (1..NUMBER_MAX).contains(&number) && !self.by_number.contains_key(&number);
+        if is_free {
+            self.next_number = self.next_number.max(number + 1);
+        }
+        is_free
+    }
+
+    /// Adds a consumer with an unused number, and returns its index.
+    pub(crate) fn insert_numbered(
+        &mut self,
+        sub: SubId,
+        queue: QueueIndex,
+        options: ConsumerOptions,
+        state: ConsumerState,
+        number: u64,
+    ) -> u32 {
         let consumer = Consumer {
             sub,
             conn: self.by_conn.get(&sub.conn).copied().unwrap_or(u32::MAX),
@@ -332,7 +370,7 @@ impl Consumers {
             conn.consumers.push(index);
             conn.subscriptions += u32::from(state == ConsumerState::Live);
         }
-        (index, number)
+        index
     }
 
     /// Cancels a subscription that still has unacknowledged messages. Its token may be reused.

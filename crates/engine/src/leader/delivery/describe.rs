@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::budget::Shortage;
-use super::consumers::{Conn, Consumer, ConsumerState, Consumers};
-use crate::LeaseMode;
+use super::consumers::{Conn, Consumer, Consumers};
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::manage::consumers::{ConsumerInfo, ConsumerStatus, OldestUnacked};
 use crate::state::queues::Queues;
+use crate::{ConsumerState, LeaseMode};
 
 /// Leases and unacknowledged entries that one [`Describer`] visits; takes about a millisecond.
 const VISITS_MAX: usize = 64 << 10;
@@ -80,7 +80,7 @@ impl<'a> Describer<'a> {
             tag: options.tag.clone().unwrap_or_else(generated_tag),
             vhost: queue.identity().vhost,
             queue: Arc::clone(&queue.identity().name),
-            conn: it.sub.conn,
+            conn: conn.origin.map_or(it.sub.conn, |origin| origin.conn),
             channel: options.channel,
             lease: options.lease,
             prefetch: options.prefetch,

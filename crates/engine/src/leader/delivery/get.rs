@@ -5,7 +5,7 @@
 
 use super::batch::{add_item, new_batch};
 use super::budget::outbound::Body;
-use super::consumers::{ConsumerOptions, ConsumerState};
+use super::consumers::ConsumerOptions;
 use super::pop::Pop;
 use super::{Delivery, PassScratch, Picked, Recipient};
 use crate::api::ids::QueueIndex;
@@ -13,8 +13,8 @@ use crate::leader::Cx;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
-    ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode, Lsn,
-    PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
+    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got,
+    LeaseMode, Lsn, PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
 };
 
 impl Engine {

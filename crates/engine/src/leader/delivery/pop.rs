@@ -5,7 +5,7 @@
 
 use super::batch::{add_item, new_batch};
 use super::budget::Shortage;
-use super::consumers::{ConsumerOptions, ConsumerState, Once};
+use super::consumers::{ConsumerOptions, Once};
 use super::settle::LEASE_MS_MAX;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -14,8 +14,8 @@ use crate::leader::queue::peek::PeekResult;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::{
-    ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held, LeaseMode, Millis,
-    QueueEvent, ReplyTo, SubId,
+    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held,
+    LeaseMode, Millis, QueueEvent, ReplyTo, SubId,
 };
 
 /// Maximum expired messages removed before serving a request.

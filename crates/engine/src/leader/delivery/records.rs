@@ -2,7 +2,7 @@
 //!
 //! Deliveries of fast queues do not wait for these records, so a process crash can lose the
 //! newest. Declared queues also pass them to the delivery journal, which keeps `redelivered`
-//! correct.
+//! correct. In a cluster, no queue is fast.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::leader::Cx;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeliveryDurability, Engine, Lsn, Millis, Ordering, QueueId};
+use crate::{Engine, Lsn, Millis, Ordering, QueueId};
 
 /// Positions with a time each.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ impl Engine {
             self.state.queues.at_mut(index).last_lsn = cx.journal.end();
         }
         let queue = self.state.queues.at(index);
-        let fast = queue.config().durability == DeliveryDurability::Fast;
+        let fast = queue.is_fast();
         if !pass.gone.is_empty() {
             if fast && queue.remembers_deliveries() {
                 self.journal_removed(cx, index, &pass.gone);
@@ -84,7 +84,7 @@ impl Engine {
     fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
         let queue = self.state.queues.at(index);
         let timed_end = cx.now.after_ms(queue.config().lease_ms);
-        let fast = queue.config().durability == DeliveryDurability::Fast;
+        let fast = queue.is_fast();
         let id = queue.identity().id;
         pass.custom_leases.sort_unstable();
         let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
@@ -148,8 +148,7 @@ impl Engine {
         positions: &mut Vec<u64>,
     ) {
         let queue = self.state.queues.at(index);
-        let committed = queue.config().durability == DeliveryDurability::Committed;
-        if committed && !positions.is_empty() {
+        if !queue.is_fast() && !positions.is_empty() {
             begin(
                 &mut self.record,
                 Kind::Requeued,
@@ -180,7 +179,7 @@ impl Engine {
             put_positions(&mut self.record, positions);
             let end = self.append(cx);
             let queue = self.state.queues.at_mut(index);
-            if queue.config().durability == DeliveryDurability::Committed {
+            if !queue.is_fast() {
                 queue.last_lsn = end;
             }
         }

@@ -20,7 +20,7 @@ const SLICES_AT_ONCE: usize = 4;
 pub(crate) struct Return {
     queue: QueueId,
     /// The ended consumer's number.
-    consumer: u64,
+    pub(crate) consumer: u64,
     /// The consumer's held messages, including stale entries.
     held: ChunkedDeque<(Millis, Slot)>,
 }

@@ -15,8 +15,8 @@ use crate::record::{Kind, MoveReason, POSITIONS_MAX};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::{
-    DeadLetterReason, DeliveryDurability, Engine, FailureReason, Lsn, Millis, Ordering, ReplyTo,
-    SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
+    DeadLetterReason, Engine, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch,
+    SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
 };
 
 /// Settlements of one queue, written as one record of each kind.
@@ -130,8 +130,7 @@ impl Engine {
         }
         self.touch(index);
         let queue = self.state.queues.at(index);
-        let fast = queue.config().durability == DeliveryDurability::Fast;
-        if fast && queue.config().ordering == Ordering::None {
+        if queue.is_fast() && queue.config().ordering == Ordering::None {
             Lsn::ZERO
         } else {
             queue.last_lsn
@@ -293,7 +292,7 @@ impl Engine {
         scratch: &mut SettleScratch,
     ) {
         // Extensions go first: a message may be extended and then settled, but not the reverse.
-        if self.state.queues.at(index).config().durability == DeliveryDurability::Committed {
+        if !self.state.queues.at(index).is_fast() {
             self.write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
         scratch.extended = Timed::default();
@@ -334,12 +333,18 @@ impl Engine {
             let Some(lease) = queue.leases.find(id) else {
                 continue;
             };
-            if lease.reclaim {
+            if lease.reclaim && !self.config.is_replicated {
                 queue.requeue(slot, None);
                 continue;
             }
+            if lease.reclaim && !queue.is_over_delivery_limit(slot) {
+                self.requeue(index, slot, LeaseChange::Requeued);
+                scratch.requeued.extend(position);
+                any_requeued = true;
+                continue;
+            }
             self.consumers.on_lease_ended(lease.consumer);
-            if queue.decides_failures() {
+            if queue.decides_failures() && !lease.reclaim {
                 queue.defer_failure_to_script(Failing {
                     slot,
                     id,
@@ -355,25 +360,16 @@ impl Engine {
                 scratch.spent.push(slot);
                 continue;
             }
-            match self.fail(
-                index,
-                slot,
-                Retry {
-                    now: cx.now,
-                    delay_ms: None,
-                },
-            ) {
+            let (now, delay_ms) = (cx.now, None);
+            match self.fail(index, slot, Retry { now, delay_ms }) {
                 Some(due) => {
                     scratch.failed.push(position, due);
                     any_requeued = true;
                 }
-                None => self.set_dead(
-                    index,
-                    slot,
-                    DeadLetterReason::LeaseExpired,
-                    &[],
-                    &mut scratch,
-                ),
+                None => {
+                    let reason = DeadLetterReason::LeaseExpired;
+                    self.set_dead(index, slot, reason, &[], &mut scratch);
+                }
             }
         }
         self.finish_settle(cx, index, &mut scratch);
@@ -388,8 +384,8 @@ impl Engine {
 #[inline]
 fn settled_lease(queue: &Queue, item: &SettleItem) -> Option<Lease> {
     let lease = queue.lease_for(item)?;
-    let entry = queue.entries.at(lease.slot);
-    let current = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
     let named = item.settlement.of_lease();
-    named.is_none_or(|it| it == current).then_some(lease)
+    named
+        .is_none_or(|it| queue.is_delivery(lease, it))
+        .then_some(lease)
 }

@@ -1,14 +1,14 @@
 //! Handles subscribe requests, credit and outbound budget.
 
-use super::consumers::{Conn, ConsumerOptions, ConsumerState};
+use super::consumers::{Conn, ConsumerOptions};
 use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
 use crate::state::messages::LeaseChange;
 use crate::throttle::permits::Outcome;
 use crate::{
-    ConnId, DeliveryBatch, Engine, Event, QueueEvent, SubId, SubscribeError, SubscribeSpec,
-    TopologyError,
+    ConnId, ConsumerState, DeliveryBatch, Engine, Event, Millis, QueueEvent, SubId, SubscribeError,
+    SubscribeSpec, TopologyError,
 };
 
 impl Engine {
@@ -23,7 +23,22 @@ impl Engine {
                 return;
             }
         };
-        let options = ConsumerOptions {
+        let options = self.options_of(index, spec);
+        let state = ConsumerState::Live;
+        let (consumer, number) = self.consumers.insert(sub, index, options, state);
+        let after = self.state.queues.at(index).last_lsn;
+        let event = Event::Queue(token, QueueEvent::Subscribed(number));
+        cx.emit(sub.conn, after, event);
+        // The reply to an earlier attempt was lost, so the connection could not attach it.
+        if self.awaits_sole_of(index, sub.conn) {
+            self.state.queues.at_mut(index).on_subscription_attached();
+            self.restore_sole(index, consumer);
+        }
+        self.start_subscription(cx.now, index, consumer, spec);
+    }
+
+    pub(crate) fn options_of(&self, index: QueueIndex, spec: &SubscribeSpec) -> ConsumerOptions {
+        ConsumerOptions {
             credit: spec.credit,
             lease: spec.lease,
             once: None,
@@ -38,24 +53,39 @@ impl Engine {
             tag: (!spec.tag.is_empty()).then(|| spec.tag.as_str().into()),
             channel: spec.channel,
             prefetch: spec.credit.filter(|_| !spec.has_default_credit),
-        };
-        self.gate().declare(cx.now, index, &spec.throttles);
-        let state = ConsumerState::Live;
-        let (consumer, number) = self.consumers.insert(sub, index, options, state);
+        }
+    }
+
+    /// Adds a new consumer to its queue.
+    pub(crate) fn start_subscription(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        consumer: u32,
+        spec: &SubscribeSpec,
+    ) {
+        self.gate().declare(now, index, &spec.throttles);
         let queue = self.state.queues.at_mut(index);
-        queue.consumers.push(consumer);
+        // An attached consumer is older than those that have subscribed since.
+        let number_of = |it: u32| self.consumers.at(it).map(|it| it.number);
+        let at = (queue.consumers).partition_point(|it| number_of(*it) < number_of(consumer));
+        queue.consumers.insert(at, consumer);
         if spec.exclusive {
             queue.exclusive = Some(consumer);
         }
-        let after = queue.last_lsn;
-        let event = Event::Queue(token, QueueEvent::Subscribed(number));
-        cx.emit(sub.conn, after, event);
+        self.note_clients(index);
         self.choose_active(index);
         self.refresh_consumer(consumer);
         self.touch(index);
     }
 
-    fn check_subscribe(
+    /// Whether the queue waits for an exclusive or active consumer of this connection.
+    fn awaits_sole_of(&self, index: QueueIndex, conn: ConnId) -> bool {
+        let sole = self.state.queues.at(index).awaited_sole();
+        sole.is_some_and(|it| Some(it.origin) == self.origin_of(conn))
+    }
+
+    pub(crate) fn check_subscribe(
         &self,
         sub: SubId,
         spec: &SubscribeSpec,
@@ -67,7 +97,7 @@ impl Engine {
             .ok_or(SubscribeError::QueueNotFound)?;
         self.check_owner(index, sub.conn)
             .map_err(|TopologyError { text, .. }| SubscribeError::ResourceLocked(text))?;
-        self.check_exclusive(index, spec)?;
+        self.check_exclusive(index, sub.conn, spec)?;
         check_declarations(&spec.throttles, &self.config.limits)?;
         let limits_max = 4 * self.config.limits.throttle_limits_max;
         self.throttles.check(&spec.throttles, limits_max)?;
@@ -86,11 +116,16 @@ impl Engine {
     fn check_exclusive(
         &self,
         index: QueueIndex,
+        conn: ConnId,
         spec: &SubscribeSpec,
     ) -> Result<(), SubscribeError> {
         let queue = self.state.queues.at(index);
-        let others = queue.has_single_active() || !queue.consumers.is_empty();
-        if queue.exclusive.is_some() || (spec.exclusive && others) {
+        let is_reserved = queue.awaited_sole().is_some_and(|it| it.is_exclusive);
+        if is_reserved && self.awaits_sole_of(index, conn) {
+            return Ok(());
+        }
+        let others = queue.has_single_active() || queue.has_consumers();
+        if is_reserved || queue.exclusive.is_some() || (spec.exclusive && others) {
             let text = format!("{} in exclusive use", self.text_of(index));
             return Err(SubscribeError::AccessRefused(text));
         }
@@ -170,9 +205,11 @@ impl Engine {
             .write_refunded(&mut cx.writer(&mut self.record), &mut buckets);
         self.throttles.follow_buckets(cx.now, buckets);
         if let Some(consumer) = self.consumers.index_of(batch.consumer)
-            && let Some((it, conn)) = self.consumers.with_conn(consumer)
+            && let Some((it, own)) = self.consumers.with_conn(consumer)
+            // A consumer that was attached again has the credit that its node counted.
+            && it.sub.conn == conn
         {
-            it.refund_credit(conn, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
+            it.refund_credit(own, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
         }
         if let Some(index) = self.state.queues.index_of(batch.queue_id) {
             self.requeue_unsent(cx, index, batch);
@@ -191,16 +228,14 @@ impl Engine {
             let Some(lease) = queue.leases.find(item.id) else {
                 continue;
             };
-            let entry = queue.entries.at(lease.slot);
             // The lease may have ended, and another begun, while the delivery waited.
-            let lease_of = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
-            if lease_of != (batch.consumer, item.deliveries, item.redrives) {
+            if !queue.is_delivery(lease, (batch.consumer, item.deliveries, item.redrives)) {
                 continue;
             }
             positions.extend(queue.logged_position(lease.slot));
             self.requeue(index, lease.slot, LeaseChange::Returned);
             any_requeued = true;
-            self.on_settled(batch.consumer, lease.slot);
+            self.on_settled(lease.consumer, lease.slot);
         }
         self.write_returned(cx, index, &mut positions);
         if any_requeued {

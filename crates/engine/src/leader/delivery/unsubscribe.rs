@@ -3,7 +3,7 @@
 //! If the session requests it, a cancelled consumer is *kept* until its unacknowledged messages are
 //! settled. A queue with a single active consumer waits for that before activating the next.
 
-use super::consumers::{Consumer, ConsumerState};
+use super::consumers::Consumer;
 use super::pop::queue_deleted_event;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -13,8 +13,8 @@ use crate::leader::queue::leases::Lease;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{
-    ConnId, DeliveryDurability, Engine, Event, Held, LeaseMode, Millis, QueueEvent, SettleItem,
-    SubId, SubscriptionEnd,
+    ConnId, ConsumerState, Engine, Event, Held, LeaseMode, Millis, QueueEvent, SettleItem, SubId,
+    SubscriptionEnd,
 };
 
 /// Acknowledgement timeouts checked per pass.
@@ -28,20 +28,25 @@ impl Engine {
     }
 
     pub(crate) fn on_disconnect(&mut self, cx: &mut Cx<'_>, conn: ConnId) {
-        self.state.keyspaces.forget_conn(conn);
-        self.blocked.on_disconnect(conn);
-        self.watches.on_disconnect(&mut self.consumers, conn);
-        let Some(it) = self.consumers.conn_mut(conn) else {
-            return;
-        };
-        // Prevent deliveries to this connection while its consumers are being ended.
-        it.limits.outbound_bytes_max = 0;
-        // Take the list first, so that removing each consumer needs no search.
-        for consumer in core::mem::take(&mut it.consumers) {
+        for consumer in self.stop_serving(conn) {
             self.end_consumer(cx, consumer, Held::Requeue);
         }
         self.delete_owned(cx, conn);
         self.consumers.disconnect(conn);
+    }
+
+    /// Ends a connection's waits and watches. Returns its consumers, which the caller must end.
+    pub(crate) fn stop_serving(&mut self, conn: ConnId) -> Vec<u32> {
+        self.state.keyspaces.forget_conn(conn);
+        self.blocked.on_disconnect(conn);
+        self.watches.on_disconnect(&mut self.consumers, conn);
+        let Some(it) = self.consumers.conn_mut(conn) else {
+            return Vec::new();
+        };
+        // Prevent deliveries to this connection while its consumers are being ended.
+        it.limits.outbound_bytes_max = 0;
+        // Take the list, so that removing each consumer needs no search.
+        core::mem::take(&mut it.consumers)
     }
 
     /// Ends a consumer. Timed leases continue; connection leases are requeued or kept according to
@@ -55,7 +60,11 @@ impl Engine {
         let stays = held == Held::Keep && it.holds.len() > 0;
         let leaves_leases = it.options.lease == LeaseMode::Timed && !once;
         let queue = self.state.queues.at_mut(index);
-        queue.awaits_handover |= leaves_leases && queue.active == Some(consumer);
+        let hands_over = queue.active == Some(consumer) && queue.awaited_sole().is_none();
+        queue.awaits_handover |= leaves_leases && hands_over;
+        if !once {
+            self.note_clients(index);
+        }
         if was_live {
             self.leave_queue(cx, index, consumer);
         }
@@ -142,7 +151,7 @@ impl Engine {
         }
     }
 
-    /// Removes a pseudo-consumer that holds no messages.
+    /// Removes a pseudo-consumer or a cancelled consumer that holds no messages.
     pub(crate) fn drop_idle_getter(&mut self, index: QueueIndex, consumer: u32) {
         let it = self.consumers.at(consumer);
         if it.is_some_and(|it| it.holds.len() == 0) {
@@ -174,7 +183,11 @@ impl Engine {
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         queue.awaits_handover &= queue.leases.len() > 0;
-        if !queue.has_single_active() || queue.active.is_some() || queue.awaits_handover {
+        if !queue.has_single_active()
+            || queue.active.is_some()
+            || queue.awaits_handover
+            || queue.awaited_sole().is_some()
+        {
             return;
         }
         let mut best: Option<(i32, u32)> = None;
@@ -188,6 +201,7 @@ impl Engine {
             }
         }
         self.state.queues.at_mut(index).active = best.map(|(_, consumer)| consumer);
+        self.note_clients(index);
         if let Some((_, consumer)) = best {
             self.refresh_consumer(consumer);
         }
@@ -310,6 +324,20 @@ impl Queue {
 
     /// Whether deliveries are logged, so that leases or the redelivered flag survive a restart.
     pub(crate) fn remembers_deliveries(&self) -> bool {
-        self.config().durability == DeliveryDurability::Committed || self.config().amqp.is_some()
+        !self.is_fast() || self.config().amqp.is_some()
+    }
+
+    /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
+    #[inline]
+    pub(crate) fn is_fast(&self) -> bool {
+        !self.logs_leases(self.config())
+    }
+
+    /// Whether a lease is that of this consumer, delivery count and redrive count. The consumer of
+    /// an inherited lease is not known.
+    pub(crate) fn is_delivery(&self, lease: Lease, delivery: (u64, u32, u32)) -> bool {
+        let (entry, (consumer, deliveries, redrives)) = (self.entries.at(lease.slot), delivery);
+        (lease.consumer == consumer || lease.consumer == 0)
+            && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
     }
 }

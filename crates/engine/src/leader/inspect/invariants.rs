@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::Inspector;
-use crate::LeaseMode;
 use crate::api::ids::QueueIndex;
-use crate::leader::delivery::consumers::ConsumerState;
+use crate::leader::attach::grace::DETACHED;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Location, Slot};
+use crate::{ConsumerState, LeaseMode};
 
 impl Inspector<'_> {
     /// Panics if buckets and queues disagree about waiters.
@@ -117,12 +117,15 @@ impl Inspector<'_> {
             known,
             "{name}: the active or exclusive consumer was removed"
         );
-        let idle = queue.has_single_active() && queue.active.is_none() && !queue.awaits_handover;
+        let idle = queue.has_single_active()
+            && queue.active.is_none()
+            && !queue.awaits_handover
+            && queue.awaited_sole().is_none();
         assert!(
             !idle || queue.consumers.is_empty(),
             "{name}: no active consumer"
         );
-        if let Some(owner) = queue.owner {
+        if let Some(owner) = queue.owner.filter(|it| *it != DETACHED) {
             let conn = self.consumers.conn(owner);
             let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity().id));
             assert!(knows, "{name}: not listed by its owning connection");

@@ -6,7 +6,7 @@ use crate::manage::consumers::{
     CONSUMERS_MAX, ConsumerInfo, ConsumerSlice, ConsumersOfConnection, Cursor, ListConsumers,
     QueueConsumers, Reply, Request,
 };
-use crate::{Engine, Event, QueueNotFound, ReplyTo};
+use crate::{ConnId, Engine, Event, Origin, QueueNotFound, ReplyTo};
 
 /// Queues visited per slice.
 const SLICE_QUEUES: u32 = 8192;
@@ -24,7 +24,7 @@ pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request:
             Reply::ConsumersOfQueue(found.ok_or(QueueNotFound))
         }
         Request::ConsumersOfConnection(it) => {
-            Reply::ConsumersOfConnection(of_connection(engine, &mut describer, &it))
+            Reply::ConsumersOfConnection(of_connection(engine, &mut describer, to.conn, &it))
         }
     };
     // Consumers are not logged, so the reply waits only for the queues that it names.
@@ -68,9 +68,18 @@ fn slice(engine: &Engine, describer: &mut Describer<'_>, list: &ListConsumers) -
 fn of_connection(
     engine: &Engine,
     describer: &mut Describer<'_>,
+    requester: ConnId,
     of: &ConsumersOfConnection,
 ) -> Vec<ConsumerInfo> {
-    let conn = engine.consumers.conn(of.conn);
+    // In a cluster, the ID is that of a connection on the requester's node.
+    let conn = match engine.origin_of(requester) {
+        Some(own) => engine.consumers.attached_from(Origin {
+            conn: of.conn,
+            ..own
+        }),
+        None => Some(of.conn),
+    };
+    let conn = conn.and_then(|it| engine.consumers.conn(it));
     let all = conn.into_iter().flat_map(|it| &it.consumers);
     let wanted = all.filter(|consumer| {
         let it = engine.consumers.at(**consumer).filter(|it| it.is_live());

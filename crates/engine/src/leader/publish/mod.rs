@@ -344,7 +344,7 @@ impl Engine {
         queues: usize,
     ) -> (bool, bool) {
         let queue = self.state.queues.at(index);
-        if !queue.takes_as_transient(new) {
+        if !queue.takes_as_transient(new) || self.config.is_replicated {
             return (false, false);
         }
         let len = new.content.len();

@@ -17,8 +17,8 @@ pub(crate) struct Lease {
     pub(crate) since: Millis,
     /// `Millis(u64::MAX)` = when the connection closes.
     pub(crate) expires_at: Millis,
-    /// Set after a restart for messages of a fast queue, whose leases are unknown. They are held
-    /// for the reclaim grace and then delivered without counting a failure.
+    /// The message is held for a grace, and then delivered without counting a failure: a fast
+    /// queue's message after a restart, or in a cluster the message of a detached connection.
     pub(crate) reclaim: bool,
 }
 

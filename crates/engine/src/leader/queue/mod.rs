@@ -55,6 +55,7 @@ use windows::Windows;
 
 use tanda_base::collections::IncrementalMap;
 
+use super::attach::grace::Awaited;
 use super::dead_letter::pending::PendingDeadLetters;
 use super::dead_letter::rules::DeadLetterRules;
 use super::monitor::activity::Activity;
@@ -117,6 +118,8 @@ pub(crate) struct Queue {
     pub(crate) awaits_handover: bool,
     /// The owning connection of an exclusive queue.
     pub(crate) owner: Option<ConnId>,
+    /// The consumers of detached connections.
+    pub(crate) awaited: Option<Box<Awaited>>,
     /// The last declaration, get or consumer cancellation, for `x-expires`.
     pub(crate) used_at: Millis,
     /// Whether the queue is scheduled for delivery.
@@ -181,6 +184,7 @@ impl QueueRole for Queue {
             active: None,
             awaits_handover: false,
             owner: None,
+            awaited: None,
             used_at: Millis(0),
             runnable: false,
             fills_pages: false,

@@ -115,13 +115,14 @@ impl Watches {
         sub: SubId,
         exchange: ExchangeId,
         spec: &WatchSpec,
+        in_flight: u32,
     ) {
         let watch = Watch {
             sub,
             exchange,
             pattern: spec.pattern.as_str().into(),
             buffer: spec.buffer.max(1),
-            in_flight: 0,
+            in_flight: in_flight.min(spec.buffer.max(1)),
             dropped: 0,
         };
         self.bytes += watch.memory_bytes();

@@ -27,8 +27,9 @@ use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
+use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, Role};
-use crate::{Millis, PageSlot, QueueConfig, ReplayError};
+use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, QueueConfig, ReplayError};
 
 /// A queue's average share of the tables by index, id and name, and the header of its name.
 const CATALOG_BYTES: usize = 104;
@@ -51,6 +52,9 @@ pub(crate) struct QueueState {
     /// Shared with the dead-letter queue, and possibly with other queues.
     config: Arc<QueueConfig>,
     next_position: u64,
+    clients: Option<Box<QueueClients>>,
+    /// [`crate::EngineConfig::is_replicated`]
+    is_replicated: bool,
     pub(crate) entries: Entries,
     pub(crate) keys: Lazy<FairnessKeys>,
     pub(crate) mixed: Lazy<MixedPages>,
@@ -84,13 +88,16 @@ impl QueueState {
         identity: Identity,
         config: Arc<QueueConfig>,
         next_position: u64,
-        seed: Seed,
+        engine: &EngineConfig,
         generation: &Generation,
     ) -> Self {
+        let seed = Seed::of(&engine.hasher());
         Self {
             identity,
             config,
             next_position,
+            clients: None,
+            is_replicated: engine.is_replicated,
             entries: Entries::default(),
             keys: Lazy::new(seed),
             mixed: Lazy::default(),
@@ -114,6 +121,21 @@ impl QueueState {
 
     pub(crate) fn config(&self) -> &QueueConfig {
         &self.config
+    }
+
+    pub(crate) fn clients(&self) -> QueueClients {
+        self.clients.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(super) fn set_clients(&mut self, clients: Option<Box<QueueClients>>) {
+        self.clients = clients;
+    }
+
+    /// Whether every change of a lease is logged under this configuration. A cluster logs them all,
+    /// because the next leader needs them.
+    #[inline]
+    pub(crate) fn logs_leases(&self, config: &QueueConfig) -> bool {
+        config.durability == DeliveryDurability::Committed || self.is_replicated
     }
 
     pub(crate) const fn next_position(&self) -> u64 {

@@ -11,12 +11,12 @@ use super::QueueState;
 use super::entries::{Flags, Slot};
 use super::keys::PageCursor;
 use super::unclassified::Unclassified;
+use crate::Millis;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::record::page::{encode_mixed_pages, encode_pages, encode_weights};
 use crate::storage::page_ref::PageRef;
-use crate::{DeliveryDurability, Millis};
 
 /// The engine's current snapshot generation, shared by all queues.
 #[derive(Clone, Debug, Default)]
@@ -110,7 +110,7 @@ impl QueueState {
             known.map_or(UnclassifiedFields::NEW, Unclassified::fields)
         });
         // The leases of a fast queue do not survive a restart.
-        let is_committed = self.config.durability == DeliveryDurability::Committed;
+        let is_committed = self.logs_leases(&self.config);
         Image {
             position: entry.position,
             id: entry.id,

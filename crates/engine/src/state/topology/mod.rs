@@ -306,6 +306,12 @@ impl Topology {
     }
 
     /// Adds a binding, unless its arguments are invalid or an exchange is missing.
+    /// The exchanges that a restart of a single node deletes.
+    pub(crate) fn transient_exchanges(&self) -> Vec<ExchangeId> {
+        let is_transient = |id: &ExchangeId| self.at(*id).is_some_and(|it| !it.declaration.durable);
+        self.ids.iter().copied().filter(is_transient).collect()
+    }
+
     fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
         if let Target::Exchange(to) = binding.target
             && !self.exchanges.contains_key(&to)

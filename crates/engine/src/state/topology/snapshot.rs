@@ -1,10 +1,11 @@
 //! Snapshots of the topology, in slices.
 
-use super::Topology;
 use crate::VhostId;
 use crate::api::binding::Binding;
 use crate::api::ids::ExchangeId;
 use crate::record::topology::TopologyRecord;
+use crate::state::State;
+use crate::state::queues::QueueRole;
 
 /// The part of the topology that comes next.
 #[derive(Clone, Debug)]
@@ -20,10 +21,11 @@ impl Cursor {
     /// Emits about `left` more records. Returns `None` when done.
     pub(in crate::state) fn advance(
         self,
-        topology: &Topology,
+        state: &State<impl QueueRole>,
         left: &mut usize,
         mut emit: impl FnMut(TopologyRecord),
     ) -> Option<Self> {
+        let (topology, logs_all) = (&state.topology, state.queues.is_replicated());
         match self {
             Self::Vhosts => {
                 emit(TopologyRecord::Counters {
@@ -44,7 +46,7 @@ impl Cursor {
                     }
                     *left -= 1;
                     let declaration = &topology.at(*id)?.declaration;
-                    if declaration.durable && !id.is_predeclared() {
+                    if (declaration.durable || logs_all) && !id.is_predeclared() {
                         emit(TopologyRecord::ExchangeDeclared(declaration.clone()));
                     }
                 }
@@ -59,7 +61,7 @@ impl Cursor {
                         }
                         *left -= 1;
                         last = Some(binding);
-                        if durable {
+                        if durable || logs_all {
                             let binding = binding.clone();
                             emit(TopologyRecord::Bound {
                                 source,

@@ -15,6 +15,7 @@ use crate::api::ids::QueueIndex;
 use crate::api::policy::arguments::{Declared, QueueText, queue_text, refused};
 use crate::api::policy::equivalence::check_same;
 use crate::leader::Cx;
+use crate::record::clients::QueueClients;
 use crate::record::queue::QueueRecord;
 use crate::state::queues::UNNAMED;
 use crate::{
@@ -39,7 +40,8 @@ impl Engine {
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
-                    consumers: u32::try_from(queue.consumers.len()).unwrap_or(u32::MAX),
+                    consumers: (u32::try_from(queue.consumers.len()).unwrap_or(u32::MAX))
+                        .saturating_add(queue.awaited_subscriptions()),
                 };
                 (queue.last_lsn, Ok(declared))
             }
@@ -194,6 +196,10 @@ impl Engine {
             checked.map_err(|error| refused(format!("cannot declare queue '{name}': {error}")))?;
         }
         let id = self.state.queues.next_id();
+        let clients = QueueClients {
+            owner: self.origin_of(conn).filter(|_| declare.exclusive),
+            ..QueueClients::default()
+        };
         let record = QueueRecord {
             id,
             dead_letters: QueueId(0),
@@ -203,6 +209,7 @@ impl Engine {
             dead_letters_next_position: 1,
             config: declared.resolve(&self.config.defaults),
             creator: declare.creator.clone().map(Arc::new),
+            clients: clients.boxed(),
         };
         let index = self.put_queue(cx, record);
         if declare.exclusive {

@@ -1,10 +1,12 @@
 //! Explicit and automatic queue deletion.
 
 use super::reply_after;
-use crate::api::ids::QueueIndex;
+use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
+use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
+use crate::record::topology::TopologyRecord;
 use crate::{
     AdminReply, ConnId, Engine, Lsn, Millis, QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
@@ -61,7 +63,7 @@ impl Engine {
             );
             return Err(TopologyError::new(precondition, text));
         }
-        if only.unused && !queue.consumers.is_empty() {
+        if only.unused && queue.has_consumers() {
             let text = format!("{} in use", self.text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
@@ -77,11 +79,20 @@ impl Engine {
     /// their last binding. Returns the log position the reply waits for.
     pub(crate) fn delete_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Lsn {
         self.flush_dead_letters(cx, index);
+        let id = self.state.queues.at(index).identity().id;
+        self.delete_with(cx, index, self.state.topology.cascade_of_queue(id))
+    }
+
+    fn delete_with(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        exchanges: Vec<ExchangeId>,
+    ) -> Lsn {
         let dead_letters = self.state.queues.dead_letters_of(index);
         let partner = dead_letters.map_or(QueueId(0), |it| self.state.queues.at(it).identity().id);
         let queue = self.state.queues.at(index);
         let (id, is_transient) = (queue.identity().id, queue.is_transient());
-        let exchanges = self.state.topology.cascade_of_queue(id);
         let record = CatalogRecord::QueueDeleted {
             id,
             dead_letters: partner,
@@ -144,7 +155,7 @@ impl Engine {
     /// Deletes an auto-delete queue that has no consumers left. Returns whether it did.
     pub(crate) fn auto_delete_if_unconsumed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
-        let should_delete = queue.consumers.is_empty()
+        let should_delete = !queue.has_consumers()
             && queue
                 .config()
                 .amqp
@@ -174,15 +185,24 @@ impl Engine {
         should_delete
     }
 
-    /// Deletes transient queues at the end of recovery.
+    /// Deletes transient queues at the end of a single node's recovery. The log of a cluster also
+    /// holds transient exchanges and bindings, whose removal deletes no auto-delete exchange.
     pub(crate) fn delete_transient(&mut self, cx: &mut Cx<'_>) {
+        let exchanges = self.state.topology.transient_exchanges();
+        for exchanges in exchanges.chunks(POSITIONS_MAX) {
+            self.commit(
+                cx,
+                TopologyRecord::ExchangesDeleted(exchanges.to_vec()).into(),
+            );
+        }
         let queues = self.state.queues.iter();
         let transient = queues.filter(|(_, queue)| queue.is_transient());
         for index in transient.map(|(index, _)| index).collect::<Vec<_>>() {
             // A record may name a transient queue as a dead-letter queue, already deleted with its
             // source.
             if self.state.queues.get(index).is_some() {
-                self.delete_queue(cx, index);
+                self.flush_dead_letters(cx, index);
+                self.delete_with(cx, index, Vec::new());
             }
         }
     }
@@ -193,7 +213,6 @@ impl Queue {
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
         let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
-        (self.consumers.is_empty() && !holds_dead_letters)
-            .then(|| self.used_at.after_ms(expires_ms))
+        (!self.has_consumers() && !holds_dead_letters).then(|| self.used_at.after_ms(expires_ms))
     }
 }

@@ -1,0 +1,144 @@
+//! What the leader keeps for detached connections, and until when.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::leader::queue::Queue;
+use crate::leader::queue::leases::Lease;
+use crate::record::clients::SoleConsumer;
+use crate::state::queue::entries::Slot;
+use crate::{ConnId, Millis, Origin, QueueId};
+
+/// How long a detached connection keeps its leases, its exclusive queues and its subscriptions'
+/// places.
+const GRACE_MS: u64 = 5_000;
+
+/// The owner of an exclusive queue whose connection is detached. No connection has this ID.
+pub(crate) const DETACHED: ConnId = ConnId(u64::MAX);
+
+/// The consumers that a queue waits for.
+#[derive(Debug, Default)]
+pub(crate) struct Awaited {
+    subscriptions: u32,
+    subscriptions_until: Millis,
+    sole: Option<SoleConsumer>,
+    sole_until: Millis,
+}
+
+/// Something whose grace may have ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Timer {
+    Consumers(QueueId),
+    Owner(Origin),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Grace {
+    /// The exclusive queues of detached connections, with the end of their grace.
+    owned: BTreeMap<Origin, (Millis, Vec<QueueId>)>,
+    /// In order, because the grace has a fixed length.
+    timers: VecDeque<(Millis, Timer)>,
+    /// The queues whose clients may differ from their record.
+    pub(super) changed: BTreeSet<QueueId>,
+}
+
+impl Grace {
+    pub(super) fn await_owner(&mut self, now: Millis, owner: Origin, queue: &mut Queue) {
+        queue.owner = Some(DETACHED);
+        let until = self.arm(now, Timer::Owner(owner));
+        let owned = self.owned.entry(owner).or_default();
+        owned.0 = until;
+        owned.1.push(queue.identity().id);
+    }
+
+    pub(super) fn await_subscriptions(&mut self, now: Millis, count: u32, queue: &mut Queue) {
+        let until = self.arm(now, Timer::Consumers(queue.identity().id));
+        let awaited = queue.awaited.get_or_insert_default();
+        awaited.subscriptions = awaited.subscriptions.saturating_add(count);
+        awaited.subscriptions_until = until;
+    }
+
+    pub(super) fn await_sole(&mut self, now: Millis, sole: SoleConsumer, queue: &mut Queue) {
+        let until = self.arm(now, Timer::Consumers(queue.identity().id));
+        let awaited = queue.awaited.get_or_insert_default();
+        (awaited.sole, awaited.sole_until) = (Some(sole), until);
+    }
+
+    fn arm(&mut self, now: Millis, timer: Timer) -> Millis {
+        let until = now.after_ms(GRACE_MS);
+        self.timers.push_back((until, timer));
+        until
+    }
+
+    /// Takes a connection's exclusive queues, if their grace ends by `by`. Some may be deleted.
+    pub(super) fn take_owned(&mut self, owner: Origin, by: Millis) -> Vec<QueueId> {
+        let mut ended = self.owned.extract_if(owner..=owner, |_, it| it.0 <= by);
+        ended.next().map(|(_, it)| it.1).unwrap_or_default()
+    }
+
+    pub(super) fn pop_due(&mut self, now: Millis) -> Option<Timer> {
+        Some(self.timers.pop_front_if(|it| it.0 <= now)?.1)
+    }
+
+    pub(crate) fn next_time(&self) -> Option<Millis> {
+        self.timers.front().map(|it| it.0)
+    }
+}
+
+impl Queue {
+    /// The subscriptions of detached connections.
+    pub(crate) fn awaited_subscriptions(&self) -> u32 {
+        self.awaited.as_ref().map_or(0, |it| it.subscriptions)
+    }
+
+    /// The exclusive or single active consumer, if its connection is detached.
+    pub(crate) fn awaited_sole(&self) -> Option<SoleConsumer> {
+        self.awaited.as_ref()?.sole
+    }
+
+    /// Whether the queue has a subscription or a blocked pop, or waits for a subscription.
+    pub(crate) fn has_consumers(&self) -> bool {
+        !self.consumers.is_empty() || self.awaited_subscriptions() > 0
+    }
+
+    pub(crate) fn on_subscription_attached(&mut self) {
+        if let Some(awaited) = &mut self.awaited {
+            awaited.subscriptions = awaited.subscriptions.saturating_sub(1);
+        }
+    }
+
+    pub(super) fn take_awaited_sole(&mut self) -> Option<SoleConsumer> {
+        self.awaited.as_mut()?.sole.take()
+    }
+
+    /// Stops waiting for the consumers whose grace has ended. Returns whether a subscription was
+    /// among them.
+    pub(super) fn end_grace(&mut self, now: Millis) -> bool {
+        let Some(awaited) = &mut self.awaited else {
+            return false;
+        };
+        // The leases of a single active consumer must end before the next one is activated.
+        self.awaits_handover |= awaited
+            .sole
+            .take_if(|_| awaited.sole_until <= now)
+            .is_some();
+        let has_ended = awaited.subscriptions_until <= now;
+        let had_any = has_ended && core::mem::take(&mut awaited.subscriptions) > 0;
+        if has_ended && awaited.sole.is_none() {
+            self.awaited = None;
+        }
+        had_any
+    }
+}
+
+impl Lease {
+    /// A lease whose connection is detached. It is requeued unless a consumer claims it in time.
+    pub(crate) const fn unclaimed(slot: Slot, now: Millis) -> Self {
+        Self {
+            slot,
+            consumer: 0,
+            since: now,
+            expires_at: now.after_ms(GRACE_MS),
+            reclaim: true,
+        }
+    }
+}

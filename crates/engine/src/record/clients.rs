@@ -1,0 +1,86 @@
+//! The part of a queue's record that tells a cluster's next leader which clients to wait for.
+
+use super::reader::Reader;
+use crate::{ConnId, NodeId, Origin, ReplayError};
+
+const HAS_OWNER: u8 = 1;
+const HAS_SOLE: u8 = 2;
+const SOLE_IS_EXCLUSIVE: u8 = 4;
+
+/// The clients of a queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct QueueClients {
+    /// The connection that an exclusive queue belongs to.
+    pub(crate) owner: Option<Origin>,
+    /// The subscriptions of a declared queue.
+    pub(crate) subscriptions: u32,
+    pub(crate) sole: Option<SoleConsumer>,
+}
+
+/// An exclusive consumer, or a single active consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SoleConsumer {
+    pub(crate) origin: Origin,
+    pub(crate) number: u64,
+    pub(crate) is_exclusive: bool,
+}
+
+impl QueueClients {
+    /// `None` if there is no client, so that such a queue needs no memory and no bytes for them.
+    pub(crate) fn boxed(self) -> Option<Box<Self>> {
+        (self != Self::default()).then(|| Box::new(self))
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        let is_exclusive = self.sole.is_some_and(|it| it.is_exclusive);
+        out.push(
+            (u8::from(self.owner.is_some()) * HAS_OWNER)
+                | (u8::from(self.sole.is_some()) * HAS_SOLE)
+                | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE),
+        );
+        out.extend_from_slice(&self.subscriptions.to_be_bytes());
+        if let Some(owner) = self.owner {
+            put_origin(out, owner);
+        }
+        if let Some(sole) = self.sole {
+            put_origin(out, sole.origin);
+            out.extend_from_slice(&sole.number.to_be_bytes());
+        }
+    }
+
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+        let flags = reader.u8()?;
+        if flags & !(HAS_OWNER | HAS_SOLE | SOLE_IS_EXCLUSIVE) != 0 {
+            return Err(reader.problem(&format!("a queue's clients have unknown flags ({flags})")));
+        }
+        let mut clients = Self {
+            subscriptions: reader.u32()?,
+            ..Self::default()
+        };
+        if flags & HAS_OWNER != 0 {
+            clients.owner = Some(read_origin(reader)?);
+        }
+        if flags & HAS_SOLE != 0 {
+            clients.sole = Some(SoleConsumer {
+                origin: read_origin(reader)?,
+                number: reader.u64()?,
+                is_exclusive: flags & SOLE_IS_EXCLUSIVE != 0,
+            });
+        }
+        Ok(clients)
+    }
+}
+
+fn put_origin(out: &mut Vec<u8>, origin: Origin) {
+    for number in [origin.node.0, origin.incarnation, origin.conn.0] {
+        out.extend_from_slice(&number.to_be_bytes());
+    }
+}
+
+fn read_origin(reader: &mut Reader<'_>) -> Result<Origin, ReplayError> {
+    Ok(Origin {
+        node: NodeId(reader.u64()?),
+        incarnation: reader.u64()?,
+        conn: ConnId(reader.u64()?),
+    })
+}
