@@ -1,1 +1,20 @@
-//! Request forwarding between the nodes.
+//! Forwards the requests of a node's connections to the leader of a cluster, and the leader's
+//! events back (docs/internals/forwarding.md).
+//!
+//! ```text
+//!  connections ─ Request ─► Router ─ Upstream ───► Gateway ─ Request ─► Engine
+//!  connections ◄─ Event ─── Router ◄─ Downstream ─ Gateway ◄─ Event ─── Engine
+//!                           (every node)           (the leader)
+//! ```
+//!
+//! The crate performs no I/O and reads no clock. Every `now` is the node's own monotonic time.
+
+mod channel;
+mod gateway;
+mod packet;
+mod router;
+mod undo;
+
+pub use gateway::Gateway;
+pub use packet::{Downstream, Upstream};
+pub use router::{Leader, Router};

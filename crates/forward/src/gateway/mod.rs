@@ -1,0 +1,217 @@
+//! The leader's end of the sessions of all routers.
+
+mod session;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use tanda_engine::{ConnId, ConnRequest, Event, Millis, NodeId, Request};
+
+use self::session::{Prefixes, Session};
+use crate::packet::{
+    Downstream, DownstreamBody, GatewayMessage, SessionId, Upstream, UpstreamBody,
+};
+use crate::undo::{is_undo, undo_request};
+
+/// A node has one session, and briefly a second after it restarts.
+const SESSIONS_OF_NODE_MAX: usize = 2;
+/// The routers whose newest session number is remembered, to recognize repeated packets.
+const ROUTERS_MAX: usize = 1024;
+
+/// Passes the requests of all nodes to one engine, and its events back.
+///
+/// Each session has its own range of connection IDs in the engine. Nodes therefore cannot act for
+/// each other, and a late reply never reaches a newer session.
+#[derive(Debug)]
+pub struct Gateway {
+    term: u64,
+    now: Millis,
+    /// In the order of their turns.
+    sessions: VecDeque<Session>,
+    /// The newest session of each router, oldest first.
+    routers: VecDeque<(NodeId, SessionId)>,
+    /// The ended sessions whose routers must be told.
+    resets: BTreeMap<NodeId, SessionId>,
+    /// Requests that clean up after ended sessions. They go first.
+    cleanup: VecDeque<Request>,
+    prefixes: Prefixes,
+    is_paused: bool,
+}
+
+impl Gateway {
+    /// A gateway for the engine of this term.
+    #[must_use]
+    pub fn new(term: u64) -> Self {
+        Self {
+            term,
+            now: Millis(0),
+            sessions: VecDeque::new(),
+            routers: VecDeque::new(),
+            resets: BTreeMap::new(),
+            cleanup: VecDeque::new(),
+            prefixes: Prefixes::default(),
+            is_paused: false,
+        }
+    }
+
+    /// Takes a packet from the router of node `from`.
+    pub fn on_upstream(&mut self, now: Millis, from: NodeId, upstream: Upstream) {
+        self.now = now;
+        let id = upstream.session;
+        if id.term != self.term {
+            return;
+        }
+        let at = (self.sessions.iter()).position(|it| (it.node, it.id) == (from, id));
+        match (upstream.body, at) {
+            (UpstreamBody::Open { .. }, Some(_)) => {}
+            (UpstreamBody::Open { is_local }, None) => self.on_open(from, id, is_local),
+            (UpstreamBody::Data(_), None) => _ = self.resets.insert(from, id),
+            (UpstreamBody::Data(packet), Some(at)) => {
+                let session = self.sessions.get_mut(at);
+                if session.is_some_and(|it| it.channel.on_packet(now, packet).is_err()) {
+                    self.end_session(at);
+                }
+            }
+        }
+    }
+
+    fn on_open(&mut self, node: NodeId, id: SessionId, is_local: bool) {
+        if self.is_paused {
+            return;
+        }
+        let is_same = |it: &(NodeId, SessionId)| it.0 == node && it.1.incarnation == id.incarnation;
+        if (self.routers.iter()).any(|it| is_same(it) && it.1.number >= id.number) {
+            self.resets.insert(node, id);
+            return;
+        }
+        self.routers.retain(|it| !is_same(it));
+        if self.routers.len() == ROUTERS_MAX {
+            self.routers.pop_front();
+        }
+        self.routers.push_back((node, id));
+        self.end_sessions(|it| is_same(&(it.node, it.id)));
+        let of_node = || self.sessions.iter().filter(|it| it.node == node);
+        if of_node().count() >= SESSIONS_OF_NODE_MAX {
+            let first = of_node().min_by_key(|it| it.channel.next_deadline());
+            let first = first.map(|it| it.id);
+            self.end_sessions(|it| it.node == node && Some(it.id) == first);
+        }
+        (self.sessions).push_back(Session::new(self.now, node, id, is_local));
+    }
+
+    /// The next request for the engine. Taking requests opens the routers' windows, so a stalled
+    /// leader slows the routers down.
+    pub fn next_request(&mut self) -> Option<Request> {
+        let mut idle = 0;
+        while self.cleanup.is_empty() && idle < self.sessions.len() {
+            match self.sessions.front_mut()?.next_request(&mut self.prefixes) {
+                Err(_broken) => self.end_session(0),
+                Ok(request) => {
+                    self.sessions.rotate_left(1);
+                    if request.is_some() {
+                        return request;
+                    }
+                    idle += 1;
+                }
+            }
+        }
+        self.cleanup.pop_front()
+    }
+
+    /// Whether a request from [`Self::next_request`] must be dropped, because its session has ended
+    /// since. It could otherwise take effect after the requests of the next session.
+    #[must_use]
+    pub fn is_stale(&self, request: &Request) -> bool {
+        let is_ended = |conn| Prefixes::is_forwarded(conn) && self.origin_of(conn).is_none();
+        let ends = matches!(
+            request,
+            Request::Conn(_, ConnRequest::Detach | ConnRequest::Disconnect)
+        );
+        !ends && !is_undo(request) && request.conn().is_some_and(is_ended)
+    }
+
+    /// The node of a connection in the engine and its ID on that node, while its session lasts.
+    #[must_use]
+    pub fn origin_of(&self, conn: ConnId) -> Option<(NodeId, ConnId)> {
+        (self.sessions.iter()).find_map(|it| Some((it.node, it.router_conn(conn)?)))
+    }
+
+    /// Takes a committed event.
+    pub fn on_event(&mut self, conn: ConnId, event: Event) {
+        for session in &mut self.sessions {
+            if let Some(conn) = session.router_conn(conn) {
+                return session.push(GatewayMessage::Event(conn, event));
+            }
+        }
+        self.cleanup.extend(undo_request(conn, &event));
+    }
+
+    /// Ends silent sessions. Call [`Self::next_request`] and [`Self::take_downstream`] afterwards.
+    pub fn run(&mut self, now: Millis) {
+        self.now = now;
+        self.end_sessions(|it| it.channel.is_silent(now));
+    }
+
+    /// When [`Self::run`] must next be called.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let deadlines = self.sessions.iter().map(|it| it.channel.next_deadline());
+        deadlines.flatten().min()
+    }
+
+    /// The next packet and its destination. Call it until it returns `None`.
+    pub fn take_downstream(&mut self) -> Option<(NodeId, Downstream)> {
+        let mut at = 0;
+        while let Some(it) = self.sessions.get_mut(at) {
+            match it.take_packet(self.now) {
+                Ok(None) => at += 1,
+                Ok(Some(packet)) => {
+                    let (session, body) = (it.id, DownstreamBody::Data(packet));
+                    return Some((it.node, Downstream { session, body }));
+                }
+                Err(_broken) => self.end_session(at),
+            }
+        }
+        let (node, session) = self.resets.pop_first()?;
+        let body = DownstreamBody::Reset;
+        Some((node, Downstream { session, body }))
+    }
+
+    /// Begins a planned handover: the routers hold new requests, and no session is accepted.
+    pub fn pause(&mut self, now: Millis) {
+        self.now = now;
+        if !core::mem::replace(&mut self.is_paused, true) {
+            for session in &mut self.sessions {
+                session.push(GatewayMessage::Pause);
+            }
+        }
+    }
+
+    /// Whether every router has paused, and only blocking requests are unanswered.
+    #[must_use]
+    pub fn is_quiet(&self) -> bool {
+        self.is_paused && self.cleanup.is_empty() && self.sessions.iter().all(Session::is_quiet)
+    }
+
+    /// Completes a handover. Call it once the engine has stopped and all its events have gone
+    /// through [`Self::on_event`], and then send every packet from [`Self::take_downstream`].
+    pub fn close(&mut self, now: Millis) {
+        (self.now, self.is_paused) = (now, true);
+        for session in &mut self.sessions {
+            session.push(GatewayMessage::Closed);
+            session.channel.flush();
+        }
+    }
+
+    fn end_sessions(&mut self, has_ended: impl Fn(&Session) -> bool) {
+        while let Some(at) = self.sessions.iter().position(&has_ended) {
+            self.end_session(at);
+        }
+    }
+
+    fn end_session(&mut self, at: usize) {
+        if let Some(session) = self.sessions.remove(at) {
+            self.resets.insert(session.node, session.id);
+            session.end(&mut self.cleanup);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The packets between a router and a gateway, and the messages in them.
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::{AdminReply, ConnId, Event, KvReply, QueueEvent, Request, WatchEvent};
+
+use crate::channel::{Message, Packet};
+
+/// A packet from a [`crate::Router`] to a [`crate::Gateway`]. It encodes to at most 257 KiB. A
+/// packet for the router's own node must be passed as a value, because encoding it fails.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Upstream {
+    pub(crate) session: SessionId,
+    pub(crate) body: UpstreamBody,
+}
+
+/// A packet from a [`crate::Gateway`] to a [`crate::Router`], with the limits of an [`Upstream`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Downstream {
+    pub(crate) session: SessionId,
+    pub(crate) body: DownstreamBody,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionId {
+    pub(crate) term: u64,
+    pub(crate) incarnation: u64,
+    /// Grows with each session of the router.
+    pub(crate) number: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum UpstreamBody {
+    /// Requests the session. The gateway accepts it with its first data packet.
+    Open {
+        #[serde(skip)]
+        is_local: bool,
+    },
+    Data(Packet<RouterMessage>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum DownstreamBody {
+    /// The session has ended on the gateway.
+    Reset,
+    Data(Packet<GatewayMessage>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum RouterMessage {
+    Request(Request),
+    /// The router has paused, and only blocking requests are unanswered.
+    Quiet,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum GatewayMessage {
+    Event(ConnId, Event),
+    /// The router must hold its requests for the next leader.
+    Pause,
+    /// The engine has stopped. No unanswered blocking request has taken effect.
+    Closed,
+}
+
+impl Message for RouterMessage {
+    fn weight_bytes(&self) -> usize {
+        match self {
+            Self::Request(request) => request.weight_bytes(),
+            Self::Quiet => 1,
+        }
+    }
+}
+
+impl Message for GatewayMessage {
+    fn weight_bytes(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Event(_, event) => heap_bytes(event),
+                Self::Pause | Self::Closed => 0,
+            }
+    }
+}
+
+/// An estimate of the memory that an event holds.
+fn heap_bytes(event: &Event) -> usize {
+    const ADMIN_REPLY_BYTES: usize = 4096;
+    let of_budget = |bytes: u64| usize::try_from(bytes).unwrap_or(0);
+    match event {
+        Event::Queue(_, QueueEvent::Published(results) | QueueEvent::Committed(results, _)) => {
+            size_of_val(results.as_slice())
+        }
+        Event::Queue(_, QueueEvent::Settled(results)) => size_of_val(results.as_slice()),
+        Event::Queue(..) => {
+            crate::undo::batch_of(event).map_or(0, |it| of_budget(it.budget_bytes()))
+        }
+        Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
+        Event::Watch(_, WatchEvent::Message(message)) => of_budget(message.budget_bytes()),
+        Event::Admin { reply, .. } => {
+            if let AdminReply::Manage(reply) = &**reply {
+                reply.weight_bytes()
+            } else {
+                ADMIN_REPLY_BYTES
+            }
+        }
+        Event::Watch(..)
+        | Event::Blocked(_)
+        | Event::StorageFailed { .. }
+        | Event::Unavailable { .. } => 0,
+    }
+}

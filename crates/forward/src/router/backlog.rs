@@ -1,0 +1,59 @@
+//! The requests that wait for a session, or for its window.
+
+use std::collections::VecDeque;
+
+use tanda_engine::{Millis, Request};
+
+/// From this size on, the node takes no more requests from its connections.
+const BYTES_MAX: usize = 8 << 20;
+
+#[derive(Debug)]
+pub(super) struct Unsent {
+    pub(super) request: Request,
+    /// The time from which the request's wait, if it has one, is counted.
+    pub(super) since: Millis,
+    /// An earlier session may have executed the request.
+    pub(super) is_uncertain: bool,
+}
+
+impl Unsent {
+    pub(super) const fn new(now: Millis, request: Request) -> Self {
+        Self {
+            request,
+            since: now,
+            is_uncertain: false,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    requests: VecDeque<Unsent>,
+    bytes: usize,
+}
+
+impl Backlog {
+    pub(super) fn push_back(&mut self, unsent: Unsent) {
+        self.bytes += unsent.request.weight_bytes();
+        self.requests.push_back(unsent);
+    }
+
+    pub(super) fn push_front(&mut self, unsent: Unsent) {
+        self.bytes += unsent.request.weight_bytes();
+        self.requests.push_front(unsent);
+    }
+
+    pub(super) fn pop_front(&mut self) -> Option<Unsent> {
+        let unsent = self.requests.pop_front()?;
+        self.bytes -= unsent.request.weight_bytes();
+        Some(unsent)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.bytes >= BYTES_MAX
+    }
+}

@@ -1,0 +1,241 @@
+//! The router's copy of what the engine knows about one connection.
+//!
+//! The copy follows the requests as they are sent, and the events as they arrive. A request without
+//! a reply is therefore never resent: the next attachment includes its effect.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{
+    AttachedWatch, Attachment, ConnId, ConnLimits, ConnRequest, Event, Millis, Origin, Outcome,
+    PublishResult, QueueEvent, QueueRequest, Request, SubRequest, WatchEvent, WatchRequest,
+};
+
+use super::backlog::Unsent;
+use super::consumers::Consumers;
+use super::pending::{Aftermath, Kind, Pending, PendingRequests};
+use super::retry::{self, Ending};
+use crate::undo::batch_of;
+
+#[derive(Debug, Default)]
+pub(super) struct Connection {
+    /// `None` before `Connect`.
+    limits: Option<ConnLimits>,
+    /// `Disconnect` is in the backlog.
+    is_closed: bool,
+    is_blocked: bool,
+    /// The budget bytes of the deliveries that are not written to the socket yet.
+    outbound_bytes: u64,
+    /// The part of `outbound_bytes` that the engine was not told about.
+    unattached_bytes: u64,
+    consumers: Consumers,
+    watches: BTreeMap<u32, AttachedWatch>,
+    pending: PendingRequests,
+}
+
+impl Connection {
+    /// The request that restores the connection in an engine; `None` before `Connect`.
+    pub(super) fn attach(&mut self) -> Option<ConnRequest> {
+        let limits = self.limits?;
+        // More would not stop the connection any better, but would use up the budget of others.
+        let outbound_bytes = self.outbound_bytes.min(limits.outbound_bytes_max);
+        self.unattached_bytes = self.outbound_bytes - outbound_bytes;
+        Some(ConnRequest::Attach(Box::new(Attachment {
+            origin: Origin::default(),
+            limits,
+            outbound_bytes,
+            pools: self.consumers.pools(),
+            consumers: self.consumers.attached(),
+            watches: self.watches.values().cloned().collect(),
+        })))
+    }
+
+    /// Records a request as sent. Returns what the leader needs of it.
+    pub(super) fn on_send(&mut self, now: Millis, order: u64, mut it: Unsent) -> Option<Request> {
+        retry::prepare(now, &mut it);
+        self.pending.insert(order, &it);
+        let mut request = it.request;
+        match &request {
+            Request::Conn(conn, ConnRequest::Connect(limits)) => {
+                let is_new = self.limits.replace(*limits).is_none();
+                return is_new.then(|| Some(Request::Conn(*conn, self.attach()?)))?;
+            }
+            Request::Conn(conn, ConnRequest::Drained(bytes)) => {
+                let unattached = self.unattached_bytes.min(*bytes);
+                self.unattached_bytes -= unattached;
+                self.outbound_bytes = self.outbound_bytes.saturating_sub(*bytes);
+                request = Request::Conn(*conn, ConnRequest::Drained(bytes - unattached));
+            }
+            Request::Conn(_, ConnRequest::Pool(pool, change)) => {
+                self.consumers.on_pool(*pool, *change);
+            }
+            Request::Conn(_, ConnRequest::CancelWait(token)) => {
+                let _is_waiting = self.pending.follow(*token, Kind::Kv, order, &request)
+                    || self.pending.follow(*token, Kind::Get, order, &request);
+            }
+            Request::Queue(
+                _,
+                QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch),
+            ) => {
+                self.consumers.on_settling(&batch.items);
+            }
+            Request::Sub(sub, change @ (SubRequest::Grant(_) | SubRequest::Unsubscribe(_))) => {
+                let is_known = self.consumers.on_change(sub.token, change)
+                    || self
+                        .pending
+                        .follow(sub.token, Kind::Subscribe, order, &request);
+                if !is_known && matches!(change, SubRequest::Unsubscribe(_)) {
+                    // It ends a blocked pop without a reply.
+                    self.pending.remove(sub.token, Kind::Get);
+                }
+            }
+            Request::Watch(sub, WatchRequest::Drained(events)) => {
+                if let Some(watch) = self.watches.get_mut(&sub.token) {
+                    watch.in_flight = watch.in_flight.saturating_sub(*events);
+                }
+            }
+            Request::Watch(sub, change) => {
+                self.watches.remove(&sub.token);
+                if let WatchRequest::Stop = change {
+                    self.pending.follow(sub.token, Kind::Watch, order, &request);
+                }
+            }
+            Request::Conn(..)
+            | Request::Queue(..)
+            | Request::Sub(..)
+            | Request::Kv(..)
+            | Request::Admin { .. }
+            | Request::ScriptDone { .. } => {}
+        }
+        Some(request)
+    }
+
+    /// Records a request as answered with `Unavailable`.
+    pub(super) fn on_refused(&mut self, request: &Request) {
+        // The session does not repeat a settlement, so its messages must return after the grace.
+        if let Request::Queue(
+            _,
+            QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch),
+        ) = request
+        {
+            self.consumers.on_settling(&batch.items);
+            self.consumers.on_settled(&batch.items);
+        }
+    }
+
+    /// Follows an event. A reply that would mislead the client is replaced.
+    pub(super) fn on_event(&mut self, event: &mut Event) {
+        // A peek has no lease end, and is not charged.
+        if let Some(batch) = batch_of(event).filter(|it| it.lease_expires_at != Millis(0)) {
+            self.outbound_bytes = self.outbound_bytes.saturating_add(batch.budget_bytes());
+        }
+        if let Some(pending) = self.pending.remove_answered(event) {
+            return self.on_reply(pending, event);
+        }
+        match event {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
+                self.consumers.on_delivery(*token, batch);
+            }
+            Event::Queue(token, QueueEvent::SubscriptionEnded(_)) => {
+                self.consumers.on_ended(*token);
+            }
+            Event::Watch(token, WatchEvent::Message(message)) => {
+                self.outbound_bytes = self.outbound_bytes.saturating_add(message.budget_bytes());
+                if let Some(watch) = self.watches.get_mut(token) {
+                    watch.in_flight = watch.in_flight.saturating_add(1);
+                }
+            }
+            Event::Watch(token, WatchEvent::Ended) => _ = self.watches.remove(token),
+            Event::Blocked(reason) => self.is_blocked = reason.is_some(),
+            Event::Queue(..)
+            | Event::Watch(..)
+            | Event::Kv { .. }
+            | Event::Admin { .. }
+            | Event::StorageFailed { .. }
+            | Event::Unavailable { .. } => {}
+        }
+    }
+
+    fn on_reply(&mut self, pending: Pending, event: &mut Event) {
+        if let Event::Queue(_, QueueEvent::Committed(published, settled)) = event
+            && (settled.iter().any(Result::is_err)
+                || (published.iter()).any(|it| matches!(it, PublishResult::Refused(_))))
+        {
+            self.consumers.on_rolled_back(&pending.settlements);
+        }
+        self.consumers.on_settled(&pending.settlements);
+        let Some(copy) = pending.copy else {
+            return;
+        };
+        let mut followers = pending.followers.into_iter().map(|(_, it)| it);
+        match (copy.request, &*event) {
+            (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
+                self.consumers.on_settled(&batch.items);
+                if let Event::Queue(_, QueueEvent::Settled(results)) = event
+                    && copy.is_uncertain
+                    && retry::is_ambiguous(&batch.items, results)
+                {
+                    let (token, outcome) = (reply.token, Outcome::Unknown);
+                    *event = Event::Unavailable { token, outcome };
+                }
+            }
+            (Request::Queue(reply, QueueRequest::Get(get)), event) => {
+                if let Some(batch) = batch_of(event) {
+                    self.consumers.on_got(reply.token, get.take, batch);
+                }
+            }
+            (
+                Request::Sub(sub, SubRequest::Subscribe(spec)),
+                Event::Queue(_, QueueEvent::Subscribed(number)),
+            ) => {
+                self.consumers.on_subscribed(sub.token, *number, spec);
+                for follower in followers {
+                    if let Request::Sub(_, change) = follower {
+                        self.consumers.on_change(sub.token, &change);
+                    }
+                }
+            }
+            (
+                Request::Watch(sub, WatchRequest::Start(spec)),
+                Event::Watch(_, WatchEvent::Started(Ok(()))),
+            ) => {
+                let watch = AttachedWatch {
+                    token: sub.token,
+                    spec: *spec,
+                    in_flight: 0,
+                };
+                match followers.next() {
+                    Some(_stop) => self.watches.remove(&sub.token),
+                    None => self.watches.insert(sub.token, watch),
+                };
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_session_ended(&mut self, conn: ConnId, ending: Ending, out: &mut Aftermath) {
+        // The messages of a transaction with an unknown outcome return after the grace.
+        self.consumers.on_settled(&self.pending.settlements());
+        self.pending.end(conn, ending, out);
+    }
+
+    pub(super) const fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    pub(super) const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Returns whether the connection was blocked.
+    pub(super) fn unblock(&mut self) -> bool {
+        core::mem::take(&mut self.is_blocked)
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        self.limits.is_none() && !self.is_closed && self.pending.is_empty()
+    }
+
+    pub(super) fn only_blocks(&self) -> bool {
+        self.pending.only_blocks()
+    }
+}

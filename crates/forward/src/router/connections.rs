@@ -1,0 +1,164 @@
+//! The node's connections, with the requests and events that are on their way.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use tanda_engine::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
+
+use super::backlog::{Backlog, Unsent};
+use super::connection::Connection;
+use super::pending::Aftermath;
+use super::retry::Ending;
+use crate::undo::{is_undo, undo_request};
+
+#[derive(Debug, Default)]
+pub(super) struct Connections {
+    /// The connections that are open, or that have an unanswered request.
+    all: BTreeMap<ConnId, Connection>,
+    /// The connections that the current session has not attached yet.
+    unattached: Vec<ConnId>,
+    /// Undo requests that have outwaited the backlog. Dropping one could lose a list item.
+    undone: VecDeque<Request>,
+    backlog: Backlog,
+    /// The number of requests sent, which orders them.
+    sent: u64,
+    events: Vec<(ConnId, Event)>,
+}
+
+impl Connections {
+    pub(super) fn on_request(&mut self, now: Millis, request: Request) {
+        let closed = matches!(request, Request::Conn(_, ConnRequest::Disconnect));
+        let closed = request.conn().filter(|_| closed);
+        self.backlog.push_back(Unsent::new(now, request));
+        if let Some(conn) = closed {
+            self.all.entry(conn).or_default().close();
+            let unread: Vec<_> = self.events.extract_if(.., |it| it.0 == conn).collect();
+            // Newest first, so that list items regain their order.
+            for (_, event) in unread.iter().rev() {
+                self.undo(now, conn, event);
+            }
+        }
+    }
+
+    /// The next request of the current session.
+    pub(super) fn next_request(&mut self, now: Millis) -> Option<Request> {
+        while let Some(conn) = self.unattached.pop() {
+            if let Some(attach) = self.all.get_mut(&conn).and_then(Connection::attach) {
+                return Some(Request::Conn(conn, attach));
+            }
+        }
+        if let Some(request) = self.undone.pop_front() {
+            return Some(request);
+        }
+        loop {
+            let unsent = self.backlog.pop_front()?;
+            if let Some(request) = self.send(now, unsent) {
+                return Some(request);
+            }
+        }
+    }
+
+    /// Records a request as sent. Returns what the leader needs of it.
+    fn send(&mut self, now: Millis, unsent: Unsent) -> Option<Request> {
+        let conn = unsent.request.conn()?;
+        if let Request::Conn(_, ConnRequest::Disconnect) = unsent.request {
+            self.all.remove(&conn);
+            return Some(unsent.request);
+        }
+        self.sent += 1;
+        let connection = self.all.entry(conn).or_default();
+        let request = connection.on_send(now, self.sent, unsent);
+        if connection.is_unused() {
+            self.all.remove(&conn);
+        }
+        request
+    }
+
+    /// Answers the waiting requests with `Unavailable`. Those without a reply change what the next
+    /// session attaches. Call only while no session is open.
+    pub(super) fn refuse_backlog(&mut self, now: Millis) {
+        while let Some(unsent) = self.backlog.pop_front() {
+            if let Some(reply) = unsent.request.reply_to() {
+                if let Some(connection) = self.all.get_mut(&reply.conn) {
+                    connection.on_refused(&unsent.request);
+                }
+                let outcome = match unsent.is_uncertain {
+                    true => Outcome::Unknown,
+                    false => Outcome::NotExecuted,
+                };
+                let token = reply.token;
+                (self.events).push((reply.conn, Event::Unavailable { token, outcome }));
+            } else if is_undo(&unsent.request) {
+                self.undone.push_back(unsent.request);
+            } else {
+                self.send(now, unsent);
+            }
+        }
+    }
+
+    pub(super) fn on_event(&mut self, now: Millis, conn: ConnId, mut event: Event) {
+        let mut is_open = false;
+        if let Some(connection) = self.all.get_mut(&conn) {
+            connection.on_event(&mut event);
+            is_open = !connection.is_closed();
+            if connection.is_unused() {
+                self.all.remove(&conn);
+            }
+        }
+        match is_open {
+            true => self.events.push((conn, event)),
+            false => self.undo(now, conn, &event),
+        }
+    }
+
+    fn undo(&mut self, now: Millis, conn: ConnId, event: &Event) {
+        if let Some(request) = undo_request(conn, event) {
+            self.backlog.push_back(Unsent::new(now, request));
+        }
+    }
+
+    pub(super) fn on_session_opened(&mut self) {
+        self.unattached = self.all.keys().rev().copied().collect();
+        for (conn, connection) in &mut self.all {
+            // The engine blocks the connection again at its next publish, if the limit still holds.
+            if connection.unblock() {
+                self.events.push((*conn, Event::Blocked(None)));
+            }
+        }
+    }
+
+    /// Returns the unanswered requests to the backlog, or reports their outcome as unknown.
+    pub(super) fn on_session_ended(&mut self, ending: Ending) {
+        let mut aftermath = Aftermath::default();
+        self.all.retain(|conn, connection| {
+            connection.on_session_ended(*conn, ending, &mut aftermath);
+            !connection.is_unused()
+        });
+        aftermath.unknown.sort_unstable();
+        self.events
+            .extend(aftermath.unknown.iter().map(|(_, reply)| {
+                let (token, outcome) = (reply.token, Outcome::Unknown);
+                (reply.conn, Event::Unavailable { token, outcome })
+            }));
+        aftermath.resent.sort_unstable_by_key(|(order, _)| *order);
+        for (_, unsent) in aftermath.resent.into_iter().rev() {
+            self.backlog.push_front(unsent);
+        }
+    }
+
+    /// Whether every unanswered request is a blocking one.
+    pub(super) fn only_blocks(&self) -> bool {
+        self.all.values().all(Connection::only_blocks)
+    }
+
+    pub(super) fn drain_events(&mut self, out: &mut Vec<(ConnId, Event)>) {
+        out.append(&mut self.events);
+    }
+
+    pub(super) const fn is_congested(&self) -> bool {
+        self.backlog.is_full()
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.backlog.is_empty() || !self.undone.is_empty()
+    }
+}

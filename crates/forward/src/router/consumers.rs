@@ -1,0 +1,254 @@
+//! A connection's consumers, with their credit and the messages that they hold.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+use tanda_engine::{
+    AttachedConsumer, ConsumerState, DeliveryBatch, Held, HeldLease, LeaseMode, MessageId, Millis,
+    PoolChange, QueueId, SettleItem, SettleQueue, Settlement, SubRequest, SubscribeSpec, Take,
+    holder_of,
+};
+
+/// The removed consumers whose pool is remembered, for deliveries that were on their way.
+const REMOVED_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Consumers {
+    /// By [`DeliveryBatch::holder`]: the subscriptions, and all others that hold a message.
+    by_holder: BTreeMap<u32, Consumer>,
+    /// The holder of each subscription, by token.
+    subscriptions: BTreeMap<u32, u32>,
+    /// The holder and the pool of consumers that were removed, oldest first.
+    removed: VecDeque<(u32, u32)>,
+    /// The limit and the remaining credit of each limited pool.
+    pools: BTreeMap<u32, (u32, i64)>,
+}
+
+#[derive(Debug)]
+struct Consumer {
+    number: u64,
+    token: u32,
+    state: ConsumerState,
+    queue: Option<QueueId>,
+    spec: SubscribeSpec,
+    credit: Option<u32>,
+    held: BTreeMap<MessageId, Hold>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Hold {
+    deliveries: u32,
+    redrives: u32,
+    /// A settlement was sent. Until its reply, the message is still attached, so that the
+    /// settlement can be resent.
+    is_settling: bool,
+}
+
+impl Consumers {
+    pub(super) fn attached(&self) -> Vec<AttachedConsumer> {
+        let mut all: Vec<_> = self.by_holder.values().map(Consumer::attached).collect();
+        all.sort_unstable_by_key(|it| it.number);
+        all
+    }
+
+    pub(super) fn pools(&self) -> Vec<(u32, PoolChange)> {
+        let all = self.pools.iter();
+        all.map(|(&pool, &(limit, left))| (pool, PoolChange::Set { limit, left }))
+            .collect()
+    }
+
+    pub(super) fn on_pool(&mut self, pool: u32, change: PoolChange) {
+        match change {
+            PoolChange::Unlimited => _ = self.pools.remove(&pool),
+            PoolChange::Set { limit, left } => _ = self.pools.insert(pool, (limit, left)),
+            PoolChange::Add(more) => {
+                if let Some((_, left)) = self.pools.get_mut(&pool) {
+                    *left = left.saturating_add(more);
+                }
+            }
+        }
+    }
+
+    pub(super) fn on_subscribed(&mut self, token: u32, number: u64, spec: SubscribeSpec) {
+        let consumer = Consumer::new(number, token, ConsumerState::Live, spec);
+        self.by_holder.insert(holder_of(number), consumer);
+        self.subscriptions.insert(token, holder_of(number));
+    }
+
+    /// Follows a grant or a cancellation. Returns false if the token has no subscription.
+    pub(super) fn on_change(&mut self, token: u32, change: &SubRequest) -> bool {
+        let holder = self.subscriptions.get(&token).copied();
+        let Some((holder, it)) = holder.and_then(|it| Some((it, self.by_holder.get_mut(&it)?)))
+        else {
+            return false;
+        };
+        match change {
+            SubRequest::Grant(more) => it.credit = it.credit.map(|left| left.saturating_add(*more)),
+            SubRequest::Unsubscribe(held) => {
+                it.state = ConsumerState::Kept;
+                it.held
+                    .retain(|_, hold| *held == Held::Keep || hold.is_settling);
+                self.subscriptions.remove(&token);
+                self.remove_if_unused(holder);
+            }
+            SubRequest::Subscribe(_) => {}
+        }
+        true
+    }
+
+    pub(super) fn on_ended(&mut self, token: u32) {
+        if let Some(holder) = self.subscriptions.remove(&token) {
+            self.by_holder.remove(&holder);
+        }
+    }
+
+    pub(super) fn on_delivery(&mut self, token: u32, batch: &DeliveryBatch) {
+        let holder = batch.holder();
+        let it = self.by_holder.entry(holder).or_insert_with(|| {
+            let spec = SubscribeSpec {
+                pool: self.removed.iter().find(|it| it.0 == holder).map(|it| it.1),
+                lease: LeaseMode::Connection,
+                ..SubscribeSpec::default()
+            };
+            Consumer::new(batch.consumer, token, ConsumerState::Kept, spec)
+        });
+        let count = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
+        it.credit = it.credit.map(|left| left.saturating_sub(count));
+        it.hold(batch);
+        if let Some(pool) = it.spec.pool {
+            self.on_pool(pool, PoolChange::Add(-i64::from(count)));
+        }
+        self.remove_if_unused(holder);
+    }
+
+    pub(super) fn on_got(&mut self, token: u32, take: Take, batch: &DeliveryBatch) {
+        let ack_timeout_ms = match take {
+            Take::Held { ack_timeout_ms } => ack_timeout_ms,
+            Take::NoAck => None,
+            Take::Leased { .. } | Take::PeekNext { .. } | Take::Oldest => return,
+        };
+        let it = self.by_holder.entry(batch.holder()).or_insert_with(|| {
+            let spec = SubscribeSpec {
+                lease: LeaseMode::Connection,
+                ack_timeout_ms,
+                ..SubscribeSpec::default()
+            };
+            Consumer::new(batch.consumer, token, ConsumerState::Getter, spec)
+        });
+        it.hold(batch);
+        self.remove_if_unused(batch.holder());
+    }
+
+    /// Follows settlements that are being sent.
+    pub(super) fn on_settling(&mut self, items: &[SettleItem]) {
+        for (holder, item) in items.iter().filter_map(ending_hold) {
+            let Some(it) = self.by_holder.get_mut(&holder) else {
+                continue;
+            };
+            if let Settlement::Release | Settlement::Oversized { .. } = item.settlement {
+                // The next delivery has the same count, so a claim could take it from its consumer.
+                it.held.remove(&item.id);
+                self.remove_if_unused(holder);
+            } else if let Some(hold) = it.held.get_mut(&item.id) {
+                hold.is_settling = true;
+            }
+        }
+    }
+
+    /// Follows settlements that were answered.
+    pub(super) fn on_settled(&mut self, items: &[SettleItem]) {
+        for (holder, item) in items.iter().filter_map(ending_hold) {
+            if let Some(it) = self.by_holder.get_mut(&holder)
+                && let Entry::Occupied(hold) = it.held.entry(item.id)
+                && hold.get().is_settling
+            {
+                hold.remove();
+                if it.held.is_empty() {
+                    self.remove_if_unused(holder);
+                }
+            }
+        }
+    }
+
+    /// Follows the settlements of a transaction that had no effect.
+    pub(super) fn on_rolled_back(&mut self, items: &[SettleItem]) {
+        for (holder, item) in items.iter().filter_map(ending_hold) {
+            let consumer = self.by_holder.get_mut(&holder);
+            if let Some(hold) = consumer.and_then(|it| it.held.get_mut(&item.id)) {
+                hold.is_settling = false;
+            }
+        }
+    }
+
+    fn remove_if_unused(&mut self, holder: u32) {
+        let is_unused = |it: &Consumer| it.state != ConsumerState::Live && it.held.is_empty();
+        if self.by_holder.get(&holder).is_some_and(is_unused)
+            && let Some(pool) = self.by_holder.remove(&holder).and_then(|it| it.spec.pool)
+        {
+            if self.removed.len() == REMOVED_MAX {
+                self.removed.pop_front();
+            }
+            self.removed.push_back((holder, pool));
+        }
+    }
+}
+
+/// The holder that a settlement names, unless the settlement leaves the lease in place.
+fn ending_hold(item: &SettleItem) -> Option<(u32, &SettleItem)> {
+    let holder = match (item.settlement, item.queue) {
+        (Settlement::Extend { .. }, _) => return None,
+        (Settlement::Unsent { consumer, .. } | Settlement::Oversized { consumer, .. }, _) => {
+            holder_of(consumer)
+        }
+        (_, SettleQueue::Held { holder, .. }) => holder,
+        (_, SettleQueue::Name(_) | SettleQueue::Id(_)) => return None,
+    };
+    Some((holder, item))
+}
+
+impl Consumer {
+    const fn new(number: u64, token: u32, state: ConsumerState, spec: SubscribeSpec) -> Self {
+        Self {
+            number,
+            token,
+            state,
+            queue: None,
+            credit: spec.credit,
+            spec,
+            held: BTreeMap::new(),
+        }
+    }
+
+    /// Remembers the leases that end with the connection. A timed lease needs no claim.
+    fn hold(&mut self, batch: &DeliveryBatch) {
+        self.queue = Some(batch.queue_id);
+        if batch.lease_expires_at != Millis::NEVER {
+            return;
+        }
+        for item in batch.items.iter().filter(|it| it.is_leased) {
+            let hold = Hold {
+                deliveries: item.deliveries,
+                redrives: item.redrives,
+                is_settling: false,
+            };
+            self.held.insert(item.id, hold);
+        }
+    }
+
+    fn attached(&self) -> AttachedConsumer {
+        let held = self.held.iter().map(|(id, hold)| HeldLease {
+            id: *id,
+            deliveries: hold.deliveries,
+            redrives: hold.redrives,
+        });
+        AttachedConsumer {
+            number: self.number,
+            token: self.token,
+            state: self.state,
+            queue: self.queue,
+            spec: self.spec.clone(),
+            credit: self.credit,
+            held: held.collect(),
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! A node's end of the session with the leader.
+
+mod backlog;
+mod connection;
+mod connections;
+mod consumers;
+mod pending;
+mod retry;
+
+use tanda_engine::{ConnId, Event, Millis, NodeId, Request};
+
+use self::connections::Connections;
+use self::retry::Ending;
+use crate::channel::Channel;
+use crate::packet::{
+    Downstream, DownstreamBody, GatewayMessage, RouterMessage, SessionId, Upstream, UpstreamBody,
+};
+
+/// How long requests wait for a leader.
+const WAIT_MS: u64 = 5_000;
+/// The interval at which an unanswered request for a session is repeated.
+const OPEN_EVERY_MS: u64 = 100;
+/// How long a paused session waits for its last packets, which the new term may overtake.
+const LINGER_MS: u64 = 1_000;
+
+/// The node that decides on requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Leader {
+    /// The leader's ID.
+    pub id: NodeId,
+    /// The leader's term.
+    pub term: u64,
+    /// The leader is this node, so its packets are never encoded, lost or reordered.
+    pub is_local: bool,
+}
+
+/// Sends the requests of a node's connections to the leader, and attaches the connections again
+/// after a leader change or a lost link.
+#[derive(Debug)]
+pub struct Router {
+    incarnation: u64,
+    now: Millis,
+    leader: Option<Leader>,
+    session: Option<Session>,
+    sessions_opened: u64,
+    availability: Availability,
+    connections: Connections,
+}
+
+#[derive(Debug)]
+struct Session {
+    leader: Leader,
+    id: SessionId,
+    channel: Channel<RouterMessage, GatewayMessage>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// No request is sent before the gateway accepts, so that its outcome stays known.
+    Opening {
+        open_at: Millis,
+    },
+    Open,
+    Paused {
+        is_quiet: bool,
+        /// Set once the leader has changed.
+        ends_at: Option<Millis>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Availability {
+    /// The router has not seen the time yet.
+    Starting,
+    Available,
+    /// Requests wait for a session until this time.
+    Waiting(Millis),
+    Refusing,
+}
+
+impl Router {
+    /// `incarnation` is random, and differs at each start of the process.
+    #[must_use]
+    pub fn new(incarnation: u64) -> Self {
+        Self {
+            incarnation,
+            now: Millis(0),
+            leader: None,
+            session: None,
+            sessions_opened: 0,
+            availability: Availability::Starting,
+            connections: Connections::default(),
+        }
+    }
+
+    /// Names the leader; `None` if there is none, or if this node may not forward.
+    pub fn set_leader(&mut self, now: Millis, leader: Option<Leader>) {
+        self.advance(now);
+        if core::mem::replace(&mut self.leader, leader) == leader {
+            return;
+        }
+        match self.session.as_mut().map(|it| &mut it.phase) {
+            Some(Phase::Paused { ends_at, .. }) => {
+                ends_at.get_or_insert_with(|| now.after_ms(LINGER_MS));
+            }
+            Some(Phase::Opening { .. } | Phase::Open) | None => self.restart(Ending::Lost),
+        }
+    }
+
+    /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
+    pub fn on_request(&mut self, now: Millis, request: Request) {
+        self.advance(now);
+        self.connections.on_request(now, request);
+        if self.availability == Availability::Refusing {
+            self.connections.refuse_backlog(now);
+        }
+    }
+
+    /// Takes a packet from the gateway of node `from`.
+    pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) {
+        self.advance(now);
+        let is_current = |it: &&mut Session| (it.leader.id, it.id) == (from, downstream.session);
+        let Some(session) = self.session.as_mut().filter(is_current) else {
+            return;
+        };
+        let DownstreamBody::Data(packet) = downstream.body else {
+            return self.restart(Ending::Lost);
+        };
+        if session.channel.on_packet(now, packet).is_err() {
+            return self.restart(Ending::Lost);
+        }
+        if let Phase::Opening { .. } = session.phase {
+            (session.phase, self.availability) = (Phase::Open, Availability::Available);
+            self.connections.on_session_opened();
+        }
+        while let Some(message) = session.channel.next_message() {
+            match message {
+                GatewayMessage::Event(conn, event) => self.connections.on_event(now, conn, event),
+                GatewayMessage::Pause if session.phase == Phase::Open => {
+                    session.phase = Phase::Paused {
+                        is_quiet: false,
+                        ends_at: None,
+                    };
+                    self.availability = Availability::Waiting(now.after_ms(WAIT_MS));
+                }
+                GatewayMessage::Pause => {}
+                GatewayMessage::Closed => return self.restart(Ending::Handover),
+            }
+        }
+    }
+
+    /// Runs the timers. Call [`Self::take_upstream`] and [`Self::drain_events`] afterwards.
+    pub fn run(&mut self, now: Millis) {
+        self.advance(now);
+        let is_overdue = matches!(self.availability, Availability::Waiting(end) if end <= now);
+        let has_ended = self.session.as_ref().is_some_and(|it| match it.phase {
+            Phase::Opening { .. } => false,
+            Phase::Open => it.channel.is_silent(now),
+            Phase::Paused { ends_at, .. } => {
+                is_overdue || it.channel.is_silent(now) || ends_at.is_some_and(|at| at <= now)
+            }
+        });
+        if has_ended {
+            self.restart(Ending::Lost);
+        }
+        if is_overdue {
+            self.availability = Availability::Refusing;
+            self.connections.refuse_backlog(now);
+        }
+    }
+
+    /// When [`Self::run`] must next be called.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let refusal = match self.availability {
+            Availability::Waiting(end) => Some(end),
+            Availability::Starting | Availability::Available | Availability::Refusing => None,
+        };
+        let of_session = self.session.as_ref().map(|it| match it.phase {
+            Phase::Opening { open_at } => [Some(open_at), None],
+            Phase::Open => [it.channel.next_deadline(), None],
+            Phase::Paused { ends_at, .. } => [it.channel.next_deadline(), ends_at],
+        });
+        (of_session.into_iter().flatten().flatten().chain(refusal)).min()
+    }
+
+    /// The next packet and its destination. Call it until it returns `None`.
+    pub fn take_upstream(&mut self) -> Option<(NodeId, Upstream)> {
+        let (now, connections) = (self.now, &mut self.connections);
+        let it = self.session.as_mut()?;
+        let packet = match &mut it.phase {
+            Phase::Opening { open_at } if *open_at > now => return None,
+            Phase::Opening { open_at } => {
+                *open_at = now.after_ms(OPEN_EVERY_MS);
+                let is_local = it.leader.is_local;
+                return Some(it.upstream(UpstreamBody::Open { is_local }));
+            }
+            Phase::Open => (it.channel).take_packet(now, || {
+                connections.next_request(now).map(RouterMessage::Request)
+            }),
+            Phase::Paused { is_quiet, .. } => it.channel.take_packet(now, || {
+                let becomes_quiet = !*is_quiet && connections.only_blocks();
+                *is_quiet |= becomes_quiet;
+                becomes_quiet.then_some(RouterMessage::Quiet)
+            }),
+        };
+        match packet {
+            Ok(packet) => Some(it.upstream(UpstreamBody::Data(packet?))),
+            Err(_broken) => {
+                self.restart(Ending::Lost);
+                self.take_upstream()
+            }
+        }
+    }
+
+    /// Moves the events for local connections to `out`.
+    pub fn drain_events(&mut self, out: &mut Vec<(ConnId, Event)>) {
+        self.connections.drain_events(out);
+    }
+
+    /// Whether the caller must stop taking requests from connections.
+    #[must_use]
+    pub const fn is_congested(&self) -> bool {
+        self.connections.is_congested()
+    }
+
+    /// Whether no request is unsent or unacknowledged.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        !self.connections.has_backlog() && self.session.iter().all(|it| it.channel.is_idle())
+    }
+
+    fn advance(&mut self, now: Millis) {
+        self.now = now;
+        if self.availability == Availability::Starting {
+            self.availability = Availability::Waiting(now.after_ms(WAIT_MS));
+        }
+    }
+
+    /// Ends the session, if there is one, and opens the next if there is a leader.
+    fn restart(&mut self, ending: Ending) {
+        let ended = self.session.take();
+        if ended.is_some_and(|it| !matches!(it.phase, Phase::Opening { .. })) {
+            self.connections.on_session_ended(ending);
+        }
+        if self.availability == Availability::Available {
+            self.availability = Availability::Waiting(self.now.after_ms(WAIT_MS));
+        }
+        self.sessions_opened += 1;
+        self.session = self.leader.map(|leader| Session {
+            leader,
+            id: SessionId {
+                term: leader.term,
+                incarnation: self.incarnation,
+                number: self.sessions_opened,
+            },
+            channel: Channel::new(self.now, leader.is_local),
+            phase: Phase::Opening { open_at: self.now },
+        });
+    }
+}
+
+impl Session {
+    const fn upstream(&self, body: UpstreamBody) -> (NodeId, Upstream) {
+        let session = self.id;
+        (self.leader.id, Upstream { session, body })
+    }
+}

@@ -1,0 +1,177 @@
+//! A connection's requests that were sent and are not answered yet.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{
+    ConnId, Event, KvInput, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleItem,
+    SubRequest, WatchEvent, WatchRequest,
+};
+
+use super::backlog::Unsent;
+use super::retry::{Ending, Retry};
+
+/// The kind of a request that has a reply. Tokens of different kinds are independent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Publish,
+    Settle,
+    Transaction,
+    Get,
+    Subscribe,
+    Watch,
+    Kv,
+    Admin,
+}
+
+#[derive(Debug)]
+pub(super) struct Pending {
+    /// A copy of the request, if it may be resent.
+    pub(super) copy: Option<Unsent>,
+    /// The settlements of a transaction.
+    pub(super) settlements: Vec<SettleItem>,
+    /// Later requests that refer to this one, with their order. They are resent with it.
+    pub(super) followers: Vec<(u64, Request)>,
+    retry: Retry,
+}
+
+/// What the end of a session leaves to do. Each entry has the order in which it was sent.
+#[derive(Debug, Default)]
+pub(super) struct Aftermath {
+    pub(super) resent: Vec<(u64, Unsent)>,
+    pub(super) unknown: Vec<(u64, ReplyTo)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PendingRequests {
+    /// By token, kind and order. A session uses one token for all replies that it ignores.
+    all: BTreeMap<(u32, Kind, u64), Pending>,
+    /// The order of the newest key-value command that is not a read.
+    last_kv_write: u64,
+}
+
+impl PendingRequests {
+    /// Adds a request, unless it has no reply.
+    pub(super) fn insert(&mut self, order: u64, unsent: &Unsent) {
+        let request = &unsent.request;
+        let Some((reply, kind)) = request.reply_to().zip(Kind::of_request(request)) else {
+            return;
+        };
+        let retry = Retry::of(request);
+        if kind == Kind::Kv && !retry.is_harmless {
+            self.last_kv_write = order;
+        }
+        let mut settlements = Vec::new();
+        if let Request::Queue(_, QueueRequest::Transaction(_, settle)) = request {
+            settlements.clone_from(&settle.items);
+        }
+        let pending = Pending {
+            copy: (retry.is_harmless || retry.is_blocking).then(|| Unsent {
+                request: request.clone(),
+                ..*unsent
+            }),
+            settlements,
+            followers: Vec::new(),
+            retry,
+        };
+        self.all.insert((reply.token, kind, order), pending);
+    }
+
+    /// Links a request to the newest pending one with this token and kind. False if there is none.
+    pub(super) fn follow(&mut self, token: u32, kind: Kind, order: u64, request: &Request) -> bool {
+        let mut found = (self.all).range_mut((token, kind, 0)..=(token, kind, u64::MAX));
+        let newest = found.next_back();
+        (newest.map(|(_, it)| it.followers.push((order, request.clone())))).is_some()
+    }
+
+    /// Removes the oldest request with this token and kind.
+    pub(super) fn remove(&mut self, token: u32, kind: Kind) -> Option<Pending> {
+        self.remove_first(token, kind, kind)
+    }
+
+    /// Removes the request that the event answers.
+    pub(super) fn remove_answered(&mut self, event: &Event) -> Option<Pending> {
+        let (token, kind) = match event {
+            Event::Queue(token, event) => (token, Kind::of_reply(event)?),
+            Event::Watch(token, WatchEvent::Started(_)) => (token, Kind::Watch),
+            Event::Kv { token, .. } => (token, Kind::Kv),
+            Event::Admin { token, .. } => (token, Kind::Admin),
+            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
+                return self.remove_first(*token, Kind::Publish, Kind::Admin);
+            }
+            Event::Watch(..) | Event::Blocked(_) => return None,
+        };
+        self.remove(*token, kind)
+    }
+
+    fn remove_first(&mut self, token: u32, first: Kind, last: Kind) -> Option<Pending> {
+        let range = (token, first, 0)..=(token, last, u64::MAX);
+        let (_, pending) = self.all.extract_if(range, |_, _| true).next()?;
+        Some(pending)
+    }
+
+    /// Removes all requests, and decides which of them the next session resends.
+    pub(super) fn end(&mut self, conn: ConnId, ending: Ending, aftermath: &mut Aftermath) {
+        for ((token, kind, order), pending) in core::mem::take(&mut self.all) {
+            let is_unexecuted = ending == Ending::Handover && pending.retry.is_blocking;
+            // A read must not see a write that the connection sent after it.
+            let is_overtaken = kind == Kind::Kv && order < self.last_kv_write;
+            let is_resent = is_unexecuted || pending.retry.is_harmless && !is_overtaken;
+            let Some(mut copy) = pending.copy.filter(|_| is_resent) else {
+                aftermath.unknown.push((order, ReplyTo { conn, token }));
+                continue;
+            };
+            copy.is_uncertain |= !is_unexecuted || kind == Kind::Admin;
+            aftermath.resent.push((order, copy));
+            let followers = pending.followers.into_iter();
+            (aftermath.resent)
+                .extend(followers.map(|(order, it)| (order, Unsent::new(Millis(0), it))));
+        }
+    }
+
+    /// The settlements of all pending transactions.
+    pub(super) fn settlements(&self) -> Vec<SettleItem> {
+        let all = self.all.values().flat_map(|it| &it.settlements);
+        all.copied().collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(super) fn only_blocks(&self) -> bool {
+        self.all.values().all(|it| it.retry.is_blocking)
+    }
+}
+
+impl Kind {
+    const fn of_request(request: &Request) -> Option<Self> {
+        Some(match request {
+            Request::Queue(_, QueueRequest::Publish(_)) => Self::Publish,
+            Request::Queue(_, QueueRequest::Settle(_)) => Self::Settle,
+            Request::Queue(_, QueueRequest::Transaction(..)) => Self::Transaction,
+            Request::Queue(_, QueueRequest::Get(_)) => Self::Get,
+            Request::Sub(_, SubRequest::Subscribe(_)) => Self::Subscribe,
+            Request::Watch(_, WatchRequest::Start(_)) => Self::Watch,
+            Request::Kv(_, KvInput::Command(_)) => Self::Kv,
+            Request::Admin { .. } => Self::Admin,
+            Request::Conn(..)
+            | Request::Sub(..)
+            | Request::Watch(..)
+            | Request::Kv(..)
+            | Request::ScriptDone { .. } => return None,
+        })
+    }
+
+    const fn of_reply(event: &QueueEvent) -> Option<Self> {
+        Some(match event {
+            QueueEvent::Published(_) => Self::Publish,
+            QueueEvent::Settled(_) => Self::Settle,
+            QueueEvent::Committed(..) => Self::Transaction,
+            QueueEvent::Got(_) => Self::Get,
+            QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
+            QueueEvent::Reasons(_) | QueueEvent::Delivery(_) | QueueEvent::SubscriptionEnded(_) => {
+                return None;
+            }
+        })
+    }
+}

@@ -1,0 +1,173 @@
+//! Which requests may be resent when their session ends without a reply.
+
+use tanda_engine::manage::{self, browse, policy, quotas};
+use tanda_engine::{
+    AdminRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError, SettleItem,
+    SettleQueue, SettleResult, Settlement, Take,
+};
+
+use super::backlog::Unsent;
+
+/// How a session ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// Any unanswered request may have taken effect.
+    Lost,
+    /// The leader has sent every event, so no unanswered blocking request has taken effect.
+    Handover,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retry {
+    /// Executing the request twice does no harm.
+    pub(super) is_harmless: bool,
+    /// The request may stay unanswered for long, so a handover does not wait for it.
+    pub(super) is_blocking: bool,
+}
+
+impl Retry {
+    pub(super) fn of(request: &Request) -> Self {
+        let (is_harmless, is_blocking) = match request {
+            Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..)) => {
+                (false, false)
+            }
+            // A message that the first attempt leased returns when its lease ends.
+            Request::Queue(_, QueueRequest::Get(get)) => (
+                get.take != Take::NoAck,
+                matches!(get.take, Take::Leased { .. }),
+            ),
+            Request::Kv(_, KvInput::Command(command)) => match command.op {
+                KvOp::Read { .. } | KvOp::GetMany { .. } | KvOp::Scan(_) => (true, false),
+                KvOp::Write { .. } => (false, false),
+                KvOp::Pop { wait_ms, .. } | KvOp::Acquire { wait_ms, .. } => (false, wait_ms > 0),
+            },
+            Request::Admin { request, .. } => (
+                is_idempotent(request),
+                // The next leader answers a change that moves the leadership.
+                matches!(request, AdminRequest::ChangeCluster(_)),
+            ),
+            Request::Queue(_, QueueRequest::Settle(_)) | Request::Sub(..) | Request::Watch(..) => {
+                (true, false)
+            }
+            Request::Conn(..) | Request::Kv(..) | Request::ScriptDone { .. } => (false, false),
+        };
+        Self {
+            is_harmless,
+            is_blocking,
+        }
+    }
+}
+
+/// Shortens a request's wait by the time that has passed, and disables the settlements that must
+/// not be repeated.
+pub(super) fn prepare(now: Millis, unsent: &mut Unsent) {
+    let waited_ms = core::mem::replace(&mut unsent.since, now).until(now);
+    // A wait of zero means that the request does not block, which has other errors.
+    let shorten = |ms: &mut u64| *ms = ms.saturating_sub(waited_ms).max((*ms).min(1));
+    if let Request::Queue(_, QueueRequest::Get(get)) = &mut unsent.request
+        && let Take::Leased { wait_ms, .. } = &mut get.take
+    {
+        shorten(wait_ms);
+    } else if let Request::Kv(_, KvInput::Command(command)) = &mut unsent.request
+        && let KvOp::Pop { wait_ms, .. } | KvOp::Acquire { wait_ms, .. } = &mut command.op
+    {
+        shorten(wait_ms);
+    } else if unsent.is_uncertain
+        && let Request::Queue(_, QueueRequest::Settle(batch)) = &mut unsent.request
+    {
+        for item in batch.items.iter_mut().filter(|it| !is_repeatable(it)) {
+            item.settlement = Settlement::Refused(SettleError::MessageNotFound);
+        }
+    }
+}
+
+/// Whether a resent settlement has failed in a way that its first attempt could explain. Only
+/// clients that name the queue are told the result.
+pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
+    items.iter().zip(results).any(|(item, result)| {
+        matches!(item.queue, SettleQueue::Name(_)) && *result == Err(SettleError::MessageNotFound)
+    })
+}
+
+/// False if the first attempt may have requeued the message, and the second could then end the
+/// lease of another consumer.
+const fn is_repeatable(item: &SettleItem) -> bool {
+    match item.settlement {
+        Settlement::Ack
+        | Settlement::Extend { .. }
+        | Settlement::Unsent { .. }
+        | Settlement::Refused(_) => true,
+        Settlement::Oversized { .. } => false,
+        Settlement::Fail { .. }
+        | Settlement::Requeue
+        | Settlement::Release
+        | Settlement::Reject
+        | Settlement::Nack { .. } => matches!(item.queue, SettleQueue::Held { .. }),
+    }
+}
+
+fn is_idempotent(request: &AdminRequest) -> bool {
+    match request {
+        // A second generated name is harmless only if the first queue ends with the connection.
+        AdminRequest::DeclareQueue(it) => !it.name.is_empty() || it.exclusive || it.passive,
+        AdminRequest::Manage(request) => is_read(request),
+        AdminRequest::CheckScripts { .. }
+        | AdminRequest::QueueStats { .. }
+        | AdminRequest::InspectQueue { .. }
+        | AdminRequest::ThrottleStats { .. }
+        | AdminRequest::ThrottleBucket { .. }
+        | AdminRequest::ListQueues(_)
+        | AdminRequest::GetConfig { .. }
+        | AdminRequest::ListConfig { .. }
+        | AdminRequest::ClusterStatus
+        | AdminRequest::ChangeCluster(_)
+        | AdminRequest::Explain { .. }
+        | AdminRequest::Bootstrap { .. }
+        | AdminRequest::ListApiKeys
+        | AdminRequest::GetAcl { .. }
+        | AdminRequest::OpenVhost { .. }
+        | AdminRequest::CreateVhost { .. }
+        | AdminRequest::ListVhosts
+        | AdminRequest::DeclareExchange(_)
+        | AdminRequest::Bind(_)
+        | AdminRequest::Unbind(_)
+        | AdminRequest::ListExchanges { .. }
+        | AdminRequest::ListQueuesOf { .. }
+        | AdminRequest::ListBindings { .. }
+        | AdminRequest::CountVhost { .. }
+        | AdminRequest::ListChannels { .. }
+        | AdminRequest::RemoveOwnQueues => true,
+        AdminRequest::CreateQueue(_)
+        | AdminRequest::UpdateQueue { .. }
+        | AdminRequest::DeleteQueue { .. }
+        | AdminRequest::PurgeQueue { .. }
+        | AdminRequest::Redrive { .. }
+        | AdminRequest::SetConfig { .. }
+        | AdminRequest::SetRebalancing(_)
+        | AdminRequest::CreateApiKey(_)
+        | AdminRequest::RevokeApiKey { .. }
+        | AdminRequest::SetAcl { .. }
+        | AdminRequest::User(_)
+        | AdminRequest::DeleteVhost { .. }
+        | AdminRequest::DeleteExchange { .. }
+        | AdminRequest::RemoveQueue { .. }
+        | AdminRequest::Purge { .. } => false,
+    }
+}
+
+const fn is_read(request: &manage::Request) -> bool {
+    match request {
+        manage::Request::Browse(request) => !matches!(request, browse::Request::RedriveStep(_)),
+        manage::Request::Policy(request) => matches!(
+            request,
+            policy::Request::ListPolicies(_)
+                | policy::Request::ListVhostMetadata(_)
+                | policy::Request::ListParameters(_)
+        ),
+        manage::Request::Quotas(request) => matches!(request, quotas::Request::ListQuotas(_)),
+        manage::Request::Consumers(_)
+        | manage::Request::Monitor(_)
+        | manage::Request::Routing(_)
+        | manage::Request::Throttles(_) => true,
+    }
+}

@@ -1,0 +1,43 @@
+//! Returns what an event carried to the engine, if the event cannot reach its client.
+
+use tanda_engine::{
+    ConnId, ConnRequest, DeliveryBatch, Event, KvInput, QueueEvent, ReplyTo, Request,
+};
+
+/// The request that returns an event's list item, lock or leased messages, if it has any.
+pub(crate) fn undo_request(conn: ConnId, event: &Event) -> Option<Request> {
+    if let Event::Kv {
+        token,
+        vhost,
+        result: Ok(reply),
+    } = event
+    {
+        let input = || KvInput::Undelivered(*vhost, Box::new(reply.clone()));
+        let token = *token;
+        return (reply.is_taken()).then(|| Request::Kv(ReplyTo { conn, token }, input()));
+    }
+    let batch = batch_of(event).filter(|batch| batch.items.iter().any(|it| it.is_leased))?;
+    let batch = Box::new(DeliveryBatch {
+        chunks: Vec::new(),
+        ..batch.clone()
+    });
+    Some(Request::Conn(conn, ConnRequest::GotUndelivered(batch)))
+}
+
+pub(crate) const fn is_undo(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Kv(_, KvInput::Undelivered(..)) | Request::Conn(_, ConnRequest::GotUndelivered(_))
+    )
+}
+
+/// The messages of a delivery, or of the reply to a get.
+pub(crate) const fn batch_of(event: &Event) -> Option<&DeliveryBatch> {
+    if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
+        Some(batch)
+    } else if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
+        got.batch.as_ref()
+    } else {
+        None
+    }
+}
