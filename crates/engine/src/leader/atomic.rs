@@ -152,6 +152,10 @@ impl Journal for BufferedJournal<'_> {
         self.journal.end()
     }
 
+    fn order(&self) -> Lsn {
+        self.journal.order()
+    }
+
     fn has_room_for(&self, bytes: usize) -> bool {
         self.journal
             .has_room_for(self.parts_bytes + self.record.len() + bytes)

@@ -6,17 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use super::queue::Queue;
 use super::queue::found::PageReader;
 use crate::api::ids::QueueIndex;
 use crate::record::image::ImageContent;
 use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::keys::PageCursor;
-use crate::state::queue::mixed;
-use crate::state::queues::Queues;
+use crate::state::queue::{QueueState, mixed};
+use crate::state::queues::{QueueRole, Queues};
 use crate::storage::Storage;
 use crate::storage::page_ref::{NewPage, PageRef};
-use crate::{Engine, Journal, Lsn, QueueId};
+use crate::{Engine, Journal, Lsn, QueueId, Replica};
 
 /// A message whose content is in a segment being emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +65,7 @@ const SLOTS_PER_COST: u32 = 8;
 
 /// Finds the contents in segments that are to be freed, and points their messages to the copies.
 pub struct Relocator<'a> {
-    queues: &'a mut Queues<Queue>,
+    queues: &'a mut dyn QueueStates,
     storage: &'a mut Storage,
     journal: &'a mut dyn Journal,
 }
@@ -79,6 +78,43 @@ impl Engine {
             storage: &mut self.storage,
             journal,
         }
+    }
+}
+
+impl Replica {
+    /// Borrows what relocating contents needs. The journal is used only for pages.
+    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.state.queues,
+            storage: &mut self.storage,
+            journal,
+        }
+    }
+}
+
+/// The queues of either role.
+trait QueueStates {
+    fn end(&self) -> QueueIndex;
+    fn index_of(&self, id: QueueId) -> Option<QueueIndex>;
+    fn get(&self, index: QueueIndex) -> Option<&QueueState>;
+    fn at_mut(&mut self, index: QueueIndex) -> &mut QueueState;
+}
+
+impl<Q: QueueRole> QueueStates for Queues<Q> {
+    fn end(&self) -> QueueIndex {
+        self.end()
+    }
+
+    fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
+        self.index_of(id)
+    }
+
+    fn get(&self, index: QueueIndex) -> Option<&QueueState> {
+        self.get(index).map(Q::state)
+    }
+
+    fn at_mut(&mut self, index: QueueIndex) -> &mut QueueState {
+        self.at_mut(index).state_mut()
     }
 }
 
@@ -157,7 +193,7 @@ impl Relocator<'_> {
         out: &mut Vec<Survivor>,
     ) -> bool {
         loop {
-            let Some(queue) = self.queues.get_mut(cursor.queue) else {
+            let Some(queue) = self.queues.get(cursor.queue) else {
                 return true;
             };
             let mut visits = left.saturating_add(1);
@@ -194,7 +230,7 @@ impl Relocator<'_> {
         };
         // An unreadable page keeps its segments alive.
         let (state, storage, journal) = (
-            self.queues.at(index),
+            &*self.queues.at_mut(index),
             &mut *self.storage,
             &mut *self.journal,
         );
@@ -246,9 +282,7 @@ impl Relocator<'_> {
         let entry = queue.entries.live(slot);
         let here = entry.is_some_and(|it| (it.position, it.at) == (position, at));
         if here {
-            queue
-                .state
-                .relocate(slot, moved.new_at, &mut self.storage.segments);
+            queue.relocate(slot, moved.new_at, &mut self.storage.segments);
         }
     }
 
@@ -261,7 +295,7 @@ impl Relocator<'_> {
         first: u64,
         moved: &[Moved],
     ) -> Option<()> {
-        let queue = &mut self.queues.at_mut(index).state;
+        let queue = self.queues.at_mut(index);
         let (queue_id, old) = (
             queue.identity().id,
             queue.keys.page_of(lane, id, first)?.clone(),
@@ -273,12 +307,12 @@ impl Relocator<'_> {
         );
         let page = NewPage::of_lane(queue_id, id, &messages, &self.storage.segments)?;
         let page = self.replace(&old, page)?;
-        self.queues.at_mut(index).state.replace_page(lane, page);
+        self.queues.at_mut(index).replace_page(lane, page);
         Some(())
     }
 
     fn relocate_mixed_page(&mut self, index: QueueIndex, id: u64, moved: &[Moved]) -> Option<()> {
-        let queue = self.queues.at(index);
+        let queue = &*self.queues.at_mut(index);
         let (queue_id, old, mut bytes) = (
             queue.identity().id,
             queue.mixed.get(id)?.clone(),
@@ -300,7 +334,7 @@ impl Relocator<'_> {
             &self.storage.segments,
         )?;
         let page = self.replace(&old, page)?;
-        self.queues.at_mut(index).state.replace_mixed_page(page);
+        self.queues.at_mut(index).replace_mixed_page(page);
         Some(())
     }
 

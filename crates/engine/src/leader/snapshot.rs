@@ -29,7 +29,7 @@ impl Engine {
     pub fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
         assert!(self.snapshot.is_none(), "one snapshot at a time");
         let now = now.max(self.ids.newest());
-        self.snapshot = Some(SnapshotProgress::begin(&self.state, now, journal.end()));
+        self.snapshot = Some(SnapshotProgress::begin(&self.state, now, journal.order()));
         journal.end()
     }
 

@@ -61,7 +61,7 @@ impl Engine {
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),
-            throttles: replica.throttles.finish(now, end),
+            throttles: replica.throttles.finish(now, journal.order()),
             scripts: Scripts::default(),
             dead_lettering: DeadLettering::default(),
             deleted_queues: DeletedQueues::default(),

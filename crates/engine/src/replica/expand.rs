@@ -1,4 +1,4 @@
-//! Splits snapshot records into small message records for a backup.
+//! Splits snapshot records into small message records for a backup or another replica.
 //!
 //! Pages that the snapshot references are read and split too, so that [`crate::inline_contents`]
 //! can add contents one record at a time with little memory.
@@ -6,7 +6,7 @@
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::record::page::{PagedLane, decode_mixed_page, decode_page};
+use crate::record::page::{PageWritten, PagedLane, decode_mixed_page, decode_page};
 use crate::record::reader::{Header, Reader};
 use crate::state::queue::entries::Flags;
 use crate::state::queue::mixed;
@@ -30,6 +30,34 @@ pub fn expand_state(
     read: &mut ReadPage<'_>,
     out: &mut Vec<Vec<u8>>,
 ) -> Result<(), ReplayError> {
+    expand(record, Purpose::Backup, read, out)
+}
+
+/// Like [`expand_state`], for a replica that continues with the log after the snapshot. The
+/// replica writes the same pages again, because later records name them.
+///
+/// # Errors
+/// See [`expand_state`].
+pub fn expand_for_replica(
+    record: &[u8],
+    read: &mut ReadPage<'_>,
+    out: &mut Vec<Vec<u8>>,
+) -> Result<(), ReplayError> {
+    expand(record, Purpose::Replica, read, out)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Backup,
+    Replica,
+}
+
+fn expand(
+    record: &[u8],
+    purpose: Purpose,
+    read: &mut ReadPage<'_>,
+    out: &mut Vec<Vec<u8>>,
+) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
     let header = Header::decode(&mut reader)?;
     let mut splitter = Splitter {
@@ -47,15 +75,16 @@ pub fn expand_state(
         read_pages(header, &mut reader, read, |page, images| {
             let (id, slot) = (page.id, page.slot.0);
             let problem = format!("page {id} in slot {slot} cannot be read");
-            images
-                .ok_or(ReplayError { problem })?
-                .iter()
-                .for_each(|image| splitter.push(image));
+            let images = images.ok_or(ReplayError { problem })?;
+            images.iter().for_each(|image| splitter.push(image));
+            if purpose == Purpose::Replica {
+                splitter.push_page(page, &images);
+            }
             Ok(())
         })?;
-    } else {
+    } else if header.kind != Kind::PageWritten || purpose == Purpose::Replica {
         let mut record = record.to_vec();
-        if header.kind == Kind::Throttle {
+        if header.kind == Kind::Throttle && purpose == Purpose::Backup {
             detach_state(&mut record);
         }
         splitter.out.push(record);
@@ -113,6 +142,17 @@ impl Splitter<'_> {
         image.encode(&mut self.record);
         self.count += 1;
         self.bytes += bytes;
+    }
+
+    fn push_page(&mut self, page: &PageRef, images: &[Image<'_>]) {
+        self.end();
+        let written = PageWritten {
+            id: page.id,
+            kind: page.kind,
+            positions: images.iter().map(|image| image.position).collect(),
+        };
+        let record = self.out.push_mut(Vec::new());
+        written.encode(record, self.header.queue, self.header.time);
     }
 
     fn end(&mut self) {

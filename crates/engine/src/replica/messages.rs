@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
+use super::ReplayCounts;
 use super::pages::PageOrigin;
 use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
@@ -87,6 +88,7 @@ pub(super) struct MessageReplay<'a> {
     pub(super) state: &'a mut State<IndexedQueue>,
     pub(super) storage: &'a mut Storage,
     pub(super) newest_time: &'a mut Millis,
+    pub(super) counts: &'a mut ReplayCounts,
 }
 
 impl MessageReplay<'_> {
@@ -101,6 +103,7 @@ impl MessageReplay<'_> {
         queue.state.locate(slot, at, &mut self.storage.segments);
         let entry = queue.state.entries.at(slot);
         queue.by_position.insert(entry.position, slot);
+        self.counts.stored += 1;
         *self.newest_time = entry.id.enqueued_at().max(*self.newest_time);
     }
 
@@ -156,8 +159,9 @@ impl MessageReplay<'_> {
         };
         for position in positions {
             let change = change(reader)?;
-            if let Some(slot) = self.state.queues.at(index).slot_at(position) {
-                self.apply(index, MessageChange::Lease(slot, change));
+            match self.state.queues.at(index).slot_at(position) {
+                Some(slot) => _ = self.apply(index, MessageChange::Lease(slot, change)),
+                None => self.counts.unknown_positions += 1,
             }
         }
         Ok(())
@@ -176,6 +180,7 @@ impl MessageReplay<'_> {
         for position in positions {
             let queue = self.state.queues.at_mut(index);
             let Some(slot) = queue.by_position.remove(&position) else {
+                self.counts.unknown_positions += 1;
                 continue;
             };
             let entry = queue.state.entries.at(slot);
@@ -208,6 +213,7 @@ impl MessageReplay<'_> {
         };
         for (old, position) in old.into_iter().zip(new) {
             let Some(slot) = self.state.queues.at_mut(from).by_position.remove(&old) else {
+                self.counts.unknown_positions += 1;
                 continue;
             };
             let to = self.state.queues.index_or_placeholder(to);

@@ -4,13 +4,16 @@
 //! keeps messages whose queue is described later. A queue still unnamed at the end is damage.
 
 pub(crate) mod describe;
+mod digest;
 pub(crate) mod expand;
+mod follow;
 pub(crate) mod messages;
 pub(crate) mod pages;
 pub(crate) mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::follow::Following;
 use self::messages::{Address, IndexedQueue, MessageReplay};
 use self::pages::{PageOrigin, PageReplay};
 use crate::api::ids::QueueIndex;
@@ -50,6 +53,19 @@ pub struct Replica {
     /// no known source queue.
     orphaned_keys: Vec<(QueueId, MessageId, Millis)>,
     newest_time: Millis,
+    /// The [order](crate::Journal::order) of the next record, if it differs from its address.
+    order: Option<Lsn>,
+    counts: ReplayCounts,
+    following: Following,
+}
+
+/// What a replica has applied since it was created.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplayCounts {
+    /// Messages added.
+    pub stored: u64,
+    /// Changes to messages that the replica lacks. Only a salvaged log should have any.
+    pub unknown_positions: u64,
 }
 
 impl Replica {
@@ -64,8 +80,22 @@ impl Replica {
             journaled: BTreeMap::new(),
             orphaned_keys: Vec::new(),
             newest_time: Millis(0),
+            order: None,
+            counts: ReplayCounts::default(),
+            following: Following::default(),
             config,
         }
+    }
+
+    /// Sets the [order](crate::Journal::order) of the records that follow.
+    pub const fn set_order(&mut self, order: Lsn) {
+        self.order = Some(order);
+    }
+
+    /// What the replica has applied.
+    #[must_use]
+    pub const fn counts(&self) -> ReplayCounts {
+        self.counts
     }
 
     /// The newest time in any record. The leader's clock must not start before it.
@@ -114,12 +144,8 @@ impl Replica {
             position,
         ));
         while let Some(it) = progress {
-            progress = it.advance(
-                &mut self.state,
-                &self.throttles.throttles,
-                1 << 20,
-                &mut records,
-            );
+            let throttles = self.throttles.for_snapshot(position);
+            progress = it.advance(&mut self.state, throttles, 1 << 20, &mut records);
         }
         records
     }
@@ -215,11 +241,15 @@ impl Replica {
             | Kind::Binding => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;
+                self.following.on_catalog_change(&record);
                 self.apply_catalog(record);
                 Ok(())
             }
             Kind::Keys => self.state.keyspaces.apply(reader),
-            Kind::Throttle => self.throttles.apply(at.record, header, reader),
+            Kind::Throttle => {
+                let order = self.order.unwrap_or(at.record);
+                self.throttles.apply(order, header, reader)
+            }
             Kind::Stored => self.messages().stored(at, queue, reader),
             Kind::Leased => {
                 let end = reader.millis()?;
@@ -315,6 +345,7 @@ impl Replica {
             state: &mut self.state,
             storage: &mut self.storage,
             newest_time: &mut self.newest_time,
+            counts: &mut self.counts,
         }
     }
 

@@ -19,6 +19,11 @@ pub trait Journal {
     /// The position after the newest record.
     fn end(&self) -> Lsn;
 
+    /// Orders the next record after all earlier ones, with a number that is equal on all replicas.
+    fn order(&self) -> Lsn {
+        self.end()
+    }
+
     /// Whether a record of this size can be written without blocking later records.
     fn has_room_for(&self, _bytes: usize) -> bool {
         true

@@ -40,25 +40,19 @@ impl Throttles {
         if charged.is_empty() {
             return;
         }
-        let at = log.journal.end();
-        let mut first = None;
+        let at = log.journal.order();
         let released = self.permits.released();
-        self.write_buckets(
-            log,
-            charged,
-            |record, rules| {
-                record.push(Subkind::Charged as u8);
-                put_released(record, released);
-                if let Some(rules) = rules {
-                    put_limits(record, rules);
-                }
-            },
-            &mut first,
-        );
+        self.write_buckets(log, charged, |record, rules| {
+            record.push(Subkind::Charged as u8);
+            put_released(record, released);
+            if let Some(rules) = rules {
+                put_limits(record, rules);
+            }
+        });
         charged.clear();
         let permits_out = &mut self.permits;
         permits_out.on_logged(released);
-        permits_out.end_turn(first.unwrap_or(at), log.journal.end(), permits);
+        permits_out.end_turn(at, log.journal.order(), permits);
     }
 
     /// Logs refunds for unsent deliveries. `buckets` lists each bucket once per charge; all must
@@ -68,8 +62,8 @@ impl Throttles {
             return;
         }
         let head = |record: &mut Vec<u8>, _: Option<&Rules>| record.push(Subkind::Refunded as u8);
-        self.write_buckets(log, buckets, head, &mut None);
-        self.permits.on_written(log.journal.end());
+        self.write_buckets(log, buckets, head);
+        self.permits.on_written(log.journal.order());
     }
 
     /// Writes one record per throttle: `head`, the throttle, and its buckets with their counts.
@@ -78,7 +72,6 @@ impl Throttles {
         log: &mut RecordWriter<'_>,
         buckets: &mut [u32],
         head: impl Fn(&mut Vec<u8>, Option<&Rules>),
-        first: &mut Option<Lsn>,
     ) {
         let all = &self.buckets;
         buckets.sort_unstable_by_key(|it| (all.at(*it).throttle, *it));
@@ -100,8 +93,7 @@ impl Throttles {
                 put_bucket(record, all.at(*bucket).key());
                 put_varint(record, same.len() as u64);
             }
-            let at = log.journal.append(record);
-            first.get_or_insert(at);
+            log.journal.append(record);
         }
     }
 
@@ -159,7 +151,10 @@ impl Throttles {
     fn put_state(&self, record: &mut Vec<u8>, bucket: u32) {
         let it = self.buckets.at(bucket);
         put_bucket(record, it.key());
-        put_varint(record, it.history.reserved());
+        put_varint(
+            record,
+            it.history.reserved() + self.unreleased.get(&bucket).unwrap_or(&0),
+        );
         let instants = it.history.instants();
         put_varint(record, instants.len() as u64);
         let mut before = 0;

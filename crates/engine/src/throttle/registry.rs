@@ -43,6 +43,8 @@ pub(crate) struct Throttle {
 /// All throttles of the shard.
 #[derive(Debug)]
 pub(crate) struct Throttles {
+    /// In a replica that takes a snapshot: the charges of each bucket that have no release time.
+    pub(super) unreleased: BTreeMap<u32, u64>,
     slots: Vec<Option<Throttle>>,
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
@@ -58,6 +60,7 @@ pub(crate) struct Throttles {
 impl Throttles {
     pub(crate) fn new(hasher: &RandomState) -> Self {
         Self {
+            unreleased: BTreeMap::new(),
             slots: Vec::new(),
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),

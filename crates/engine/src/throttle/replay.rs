@@ -1,5 +1,7 @@
 //! Rebuilds throttle histories from the log.
 
+use std::collections::BTreeSet;
+
 use ahash::RandomState;
 
 use super::buckets::BucketKey;
@@ -157,8 +159,30 @@ impl ThrottleReplay {
         self.charges = charges;
     }
 
+    /// The throttles for a slice of a snapshot. `order` follows the last record applied.
+    pub(crate) fn for_snapshot(&mut self, order: Lsn) -> &Throttles {
+        self.throttles.permits.on_written(order);
+        self.throttles.unreleased.clear();
+        for it in &self.charges {
+            *self.throttles.unreleased.entry(it.bucket).or_default() += it.count;
+        }
+        &self.throttles
+    }
+
+    /// Drops the idle buckets among `count` from `from` on. Returns where to continue.
+    pub(crate) fn drop_idle(&mut self, from: u32, count: u32, now: Millis) -> u32 {
+        let (end, charged) = (self.throttles.buckets.end(), self.charges.iter());
+        let charged: BTreeSet<u32> = charged.map(|it| it.bucket).collect();
+        let to = from.saturating_add(count).min(end);
+        for bucket in (from..to).filter(|it| !charged.contains(it)) {
+            self.throttles.follow(bucket, now);
+        }
+        if to == end { 0 } else { to }
+    }
+
     /// Ends recovery, counting the remaining charges as sent now.
     pub(crate) fn finish(mut self, now: Millis, end: Lsn) -> Throttles {
+        self.throttles.unreleased.clear();
         let logged = self.charges.is_empty();
         self.throttles.permits.start(now, end, logged);
         for it in self.charges.drain(..) {

@@ -90,6 +90,17 @@ impl Engine {
         self.quotas.take_table()
     }
 
+    /// The virtual host with this name. Its creation may not be durable yet.
+    #[must_use]
+    pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
+        self.state.topology.find_vhost(name)
+    }
+
+    /// All virtual hosts, including changes that are not durable yet.
+    pub fn vhosts(&self) -> impl Iterator<Item = VhostId> {
+        self.state.topology.vhosts().keys().copied()
+    }
+
     /// Commits a decision's records and returns its reply.
     pub(crate) fn execute<T>(&mut self, cx: &mut Cx<'_>, decision: Decision<T>) -> T {
         for record in decision.records {

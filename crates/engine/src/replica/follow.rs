@@ -1,0 +1,169 @@
+//! What a replica needs to follow a leader for long: snapshots in slices, the tables that
+//! authenticate clients, and freeing memory that no record frees.
+
+use std::sync::Arc;
+
+use super::Replica;
+use crate::api::ids::QueueIndex;
+use crate::record::catalog::CatalogRecord;
+use crate::record::page::PageWritten;
+use crate::state::snapshot::SnapshotProgress;
+use crate::storage::page::PageKind;
+use crate::{ApiKeyTable, Lsn, PageSlot, QuotaTable, SegmentUse, UserTable, VhostId};
+
+/// Queues, deduplication keys and throttle buckets that one [`Replica::sweep`] visits.
+const SWEEP_STEPS: u32 = 8192;
+
+#[derive(Debug, Default)]
+pub(super) struct Following {
+    snapshot: Option<(SnapshotProgress, Vec<Vec<u8>>)>,
+    /// The versions of the tables that were taken; `None` if they must be taken again.
+    api_keys: Option<u64>,
+    users: Option<u64>,
+    has_quotas: bool,
+    next_queue: QueueIndex,
+    next_bucket: u32,
+    /// The memory of the queues in the last complete sweep, and so far in this one.
+    queue_bytes: usize,
+    swept_bytes: usize,
+}
+
+impl Following {
+    pub(super) const fn on_catalog_change(&mut self, record: &CatalogRecord) {
+        // A quota is a parameter, and ends with its virtual host, user or key.
+        self.has_quotas &= matches!(
+            record,
+            CatalogRecord::Queue(_) | CatalogRecord::QueueDeleted { .. }
+        );
+    }
+}
+
+impl Replica {
+    /// Begins a snapshot of the present state; see [`crate::Engine::begin_snapshot`].
+    ///
+    /// # Panics
+    /// If a snapshot is in progress.
+    pub fn begin_snapshot(&mut self) {
+        assert!(!self.is_taking_snapshot(), "one snapshot at a time");
+        let (now, order) = (self.newest_time(), self.order.unwrap_or(Lsn::ZERO));
+        // Should this replica become the leader, it must make the others load these pages.
+        let skipped = self.skipped_pages().into_iter().map(|(queue, id)| {
+            let (mut record, positions) = (Vec::new(), Vec::new());
+            let kind = PageKind::Ready;
+            PageWritten {
+                id,
+                kind,
+                positions,
+            }
+            .encode(&mut record, queue, now);
+            record
+        });
+        let progress = SnapshotProgress::begin(&self.state, now, order);
+        self.following.snapshot = Some((progress, skipped.collect()));
+    }
+
+    pub(super) const fn is_taking_snapshot(&self) -> bool {
+        self.following.snapshot.is_some()
+    }
+
+    /// See [`crate::Engine::snapshot_slice`].
+    pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
+        let Some((progress, last)) = self.following.snapshot.take() else {
+            return true;
+        };
+        let throttles = self.throttles.for_snapshot(self.order.unwrap_or(Lsn::ZERO));
+        match progress.advance(&mut self.state, throttles, budget, out) {
+            Some(progress) => self.following.snapshot = Some((progress, last)),
+            None => out.extend(last),
+        }
+        !self.is_taking_snapshot()
+    }
+
+    /// See [`crate::Engine::segment_use`].
+    #[must_use]
+    pub fn segment_use(&self, segment: u64) -> SegmentUse {
+        self.storage.segments.needed_of(segment)
+    }
+
+    /// See [`crate::Engine::take_unreferenced`].
+    pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
+        self.storage.segments.take_unreferenced(out);
+    }
+
+    /// Takes the pages that no message needs any more, although a snapshot may.
+    pub fn take_freed_pages(&mut self) -> Vec<PageSlot> {
+        core::mem::take(&mut self.freed)
+    }
+
+    /// The API keys, if they changed since the last call.
+    pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
+        let keys = &self.state.api_keys;
+        let taken = self.following.api_keys.replace(keys.version());
+        (taken != Some(keys.version())).then(|| Arc::new(keys.table().clone()))
+    }
+
+    /// The users, if they changed since the last call.
+    pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
+        let users = &self.state.users;
+        let taken = self.following.users.replace(users.version());
+        (taken != Some(users.version())).then(|| Arc::new(users.table().clone()))
+    }
+
+    /// The quotas, if they may have changed since the last call.
+    pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
+        let is_known = core::mem::replace(&mut self.following.has_quotas, true);
+        (!is_known).then(|| Arc::new(self.state.quotas()))
+    }
+
+    /// The virtual host with this name.
+    #[must_use]
+    pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
+        self.state.topology.find_vhost(name)
+    }
+
+    /// All virtual hosts.
+    pub fn vhosts(&self) -> impl Iterator<Item = VhostId> {
+        self.state.topology.vhosts().keys().copied()
+    }
+
+    /// Approximate memory used, as of the last complete sweep.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        let throttles = self.throttles.throttles.memory_bytes();
+        self.catalog_bytes() + (self.following.queue_bytes + throttles) as u64
+    }
+
+    /// Takes a bounded step of dropping expired deduplication keys, idle throttle buckets and the
+    /// tables of empty queues. Returns true if the sweep over all queues is not complete.
+    pub fn sweep(&mut self) -> bool {
+        let (now, it) = (self.newest_time(), &mut self.following);
+        it.next_bucket = self.throttles.drop_idle(it.next_bucket, SWEEP_STEPS, now);
+        for _ in 0..SWEEP_STEPS {
+            if it.next_queue >= self.state.queues.end() {
+                (it.queue_bytes, it.swept_bytes, it.next_queue) = (it.swept_bytes, 0, 0);
+                return false;
+            }
+            if let Some(queue) = self.state.queues.get_mut(it.next_queue) {
+                let (state, index) = (&mut queue.state, &mut queue.by_position);
+                let window_ms = state.config().dedup_window_ms;
+                if state
+                    .dedup
+                    .next_end(window_ms)
+                    .is_some_and(|end| end <= now)
+                {
+                    state.dedup.pop_ended(window_ms, now);
+                    continue;
+                }
+                if index.is_empty() {
+                    state.trim();
+                }
+                if index.len() < index.capacity() / 4 {
+                    index.shrink_to_fit();
+                }
+                it.swept_bytes += state.memory_bytes() + index.allocation_size();
+            }
+            it.next_queue += 1;
+        }
+        true
+    }
+}
