@@ -1,1 +1,19 @@
-//! Raft groups.
+//! One member of a Raft group, as a deterministic state machine around the `raft` crate.
+//!
+//! The crate knows entries only by index, term and size. The caller stores their bytes in its own
+//! log, and attaches them to the messages that it sends.
+//!
+//! ```text
+//!  tick, step, propose ─► Group ─► take_writes ─► the caller's log ─► on_synced ─┐
+//!                           │  ▲──────────────────────────────────────────────────┘
+//!                           └─► take_message
+//! ```
+
+mod group;
+mod index;
+mod message;
+#[cfg(test)]
+mod tests;
+
+pub use group::{Group, Members, Recovered, Step, TICK_MS, Vote, Writes};
+pub use message::{Body, EntryHead, Message, Position, ReadId};
