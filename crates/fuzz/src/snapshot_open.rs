@@ -120,11 +120,14 @@ fn build() -> Vec<(String, Vec<u8>)> {
             assert_eq!(world.ack().len() as u64, ACKED);
         }
         if number % 50 == 40 {
-            world.node.want_snapshot();
+            world.node.store_mut().want_snapshot();
         }
     }
     world.run_until_idle();
-    assert!(world.node.published_snapshot().is_some(), "a snapshot");
+    assert!(
+        world.node.store().published_snapshot().is_some(),
+        "a snapshot"
+    );
     drop(world);
     let names = disk.names().into_iter();
     names

@@ -1,5 +1,5 @@
-//! Background jobs: writing snapshots, syncing pages, copying old message contents and freeing the
-//! memory of deleted queues.
+//! Background jobs: writing snapshots, reading them for other members, syncing pages, copying old
+//! message contents and freeing the memory of deleted queues.
 //!
 //! One job at a time runs on another thread.
 
@@ -14,6 +14,7 @@ use tanda_wal::{
 use crate::pages::PAGE_FILE;
 use crate::snapshot::files::Target;
 use crate::snapshot::reserve::ReserveWork;
+use crate::{BackupError, BackupSource, SnapshotPart};
 
 /// A job that can run on any thread. Pass its outcome to `Node::on_background`; if the job is
 /// dropped, the node takes no more snapshots.
@@ -26,6 +27,7 @@ pub(crate) enum Work<D: Disk> {
     /// Syncs pages ahead of the next snapshot.
     Pages(Arc<D::File>),
     Copy(CopyWork<D>),
+    Export(Box<BackupSource<D>>),
     /// Frees the memory of deleted queues.
     Drop(Garbage),
 }
@@ -65,8 +67,12 @@ pub(crate) enum Outcome<D: Disk> {
     Reserved(Option<u64>),
     Pages(Result<(), DiskError>),
     Copy(CopyOutcome<D>),
+    Export(Exported<D>),
     Dropped,
 }
+
+/// A snapshot for another member, and the part that was read from it.
+pub type Exported<D> = (Box<BackupSource<D>>, Result<SnapshotPart, BackupError>);
 
 pub(crate) struct SnapshotOutcome<D: Disk> {
     pub(crate) target: Box<Target<D>>,
@@ -102,6 +108,10 @@ impl<D: Disk> BackgroundJob<D> {
             Work::Reserve(work) => Outcome::Reserved(work.run().ok()),
             Work::Pages(file) => Outcome::Pages(sync_pages(&*file)),
             Work::Copy(work) => Outcome::Copy(work.run()),
+            Work::Export(mut source) => {
+                let part = source.next_part();
+                Outcome::Export((source, part))
+            }
             Work::Drop(garbage) => {
                 drop(garbage);
                 Outcome::Dropped

@@ -1,7 +1,7 @@
 //! Online backups.
 //!
 //! A backup takes its own snapshot and pins everything that the snapshot references until the
-//! reader is done. [`Node`] checks the backup state before it frees anything.
+//! reader is done. [`Store`] checks the backup state before it frees anything.
 
 mod source;
 
@@ -11,9 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tanda_engine::Millis;
 use tanda_wal::Disk;
 
-use crate::Node;
+use crate::Store;
+use crate::background::Exported;
 use crate::snapshot::Published;
-pub use source::{BackupError, BackupSource};
+pub use source::{BackupError, BackupSource, SnapshotPart};
 
 /// Interval at which the node checks whether a backup's reader is done.
 const POLL_MS: u64 = 500;
@@ -30,6 +31,9 @@ pub enum BackupRefused {
     /// The log cannot create a file, and a backup would pin space that could be freed.
     #[error("the log cannot create a file; `tanda health` says why")]
     NoSpace,
+    /// The node has lost its leadership.
+    #[error("the node lost its leadership meanwhile; try again")]
+    Deposed,
     /// The node has failed.
     #[error("the log has failed")]
     Failed,
@@ -94,7 +98,7 @@ impl Backup {
     }
 
     /// Cancels the backup and notifies its reader. Returns whether data was pinned.
-    fn refuse(&mut self, reason: BackupRefused) -> bool {
+    pub(crate) fn refuse(&mut self, reason: BackupRefused) -> bool {
         let kept = self.keeps_all();
         match self {
             Self::Read(cancelled, _) => {
@@ -123,9 +127,9 @@ impl Backup {
     }
 }
 
-impl<D: Disk> Node<D> {
+impl<D: Disk> Store<D> {
     /// Begins a backup of everything confirmed so far. [`Self::take_backup`] returns it once its
-    /// snapshot is on disk; poll it after [`Self::on_background`] and [`Self::run`].
+    /// snapshot is on disk; poll it after background jobs and passes.
     ///
     /// Until the source is dropped, its data is pinned: the log grows and no other snapshot is
     /// taken. The backup is cancelled if the disk fills up.
@@ -142,7 +146,7 @@ impl<D: Disk> Node<D> {
         if self.failed().is_some() {
             return Err(BackupRefused::Failed);
         }
-        if self.storage_full() {
+        if self.is_full() {
             return Err(BackupRefused::NoSpace);
         }
         if let Some(problem) = self.snapshots.permanent_error() {
@@ -181,12 +185,22 @@ impl<D: Disk> Node<D> {
         }
     }
 
+    /// Reads the next part of a backup for another member, in a background job.
+    pub fn begin_export(&mut self, source: Box<BackupSource<D>>) {
+        self.export = Some(source);
+    }
+
+    /// The result of [`Self::begin_export`].
+    pub const fn take_exported(&mut self) -> Option<Exported<D>> {
+        self.exported.take()
+    }
+
     /// Ends the backup when its reader is done, the node fails or the disk is full.
     pub(crate) fn watch_backup(&mut self) {
         let mut is_over = self.backup.take_done(self.now);
         if self.failed().is_some() {
             is_over |= self.backup.refuse(BackupRefused::Failed);
-        } else if self.storage_full() {
+        } else if self.is_full() {
             is_over |= self.backup.refuse(BackupRefused::NoSpace);
         }
         if is_over {

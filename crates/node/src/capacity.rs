@@ -1,48 +1,35 @@
 //! Whether the node has capacity for new messages, and the reason if it does not.
 
 use tanda_engine::{ConnId, Millis, Restriction};
-use tanda_wal::{Disk, DiskError};
+use tanda_wal::Disk;
 
 use crate::Node;
+use crate::store::shortage_of;
 
 impl<D: Disk> Node<D> {
-    /// Whether more than two segments wait to be written. The caller then accepts no requests until
-    /// a flush completes, so that a small volume raises its alarm before it must reject publishes.
+    /// See [`crate::Store::is_log_behind`].
     #[must_use]
     pub fn is_log_behind(&self) -> bool {
-        let undurable = self.log.pending_bytes() + self.log.in_flight_bytes();
-        undurable as u64 > 2 * self.log.segment_bytes()
+        self.store.is_log_behind()
     }
 
     /// Whether publishes are rejected because the log cannot create a file.
     #[must_use]
     pub fn storage_full(&self) -> bool {
-        self.storage_error().is_some()
+        self.store.is_full()
     }
 
-    /// Why the log cannot create a file, if so: no space, no file descriptor, no permission.
-    #[must_use]
-    pub fn storage_error(&self) -> Option<&DiskError> {
-        self.log.room_error()
-    }
-
-    /// [`Self::storage_error`] as a message for the operator.
-    #[must_use]
-    pub fn storage_problem(&self) -> Option<String> {
-        let error = self.storage_error()?;
-        let advice = if error.is_out_of_descriptors() {
-            "; consume messages, or raise the limit of open files (ulimit -n)"
-        } else {
-            ""
-        };
-        Some(format!("{} ({error}){advice}", self.shortage()))
-    }
-
-    /// Reports whether free disk space is below the alarm threshold. While it is, the node frees
-    /// dead segments and pages as early as it can.
+    /// See [`crate::Store::note_disk_low`].
     pub fn note_disk_low(&mut self, is_low: bool) {
-        self.is_disk_low = is_low;
-        self.snapshots.is_disk_short = is_low || self.storage_full();
+        self.store.note_disk_low(is_low);
+    }
+
+    /// Reports whether most other members of the cluster lack disk space. Publishes are then
+    /// rejected.
+    pub fn note_followers_full(&mut self, are_full: bool) {
+        if core::mem::replace(&mut self.are_followers_full, are_full) != are_full {
+            self.note_refusal();
+        }
     }
 
     /// See [`tanda_engine::Engine::restrictions`].
@@ -70,12 +57,12 @@ impl<D: Disk> Node<D> {
 
     /// Tells the engine how much of the memory in use belongs to no virtual host.
     pub(crate) fn update_restrictions(&mut self, used_bytes: u64) {
-        let known = self.engine.tenant_memory_bytes() + self.log.stats().cached_bytes as u64;
-        let caches = self.log.cache_bytes_max() as u64;
+        let known = self.engine.tenant_memory_bytes() + self.store.memory_bytes();
+        let caches = self.store.log.cache_bytes_max() as u64;
         let shared = self
             .memory
             .shared_bytes(caches, used_bytes.saturating_sub(known));
-        let now = self.now;
+        let now = self.store.engine_now();
         self.with_engine(|engine, journal, out| {
             engine.on_memory_measured(now, journal, shared, out)
         });
@@ -89,30 +76,70 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    pub(crate) fn note_room(&mut self) {
-        self.upkeep.note_room(self.now, !self.storage_full());
-        self.note_disk_low(self.is_disk_low);
-        self.note_refusal();
-    }
-
     pub(crate) fn is_refusing(&self) -> bool {
-        self.storage_full() || self.memory.is_full
+        self.storage_full() || self.memory.is_full || self.are_followers_full
     }
 
     pub(crate) fn note_refusal(&mut self) {
         self.engine.set_storage_full(self.is_refusing());
         self.engine.set_shortage(self.shortage());
-        let only_memory = self.memory.is_full && !self.storage_full();
+        let only_memory = self.memory.is_full && !self.storage_full() && !self.are_followers_full;
         self.engine.set_lacks_only_memory(only_memory);
     }
 
     /// The reason given when a publish is rejected.
     fn shortage(&self) -> &'static str {
-        match self.storage_error() {
-            Some(error) if error.is_out_of_descriptors() => "the broker is out of file descriptors",
-            Some(error) if !error.is_no_space() => "the broker cannot create files",
+        match self.store.storage_error() {
+            Some(error) => shortage_of(error),
             None if self.memory.is_full => "memory.limit is reached",
-            Some(_) | None => "the disk is full",
+            None if self.are_followers_full => "the disks of the other nodes are full",
+            None => "the disk is full",
         }
+    }
+
+    /// Measures memory use and rejects publishes above the limit.
+    pub(crate) fn watch_memory(&mut self) {
+        if !self.memory.is_due(self.store.now) {
+            return;
+        }
+        let was_full = self.memory.is_full;
+        if self.memory.is_short {
+            // Buffers keep the size of the largest message after it has left.
+            self.engine.release_buffers();
+            self.store.log.trim_read_cache();
+        }
+        let buffers = self.buffer_bytes();
+        let used = self.memory_bytes() - buffers + self.buffers.lasting(self.store.now, buffers);
+        self.memory.note(self.store.now, used);
+        if self.memory.is_full != was_full {
+            self.note_refusal();
+        }
+        self.update_restrictions(used);
+    }
+
+    /// Reports the memory used by the script host, which counts toward the node's limit.
+    pub const fn note_script_memory(&mut self, bytes: u64) {
+        self.memory.script_bytes = bytes;
+    }
+
+    /// Whether the memory limit is near. Publishes are still accepted, but publishers should be
+    /// blocked.
+    #[must_use]
+    pub const fn memory_short(&self) -> bool {
+        self.memory.is_short
+    }
+
+    /// Whether publishes are rejected because the memory limit is reached.
+    #[must_use]
+    pub const fn memory_full(&self) -> bool {
+        self.memory.is_full
+    }
+
+    /// Approximate memory used by the index, the log's caches, buffers and scripts.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.engine.memory_bytes()
+            + self.store.memory_bytes()
+            + self.buffer_bytes()
+            + self.memory.script_bytes
     }
 }

@@ -44,6 +44,14 @@ impl Default for ReclaimThresholds {
 }
 
 impl NodeConfig {
+    pub(crate) fn for_engine(&self) -> EngineConfig {
+        EngineConfig {
+            segment_shift: self.log.segment_bytes.trailing_zeros(),
+            memory_limit_bytes: self.memory_limit_bytes,
+            ..self.engine.clone()
+        }
+    }
+
     /// Returns the defaults for the log with this [`tanda_wal::Config::log_id`].
     #[must_use]
     pub fn new(log_id: u128) -> Self {

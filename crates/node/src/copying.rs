@@ -3,39 +3,41 @@
 use tanda_engine::{SegmentUse, Survivor};
 use tanda_wal::Disk;
 
-use crate::Node;
+use crate::Store;
 use crate::background::{CopyOutcome, CopyWork};
-use crate::node::end_of;
+use crate::log_journal::LogJournal;
+use crate::machine::Machine;
+use crate::maintenance::is_retained;
 use crate::reclaim::{Kept, Next};
 
 /// Messages or lanes scanned per slice.
 const SLICE: u32 = 128;
 
-impl<D: Disk> Node<D> {
+impl<D: Disk> Store<D> {
     /// Runs the next step of copying reclaim.
-    pub(crate) fn advance_reclaim(&mut self) {
+    pub(crate) fn advance_reclaim(&mut self, state: &mut impl Machine) {
         if self.copy.is_some() {
             return;
         }
-        let (now, is_full) = (self.now, self.storage_full());
+        let (now, is_full) = (self.now, self.is_full());
         match self.reclaim.next(now) {
             Next::Nothing => {}
             // A new cold file takes the space of a whole segment.
             Next::Choose if is_full && !self.log.disk_has(self.log.segment_bytes()) => {}
             Next::Choose => {
-                let kept = self.kept_segments();
+                let kept = self.kept_segments(state);
                 self.reclaim.choose(kept, self.snapshots.is_disk_short);
             }
             Next::Search(segments, cursor, found) => {
-                let mut journal = crate::log_journal::LogJournal {
+                let mut journal = LogJournal {
                     log: &mut self.log,
                     refused: &mut None,
+                    entries: None,
                     pages: &mut self.pages,
                     delivery_journal: &mut self.delivery_journal,
                 };
-                let engine = &mut self.engine;
                 let list = found.list();
-                if engine
+                if state
                     .relocator(&mut journal)
                     .survivors_slice(segments, cursor, SLICE, list)
                 {
@@ -49,13 +51,12 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    fn kept_segments(&self) -> Vec<Kept> {
-        let kept = self.log.segment_files().filter(|file| !file.is_replayed);
+    fn kept_segments(&self, state: &impl Machine) -> Vec<Kept> {
+        let (files, retained) = (self.log.segment_files(), self.oldest_entry_window());
+        let kept = files.filter(|file| !file.is_replayed && !is_retained(file, retained));
         kept.map(|file| {
             let windows = file.index..file.index + file.windows;
-            let uses = windows
-                .clone()
-                .map(|window| self.engine.segment_use(window));
+            let uses = windows.clone().map(|window| state.segment_use(window));
             let needed = uses.fold(SegmentUse::default(), |sum, it| SegmentUse {
                 messages: sum.messages + it.messages,
                 bytes: sum.bytes + it.bytes,
@@ -102,7 +103,7 @@ impl<D: Disk> Node<D> {
         });
     }
 
-    pub(crate) fn on_copied(&mut self, outcome: CopyOutcome<D>) {
+    pub(crate) fn on_copied(&mut self, state: &mut impl Machine, outcome: CopyOutcome<D>) {
         let begun = self.snapshots.sequence();
         let was_closing = self.reclaim.on_closed();
         let (positions, written) = match outcome.result {
@@ -126,12 +127,12 @@ impl<D: Disk> Node<D> {
         let new = moved.iter().map(|it| self.log.segment_of(it.new_at).0);
         // If all copied messages were settled or moved meanwhile, the engine never reports these
         // windows as empty.
-        let end = end_of(&self.log);
+        let end = self.state_end();
         for window in new {
             self.emptied.insert(window, end);
         }
         self.sweep_once_durable.get_or_insert(end);
-        self.with_engine(|engine, journal, _| engine.relocator(journal).relocate(&moved));
+        state.relocator(&mut self.journal()).relocate(&moved);
     }
 
     /// When the next step of reclaim is due.

@@ -219,6 +219,14 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
     }
 }
 
+/// Whether the event is a response that a leader must not send once it has a successor. Monitoring
+/// may be out of date, which keeps it off the disk.
+pub(crate) fn needs_barrier(event: &Event) -> bool {
+    let is_monitoring =
+        matches!(event, Event::Admin { reply, .. } if matches!(**reply, AdminReply::Manage(_)));
+    !is_monitoring && failed_answer(ConnId(0), event).is_some()
+}
+
 /// Whether the event is a delivery to the subscription `sub_token`.
 pub(crate) fn is_delivery_to(event: &Event, sub_token: u32) -> bool {
     matches!(event, Event::Queue(token, QueueEvent::Delivery(_)) if *token == sub_token)

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, Engine, Lsn, QuotaTable, UserTable};
+use tanda_engine::{ApiKeyTable, Engine, Lsn, QuotaTable, Replica, UserTable};
 use tanda_wal::Disk;
 
 use crate::Node;
@@ -32,11 +32,28 @@ impl<T> Published<T> {
         self.waiting.push_back((after, table));
     }
 
+    fn replace(&mut self, table: Option<Arc<T>>) {
+        if let Some(table) = table {
+            self.current = table;
+        }
+    }
+
     fn on_durable(&mut self, durable: Lsn) {
         while let Some((_, table)) = self.waiting.pop_front_if(|(after, _)| *after <= durable) {
             self.current = table;
         }
     }
+}
+
+/// The tables in effect. A changed one is a new `Arc`.
+#[derive(Clone, Copy, Debug)]
+pub struct Tables<'a> {
+    /// The API keys.
+    pub keys: &'a Arc<ApiKeyTable>,
+    /// The users.
+    pub users: &'a Arc<UserTable>,
+    /// The quotas.
+    pub quotas: &'a Arc<QuotaTable>,
 }
 
 /// The tables used for authentication and authorization.
@@ -67,6 +84,22 @@ impl PublishedTables {
         self.on_durable(durable);
     }
 
+    /// Takes the changed tables of a replica, which has applied only committed records.
+    pub(crate) fn take_from_replica(&mut self, replica: &mut Replica) {
+        self.keys.replace(replica.take_api_keys());
+        self.users.replace(replica.take_users());
+        self.quotas.replace(replica.take_quotas());
+    }
+
+    /// The tables that are in effect.
+    pub(crate) const fn current(&self) -> Tables<'_> {
+        Tables {
+            keys: &self.keys.current,
+            users: &self.users.current,
+            quotas: &self.quotas.current,
+        }
+    }
+
     pub(crate) fn on_durable(&mut self, durable: Lsn) {
         self.keys.on_durable(durable);
         self.users.on_durable(durable);
@@ -78,7 +111,7 @@ impl<D: Disk> Node<D> {
     /// Publishes the recovered tables at once: they are durable, unlike the records that startup
     /// writes.
     pub(crate) fn publish_recovered_tables(&mut self) {
-        let durable = self.durable();
+        let durable = self.store.settled();
         self.tables.take_from(&mut self.engine, durable, durable);
     }
 
@@ -87,6 +120,12 @@ impl<D: Disk> Node<D> {
     #[must_use]
     pub const fn keys(&self) -> &Arc<ApiKeyTable> {
         &self.tables.keys.current
+    }
+
+    /// All durable tables; see [`Node::keys`].
+    #[must_use]
+    pub const fn tables(&self) -> Tables<'_> {
+        self.tables.current()
     }
 
     /// The durable users; see [`Node::keys`].

@@ -11,6 +11,9 @@
 //!                                            │
 //!                                            └─► drain_released ─► (ConnId, Event)
 //! ```
+//!
+//! In a cluster, a [`Follower`] keeps a replica on the same kind of [`Store`], and becomes a
+//! [`Node`] when it is elected.
 
 mod background;
 mod backup;
@@ -21,8 +24,11 @@ mod copying;
 mod delivery;
 mod delivery_journal;
 mod effects;
+mod entries;
+mod follower;
 mod keys;
 mod log_journal;
+mod machine;
 mod maintenance;
 mod memory;
 mod node;
@@ -30,7 +36,9 @@ mod open;
 mod pages;
 mod reclaim;
 mod reject;
+mod replay;
 mod replay_pages;
+mod replicated_log;
 mod restore;
 mod returns;
 mod salvage;
@@ -38,17 +46,23 @@ mod scripts;
 mod shared_bodies;
 mod snapshot;
 mod stats;
+mod store;
 mod stream;
 mod upkeep;
 
-pub use background::{BackgroundJob, BackgroundOutcome};
-pub use backup::{BackupError, BackupRefused, BackupSource};
+pub use background::{BackgroundJob, BackgroundOutcome, Exported};
+pub use backup::{BackupError, BackupRefused, BackupSource, SnapshotPart};
 pub use config::{NodeConfig, ReclaimThresholds};
+pub use entries::{Base, Entries, Entry};
+pub use follower::Follower;
+pub use keys::Tables;
 pub use node::Node;
 pub use open::{OpenError, RecoveryProgress};
 pub use reclaim::Pinned;
+pub use replicated_log::ReplicatedLog;
 pub use restore::{Restore, RestoreError};
 pub use salvage::{SalvageError, Salvaged, examine, salvage};
 pub use snapshot::Published;
 pub use stats::NodeStats;
+pub use store::Store;
 pub use stream::{StreamError, StreamHeader, StreamKind, StreamReader, StreamWriter};

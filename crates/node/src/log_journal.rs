@@ -5,6 +5,8 @@ use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
 use tanda_wal::{AppendError, Disk, Log};
 
 use crate::delivery_journal::DeliveryJournal;
+use crate::entries::Entries;
+use crate::entries::record::Kind;
 use crate::pages::PageFile;
 
 /// Lends the log to the engine for one call. A failed append is hidden from the engine: it is
@@ -13,6 +15,8 @@ pub(crate) struct LogJournal<'a, D: Disk> {
     pub(crate) log: &'a mut Log<D>,
     /// The first append error.
     pub(crate) refused: &'a mut Option<String>,
+    /// In a cluster, each record becomes an entry.
+    pub(crate) entries: Option<&'a mut Entries>,
     pub(crate) pages: &'a mut PageFile<D>,
     pub(crate) delivery_journal: &'a mut DeliveryJournal<D>,
 }
@@ -28,7 +32,9 @@ impl<D: Disk> LogJournal<'_, D> {
 
 impl<D: Disk> Journal for LogJournal<'_, D> {
     fn append(&mut self, record: &[u8]) -> Lsn {
-        let appended = if may_hold_contents(record) {
+        let appended = if let Some(entries) = &mut self.entries {
+            entries.append_own(self.log, Kind::Entry, &[record])
+        } else if may_hold_contents(record) {
             self.log.append(record)
         } else {
             self.log.append_uncached(record)
@@ -37,12 +43,22 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn append_parts(&mut self, parts: &[Bytes]) -> Lsn {
-        let appended = self.log.append_parts(parts);
+        let appended = if let Some(entries) = &mut self.entries {
+            let parts: Vec<&[u8]> = parts.iter().map(|part| &**part).collect();
+            entries.append_own(self.log, Kind::Entry, &parts)
+        } else {
+            self.log.append_parts(parts)
+        };
         self.position(appended)
     }
 
     fn end(&self) -> Lsn {
         self.log.end()
+    }
+
+    fn order(&self) -> Lsn {
+        let entries = self.entries.as_ref();
+        entries.map_or_else(|| self.end(), |it| Lsn(it.last() + 1))
     }
 
     fn has_room_for(&self, bytes: usize) -> bool {

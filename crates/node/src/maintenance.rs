@@ -1,39 +1,39 @@
-//! Maintenance of the log and snapshots: coordinates the engine, log, pages and background jobs.
+//! Maintenance of the log and snapshots: coordinates the state, log, pages and background jobs.
 
 use tanda_engine::{Millis, snapshot_record};
-use tanda_wal::Disk;
+use tanda_wal::{Disk, SegmentFile};
 
-use crate::Node;
+use crate::Store;
 use crate::background::{BackgroundJob, BackgroundOutcome, Outcome, Work};
-use crate::node::end_of;
+use crate::machine::Machine;
 use crate::snapshot::Published;
 use crate::snapshot::reserve::StateSize;
 
 /// Messages per snapshot slice; takes well under a millisecond.
 const SLICE_MESSAGES: usize = 256;
 
-impl<D: Disk> Node<D> {
-    /// Runs the log's timers, the next snapshot and reclaim steps, and the memory check.
-    pub(crate) fn maintain_log(&mut self) {
-        self.collect_emptied();
+impl<D: Disk> Store<D> {
+    /// Runs the log's timers, and the next snapshot and reclaim steps.
+    pub(crate) fn maintain_log(&mut self, state: &mut impl Machine) {
+        self.collect_emptied(state);
         if self.upkeep.take_idle(self.now) && !self.log.on_idle() {
             // A slow flush is in flight and may be the last one, so try again later.
             self.upkeep.want_marker(self.now);
         }
-        self.advance_snapshot();
-        self.advance_reclaim();
-        self.watch_memory();
+        self.advance_snapshot(state);
+        self.advance_reclaim(state);
+        if self.sweep_once_durable.is_some() || self.snapshots.is_taking() {
+            // Both wait until recovery would apply the present state.
+            self.replicated_log().append_commit();
+        }
     }
 
-    /// Returns the next background job. Run it on any thread and pass the outcome to
-    /// [`Self::on_background`]. At most one job is in flight.
-    #[must_use]
-    pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
+    pub(crate) fn take_background(&mut self, state: &mut impl Machine) -> Option<BackgroundJob<D>> {
         if self.failed().is_some() || self.is_background_running {
             return None;
         }
-        let (proven, durable) = (self.log.proven(), self.durable());
-        let size = self.state_size();
+        let (proven, durable) = (self.log.proven(), self.recoverable());
+        let size = self.state_size(state);
         let pages = &mut self.pages;
         let snapshot = self
             .snapshots
@@ -45,14 +45,19 @@ impl<D: Disk> Node<D> {
                 reserve.take_job(self.now, size).map(Work::Reserve)
             })
             .or_else(|| pages.overdue().map(Work::Pages))
-            .or_else(|| self.engine.take_garbage().map(Work::Drop))
+            .or_else(|| state.take_garbage().map(Work::Drop))
+            .or_else(|| self.export.take().map(Work::Export))
             .or_else(|| self.copy.take().map(Work::Copy))?;
         self.is_background_running = true;
         Some(BackgroundJob(work))
     }
 
-    /// Applies the outcome of a background job.
-    pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
+    pub(crate) fn on_background(
+        &mut self,
+        now: Millis,
+        state: &mut impl Machine,
+        outcome: BackgroundOutcome<D>,
+    ) {
         self.advance(now);
         self.is_background_running = false;
         match outcome.0 {
@@ -75,7 +80,8 @@ impl<D: Disk> Node<D> {
                     self.on_snapshot_failed();
                 }
             }
-            Outcome::Copy(outcome) => self.on_copied(outcome),
+            Outcome::Copy(outcome) => self.on_copied(state, outcome),
+            Outcome::Export(exported) => self.exported = Some(exported),
             Outcome::Dropped => {}
         }
     }
@@ -97,32 +103,57 @@ impl<D: Disk> Node<D> {
         self.snapshots.published()
     }
 
+    /// When [`Self::maintain_log`] must run next.
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        let (upkeep, backup) = (self.upkeep.next_deadline(), self.backup.next_deadline());
+        let deadlines = [
+            upkeep,
+            self.reclaim_deadline(),
+            self.snapshot_deadline(),
+            backup,
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Whether [`Self::maintain_log`] should run again at once.
+    pub(crate) fn has_work(&self) -> bool {
+        self.reclaim_deadline().is_some_and(|at| at <= self.now) || self.snapshots.wants_slice()
+    }
+
+    /// A member takes no snapshot while it receives one, or its state is not exact.
+    fn may_snapshot(&self) -> bool {
+        !self.backup.keeps_snapshot() && self.entries.as_ref().is_none_or(crate::Entries::is_stable)
+    }
+
     /// When an idle node takes its next snapshot.
-    pub(crate) fn snapshot_deadline(&self) -> Option<Millis> {
-        if self.backup.keeps_snapshot() {
+    fn snapshot_deadline(&self) -> Option<Millis> {
+        if !self.may_snapshot() {
             return None;
         }
         let last_record = self.upkeep.last_record_at();
-        self.snapshots.idle_deadline(end_of(&self.log), last_record)
+        self.snapshots.idle_deadline(self.state_end(), last_record)
     }
 
-    fn advance_snapshot(&mut self) {
-        let end = end_of(&self.log);
+    fn advance_snapshot(&mut self, state: &mut impl Machine) {
+        let end = self.state_end();
         let idle_ms = self.upkeep.last_record_at().until(self.now);
-        let stored = self.engine.stored();
-        if self.storage_full() {
+        let stored = self.stored_before + state.stored();
+        if self.is_full() {
             // The log is using its reserve, so each segment must be freed before the next is full.
             self.snapshots.want_in_segment_of(end);
         }
-        if !self.backup.keeps_snapshot() && self.snapshots.is_due(self.now, end, stored, idle_ms) {
-            self.begin_snapshot();
+        if self.may_snapshot() && self.snapshots.is_due(self.now, end, stored, idle_ms) {
+            self.begin_snapshot(state);
         }
-        if !self.snapshots.wants_slice() {
-            return;
+        if self.snapshots.wants_slice() {
+            self.take_slice(state);
         }
+    }
+
+    pub(crate) fn take_slice(&mut self, state: &mut impl Machine) {
         let mut slices = core::mem::take(&mut self.slices);
-        let done = self.engine.snapshot_slice(SLICE_MESSAGES, &mut slices);
-        self.snapshots.on_slice(&mut slices, end, done);
+        let done = state.snapshot_slice(SLICE_MESSAGES, &mut slices);
+        self.snapshots.on_slice(&mut slices, self.state_end(), done);
         self.slices = slices;
         if done {
             // The snapshot's position must be proven. It may be after a marker, which is proven
@@ -134,20 +165,35 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    fn begin_snapshot(&mut self) {
-        let (now, stored) = (self.now, self.engine.stored());
-        let at = self.with_engine(|engine, journal, _| engine.begin_snapshot(now, journal));
+    pub(crate) fn begin_snapshot(&mut self, state: &mut impl Machine) {
+        let (now, at, stored) = (
+            self.now,
+            self.state_end(),
+            self.stored_before + state.stored(),
+        );
+        state.begin_snapshot(self.engine_now(), &self.journal());
         let sequence = self.snapshots.begin(now, self.log_id, at, stored);
-        self.snapshot_reserve.on_begun(self.state_size());
+        if let Some(entries) = &self.entries {
+            let (first, vote) = (entries.snapshot_record(), entries.vote());
+            self.snapshots.on_slice(&mut vec![first], at, false);
+            // Recovery skips the log before the snapshot, where the vote may be.
+            self.replicated_log().append_vote(vote);
+            self.snapshots.end_after(self.end());
+        }
+        self.snapshot_reserve.on_begun(self.state_size(state));
         self.pages.on_begun(sequence);
         self.backup.on_begun(sequence);
     }
 
-    fn state_size(&self) -> StateSize {
+    fn state_size(&self, state: &impl Machine) -> StateSize {
         StateSize {
-            memory_bytes: self.engine.memory_bytes(),
-            stored: self.engine.stored(),
-            record_bytes: self.log.uncached_bytes(),
+            memory_bytes: state.memory_bytes(),
+            stored: self.stored_before + state.stored(),
+            // A member's records are all cached, so their total stands in.
+            record_bytes: match self.entries {
+                Some(_) => self.end().0,
+                None => self.log.uncached_bytes(),
+            },
         }
     }
 
@@ -175,24 +221,24 @@ impl<D: Disk> Node<D> {
     /// Records the snapshot in the log and advances the start of the log to it.
     fn record_snapshot(&mut self, published: Published) -> bool {
         let record = snapshot_record(self.now, published.sequence);
-        let before = end_of(&self.log);
+        let before = self.end();
         if self.log.append_uncached(&record).is_err() {
             // The log is poisoned. The next write reports it.
             return false;
         }
-        self.snapshots.on_named(before, end_of(&self.log));
+        self.snapshots.on_named(before, self.end());
         self.log.set_start(published.at);
-        self.upkeep.note_end(self.now, end_of(&self.log));
+        self.upkeep.note_end(self.now, self.end());
         // Earlier segments can be freed once a durable batch records the new start.
-        self.sweep_once_durable = Some(end_of(&self.log));
+        self.sweep_once_durable = Some(self.end());
         true
     }
 
     /// Collects the segments whose last message was removed. They are freed once the removal is
     /// durable.
-    fn collect_emptied(&mut self) {
-        self.engine.take_unreferenced(&mut self.unreferenced);
-        let end = end_of(&self.log);
+    fn collect_emptied(&mut self, state: &mut impl Machine) {
+        state.take_unreferenced(&mut self.unreferenced);
+        let end = self.state_end();
         for segment in self.unreferenced.drain(..) {
             self.emptied.insert(segment, end);
             self.sweep_once_durable.get_or_insert(end);
@@ -201,23 +247,24 @@ impl<D: Disk> Node<D> {
 
     /// Frees unused segments. Effects up to `durable` must be released first, because deliveries
     /// may point into them.
-    pub(crate) fn sweep_segments(&mut self) {
+    pub(crate) fn sweep_segments(&mut self, state: &mut impl Machine) {
         // A request since the last pass may have emptied a segment with a record that is not
         // durable yet.
-        self.collect_emptied();
-        let durable = self.durable();
+        self.collect_emptied(state);
+        let durable = self.recoverable();
         // The end of a backup triggers another sweep.
         if self.sweep_once_durable.is_none_or(|at| durable < at) || self.backup.keeps_all() {
             return;
         }
         self.sweep_once_durable = None;
-        let mut free = Vec::new();
+        let (mut free, retained) = (Vec::new(), self.oldest_entry_window());
         for file in self.log.segment_files() {
             let mut windows = file.index..file.index + file.windows;
             let waits = |window: &u64| self.emptied.get(window).is_some_and(|at| *at > durable);
-            let is_used = |window: u64| self.engine.segment_use(window).messages > 0;
+            let is_used = |window: u64| state.segment_use(window).messages > 0;
             let mut blocked = windows.clone();
             if file.is_replayed
+                || is_retained(&file, retained)
                 || blocked.any(|window| self.reclaim.is_blocked(window))
                 || windows.any(|window| is_used(window) || waits(&window))
             {
@@ -237,7 +284,7 @@ impl<D: Disk> Node<D> {
 
     /// Schedules a sweep, and a flush to trigger it.
     pub(crate) fn sweep_soon(&mut self) {
-        let durable = self.durable();
+        let durable = self.recoverable();
         self.sweep_once_durable.get_or_insert(durable);
         self.upkeep.want_marker(self.now);
     }
@@ -250,50 +297,9 @@ impl<D: Disk> Node<D> {
             self.sweep_soon();
         }
     }
+}
 
-    /// Measures memory use and rejects publishes above the limit.
-    fn watch_memory(&mut self) {
-        if !self.memory.is_due(self.now) {
-            return;
-        }
-        let was_full = self.memory.is_full;
-        if self.memory.is_short {
-            // Buffers keep the size of the largest message after it has left.
-            self.engine.release_buffers();
-            self.log.trim_read_cache();
-        }
-        let buffers = self.buffer_bytes();
-        let used = self.memory_bytes() - buffers + self.buffers.lasting(self.now, buffers);
-        self.memory.note(self.now, used);
-        if self.memory.is_full != was_full {
-            self.note_refusal();
-        }
-        self.update_restrictions(used);
-    }
-
-    /// Reports the memory used by the script host, which counts toward the node's limit.
-    pub const fn note_script_memory(&mut self, bytes: u64) {
-        self.memory.script_bytes = bytes;
-    }
-
-    /// Whether the memory limit is near. Publishes are still accepted, but publishers should be
-    /// blocked.
-    #[must_use]
-    pub const fn memory_short(&self) -> bool {
-        self.memory.is_short
-    }
-
-    /// Whether publishes are rejected because the memory limit is reached.
-    #[must_use]
-    pub const fn memory_full(&self) -> bool {
-        self.memory.is_full
-    }
-
-    /// Approximate memory used by the index, the log's caches, buffers and scripts.
-    pub(crate) fn memory_bytes(&self) -> u64 {
-        self.engine.memory_bytes()
-            + self.log.stats().cached_bytes as u64
-            + self.buffer_bytes()
-            + self.memory.script_bytes
-    }
+/// Whether the file holds entries that other members may need, the oldest of which is in `oldest`.
+pub(crate) fn is_retained(file: &SegmentFile, oldest: Option<u64>) -> bool {
+    !file.is_cold && oldest.is_some_and(|oldest| oldest < file.index + file.windows)
 }

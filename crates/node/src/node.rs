@@ -1,30 +1,23 @@
 //! The node: one engine and its log.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use tanda_engine::{
-    ConnId, ConnRequest, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch,
+    ConnId, ConnRequest, DeliveryBatch, Engine, Event, Journal, Lsn, Millis, Output, PublishBatch,
     QueueEvent, ReplayError, Replica, Request, SubId, SubRequest,
 };
-use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
+use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
-use crate::background::CopyWork;
-use crate::backup::Backup;
 use crate::buffers::Buffers;
-use crate::delivery_journal::DeliveryJournal;
-use crate::effects::{EffectQueue, failed_answer, is_ordered};
+use crate::effects::{EffectQueue, failed_answer, is_ordered, needs_barrier};
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
-use crate::pages::PageFile;
-use crate::reclaim::{Rates, Reclaim};
 use crate::reject::storage_failed;
 use crate::returns::Unreadable;
 use crate::shared_bodies::SharedBodies;
-use crate::snapshot::Snapshots;
-use crate::snapshot::reserve::SnapshotReserve;
 use crate::stats::Counters;
-use crate::upkeep::Upkeep;
+use crate::{BackgroundJob, BackgroundOutcome, Store};
 
 /// One shard of the broker: an engine, its log and the effects that wait for the log.
 ///
@@ -32,10 +25,12 @@ use crate::upkeep::Upkeep;
 /// its time slice ends, pass the job of [`Self::take_flush`] to the sync thread, send the events of
 /// [`Self::drain_released`], then wait for a request, a flush outcome or [`Self::next_deadline`].
 ///
+/// In a cluster the node is the leader, and its effects also wait for [`Self::on_committed`].
+///
 /// Time is monotonic: a `now` below the previous one is treated as the previous one.
 pub struct Node<D: Disk> {
     pub(crate) engine: Engine,
-    pub(crate) log: Log<D>,
+    pub(crate) store: Store<D>,
     pub(crate) effects: EffectQueue,
     /// The engine's outputs of the current call; empty between calls.
     outputs: Vec<Output>,
@@ -47,86 +42,25 @@ pub struct Node<D: Disk> {
     pub(crate) unreadable: VecDeque<Unreadable>,
     pub(crate) shared_bodies: SharedBodies,
     pub(crate) buffers: Buffers,
-    pub(crate) upkeep: Upkeep,
     pub(crate) counters: Counters,
-    /// The newest time seen.
-    pub(crate) now: Millis,
     clock_floor: Millis,
-    /// The caller reported low disk space.
-    pub(crate) is_disk_low: bool,
-    failed: Option<String>,
     /// The requests waiting in the engine were notified of the node's failure.
     notified_waiting: bool,
-    pub(crate) pages: PageFile<D>,
-    pub(crate) delivery_journal: DeliveryJournal<D>,
-    pub(crate) snapshots: Snapshots<D>,
-    pub(crate) snapshot_reserve: SnapshotReserve<D>,
-    pub(crate) reclaim: Reclaim<D>,
+    pub(crate) are_followers_full: bool,
     pub(crate) tables: PublishedTables,
-    /// Contents that are to be copied in the background.
-    pub(crate) copy: Option<CopyWork<D>>,
-    pub(crate) is_background_running: bool,
-    pub(crate) backup: Backup,
-    pub(crate) log_id: u128,
-    /// Records of a snapshot slice; empty between calls.
-    pub(crate) slices: Vec<Vec<u8>>,
-    /// Segments that no message needs any more; empty between calls.
-    pub(crate) unreferenced: Vec<u64>,
-    /// Emptied segments, each with the log position at which its last removal is durable.
-    pub(crate) emptied: BTreeMap<u64, Lsn>,
-    /// Look for segments to free once the log is durable up to here.
-    pub(crate) sweep_once_durable: Option<Lsn>,
-    /// The log's claimed start at the last check.
-    pub(crate) seen_start: Lsn,
     pub(crate) memory: MemoryWatch,
 }
 
-/// The result of recovery.
-pub(crate) struct Recovered<D: Disk> {
-    pub(crate) replica: Replica,
-    pub(crate) log: Log<D>,
-    pub(crate) pages: PageFile<D>,
-    pub(crate) delivery_journal: DeliveryJournal<D>,
-    pub(crate) snapshots: Snapshots<D>,
-    pub(crate) snapshot_reserve: SnapshotReserve<D>,
-    pub(crate) log_id: u128,
-    pub(crate) memory_limit: u64,
-    pub(crate) rates: Rates,
-}
-
 impl<D: Disk> Node<D> {
-    /// Ends recovery.
-    pub(crate) fn start(recovered: Recovered<D>, now: Millis) -> Result<Self, ReplayError> {
-        let Recovered {
-            replica,
-            mut log,
-            mut pages,
-            mut delivery_journal,
-            snapshots,
-            snapshot_reserve,
-            log_id,
-            memory_limit,
-            rates,
-        } = recovered;
-        // Start after the newest recorded time, so that message IDs keep increasing and no message
-        // appears to be enqueued in the future.
-        let newest = replica.newest_time();
-        let now = if newest > Millis(0) {
-            now.max(newest.after_ms(1))
-        } else {
-            now
-        };
-        let upkeep = Upkeep::new(now, end_of(&log));
-        let mut failed = None;
-        let journal = &mut LogJournal {
-            log: &mut log,
-            refused: &mut failed,
-            pages: &mut pages,
-            delivery_journal: &mut delivery_journal,
-        };
+    /// Makes a replica that has applied the whole log the leader.
+    pub(crate) fn start(
+        mut store: Store<D>,
+        replica: Replica,
+        memory_limit_bytes: u64,
+    ) -> Result<Self, ReplayError> {
+        let now = store.engine_now();
         let mut node = Self {
-            engine: Engine::start(replica, now, journal)?,
-            log,
+            engine: Engine::start(replica, now, &mut store.journal())?,
             effects: EffectQueue::new(),
             outputs: Vec::new(),
             released: Vec::new(),
@@ -134,36 +68,38 @@ impl<D: Disk> Node<D> {
             unreadable: VecDeque::new(),
             shared_bodies: SharedBodies::default(),
             buffers: Buffers::default(),
-            upkeep,
             counters: Counters::default(),
-            now,
-            clock_floor: now,
-            is_disk_low: false,
-            failed,
+            clock_floor: store.now,
             notified_waiting: false,
-            pages,
-            delivery_journal,
-            snapshots,
-            snapshot_reserve,
-            reclaim: Reclaim::new(now, rates),
+            are_followers_full: false,
             tables: PublishedTables::default(),
-            copy: None,
-            is_background_running: false,
-            backup: Backup::None,
-            log_id,
-            slices: Vec::new(),
-            unreferenced: Vec::new(),
-            emptied: BTreeMap::new(),
-            sweep_once_durable: Some(Lsn::ZERO),
-            seen_start: Lsn::ZERO,
-            memory: MemoryWatch::new(memory_limit),
+            memory: MemoryWatch::new(memory_limit_bytes),
+            store,
         };
         node.publish_recovered_tables();
         // Does what follows every call of the engine.
         node.with_engine(|_, _, _| ());
-        node.delivery_journal.keep_until(end_of(&node.log));
-        node.note_room();
+        node.store.delivery_journal.keep_until(node.store.end());
+        node.store.note_room();
+        node.note_refusal();
         Ok(node)
+    }
+
+    /// The node's files.
+    #[must_use]
+    pub const fn store(&self) -> &Store<D> {
+        &self.store
+    }
+
+    /// The node's files, for backups and replication.
+    pub const fn store_mut(&mut self) -> &mut Store<D> {
+        &mut self.store
+    }
+
+    /// The engine, whose state includes changes that are not durable yet.
+    #[must_use]
+    pub const fn engine(&self) -> &Engine {
+        &self.engine
     }
 
     /// The time at which the engine started. The caller's clock must not start before it. It is
@@ -180,23 +116,23 @@ impl<D: Disk> Node<D> {
 
     /// Clients can reach the node from now on: see [`Engine::on_serving`].
     pub fn on_serving(&mut self, now: Millis) {
-        self.advance(now);
-        self.engine.on_serving(self.now);
+        self.store.advance(now);
+        self.engine.on_serving(self.store.engine_now());
     }
 
     /// Handles one request. Its response is released once its records are durable.
     pub fn handle(&mut self, now: Millis, request: Request) {
-        self.advance(now);
-        if self.failed.is_some() {
+        self.store.advance(now);
+        if self.store.failed.is_some() {
             self.released.extend(storage_failed(&request));
             return;
         }
-        if let Request::Conn(conn, ConnRequest::Disconnect) = &request {
+        if let Request::Conn(conn, ConnRequest::Disconnect | ConnRequest::Detach) = &request {
             self.return_of_conn(*conn);
         } else if let Request::Sub(sub, SubRequest::Unsubscribe(_)) = &request {
             self.return_of_sub(*sub);
         }
-        let now = self.now;
+        let now = self.store.engine_now();
         self.with_room_for(request.weight_bytes(), |engine, journal, out| {
             engine.handle(now, journal, request, out);
         });
@@ -236,50 +172,74 @@ impl<D: Disk> Node<D> {
     /// at [`Self::next_deadline`]; then call [`Self::take_flush`].
     #[must_use]
     pub fn run(&mut self, now: Millis) -> bool {
-        self.advance(now);
-        self.watch_backup();
-        if self.failed.is_some() {
+        self.store.advance(now);
+        self.store.watch_backup();
+        if self.store.failed.is_some() {
             return false;
         }
         self.return_unreadable();
-        let now = self.now;
+        let now = self.store.engine_now();
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
-        self.maintain_log();
-        let reclaim = self.reclaim_deadline().is_some_and(|at| at <= self.now);
-        let more = more || reclaim || self.snapshots.wants_slice();
-        more && self.failed.is_none()
+        self.store.maintain_log(&mut self.engine);
+        self.watch_memory();
+        (more || self.store.has_work()) && self.store.failed.is_none()
     }
 
-    /// Returns the next flush job, or `None` if there is nothing to write or the previous job has
-    /// not returned through [`Self::on_flushed`].
+    /// See [`Store::take_flush`]. Pass the job's outcome to [`Self::on_flushed`].
     #[must_use]
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
-        // Each flush takes at least a block. If acks used up the reserve, the snapshot that frees
-        // it could never finish, so they wait for the snapshot and then share a batch.
-        let (proven, durable) = (self.log.proven(), self.durable());
-        if self.log.is_nearly_exhausted() && self.snapshots.proceeds_without_log(proven, durable) {
-            return None;
-        }
-        self.log.take_flush()
+        self.store.take_flush()
     }
 
     /// Applies the outcome of a flush and releases the effects that waited for it.
     pub fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<D>) {
-        self.advance(now);
-        if let Err(poisoned) = self.log.on_flushed(outcome) {
-            self.failed.get_or_insert_with(|| poisoned.to_string());
-            self.discard_waiting();
-            return;
+        self.store.on_flushed(now, outcome);
+        if self.store.failed.is_some() {
+            return self.discard_waiting();
         }
-        let durable = self.durable();
-        self.tables.on_durable(durable);
-        while let Some((conn, event)) = self.effects.pop(durable) {
+        self.release_settled();
+        self.store.note_start();
+        self.store.sweep_segments(&mut self.engine);
+        self.store.note_room();
+        self.note_refusal();
+    }
+
+    /// In a cluster, reports the newest entries that are committed and that this node has synced.
+    /// Releases the effects that waited for them.
+    pub fn on_committed(&mut self, now: Millis, commit: u64, synced: u64) {
+        self.store.advance(now);
+        if let Some(entries) = &mut self.store.entries {
+            entries.on_committed(commit);
+            entries.on_applied(synced);
+        }
+        self.release_settled();
+    }
+
+    fn release_settled(&mut self) {
+        let settled = self.store.settled();
+        self.tables.on_durable(settled);
+        while let Some((conn, event)) = self.effects.pop(settled) {
             self.release(conn, event);
         }
-        self.note_start();
-        self.sweep_segments();
-        self.note_room();
+    }
+
+    /// Whether every output so far has been released and drained.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.effects.len() == 0 && self.released.is_empty()
+    }
+
+    /// Returns the next background job. Run it on any thread and pass the outcome to
+    /// [`Self::on_background`]. At most one job is in flight.
+    #[must_use]
+    pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
+        self.store.take_background(&mut self.engine)
+    }
+
+    /// Applies the outcome of a background job.
+    pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
+        self.store.on_background(now, &mut self.engine, outcome);
     }
 
     /// Appends all released events to `out`, in sending order. The deliveries, `Subscribed` and
@@ -297,29 +257,27 @@ impl<D: Disk> Node<D> {
     /// When [`Self::run`] must be called even if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
-        if self.failed.is_some() {
+        if self.store.failed.is_some() {
             return None;
         }
         let unreadable = self.unreadable.front().map(|u| u.due_at);
-        [
-            self.engine.next_deadline(),
-            self.upkeep.next_deadline(),
-            self.reclaim_deadline(),
-            self.snapshot_deadline(),
-            self.backup.next_deadline(),
+        let offset_ms = self.store.engine_offset_ms.saturating_neg();
+        let engine = self.engine.next_deadline();
+        let engine = engine.map(|at| Millis(at.0.saturating_add_signed(offset_ms)));
+        let deadlines = [
+            engine,
+            self.store.next_deadline(),
             self.memory_deadline(),
             unreadable,
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Approximate bytes waiting for the disk. Above its limit, the caller stops accepting requests
     /// until a flush completes.
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
-        self.log.pending_bytes() + self.log.in_flight_bytes() + self.effects.bytes()
+        self.store.undurable_bytes() + self.effects.bytes()
     }
 
     /// The number of failed content reads.
@@ -338,7 +296,7 @@ impl<D: Disk> Node<D> {
     /// reopened.
     #[must_use]
     pub fn failed(&self) -> Option<&str> {
-        self.failed.as_deref()
+        self.store.failed()
     }
 
     /// Checks the internal invariants, for tests and the simulator.
@@ -346,23 +304,19 @@ impl<D: Disk> Node<D> {
     /// # Panics
     /// If one is violated, which is a bug.
     pub fn assert_invariants(&self) {
-        self.log.assert_invariants();
+        self.store.log.assert_invariants();
         self.effects.assert_invariants();
-        if self.failed.is_none() {
+        if self.store.failed.is_none() {
             self.engine.assert_invariants();
         }
         assert!(self.outputs.is_empty(), "outputs outside of a call");
         assert!(self.undelivered.is_empty(), "returns outside of a call");
         let waits = self.effects.len() > 0;
         assert!(
-            !waits || self.durable() < end_of(&self.log),
+            !waits || self.store.settled() < self.store.end(),
             "{} effects wait for a log that is durable up to its end",
             self.effects.len()
         );
-    }
-
-    pub(crate) fn advance(&mut self, now: Millis) {
-        self.now = self.now.max(now);
     }
 
     /// Like [`Self::with_engine`], but the engine rejects new data unless the log has space for
@@ -372,7 +326,7 @@ impl<D: Disk> Node<D> {
         bytes: usize,
         call: impl FnOnce(&mut Engine, &mut LogJournal<'_, D>, &mut Vec<Output>) -> R,
     ) -> R {
-        if self.is_refusing() || self.log.has_room_for(bytes) {
+        if self.is_refusing() || self.store.log.has_room_for(bytes) {
             return self.with_engine(call);
         }
         self.engine.set_storage_full(true);
@@ -386,36 +340,39 @@ impl<D: Disk> Node<D> {
         &mut self,
         call: impl FnOnce(&mut Engine, &mut LogJournal<'_, D>, &mut Vec<Output>) -> R,
     ) -> R {
-        let mut refused = None;
-        let mut journal = LogJournal {
-            log: &mut self.log,
-            refused: &mut refused,
-            pages: &mut self.pages,
-            delivery_journal: &mut self.delivery_journal,
-        };
+        let mut journal = self.store.journal();
         let result = call(&mut self.engine, &mut journal, &mut self.outputs);
-        if let Some(reason) = refused {
-            self.failed.get_or_insert(reason);
+        // An entry that commits after a decision proves that this node still led at that time.
+        if let Some(entries) = &journal.entries
+            && entries.unproposed().next().is_none()
+            && self.outputs.iter().any(|it| needs_barrier(&it.event))
+        {
+            journal.append(&[]);
         }
-        if self.failed.is_some() {
+        if self.store.failed.is_some() {
             self.discard_waiting();
             return result;
         }
-        let durable = self.durable();
-        let end = end_of(&self.log);
-        self.tables.take_from(&mut self.engine, end, durable);
+        let (settled, end) = (self.store.settled(), self.store.end());
+        self.tables.take_from(&mut self.engine, end, settled);
+        let (for_all, for_ordered) = match self.store.entries {
+            Some(_) => (end, end),
+            None => (Lsn::ZERO, self.store.delivery_journal.write(settled, end)),
+        };
         let mut outputs = core::mem::take(&mut self.outputs);
-        let unjournaled = self.delivery_journal.write(durable, end);
         for mut output in outputs.drain(..) {
-            if is_ordered(&output.event) {
-                output.after = output.after.max(unjournaled);
-            }
-            if let Some((conn, event)) = self.effects.offer(output, durable) {
+            let floor = if is_ordered(&output.event) {
+                for_ordered
+            } else {
+                for_all
+            };
+            output.after = output.after.max(floor);
+            if let Some((conn, event)) = self.effects.offer(output, settled) {
                 self.release(conn, event);
             }
         }
         self.outputs = outputs;
-        self.upkeep.note_end(self.now, end_of(&self.log));
+        self.store.upkeep.note_end(self.store.now, end);
         result
     }
 
@@ -451,7 +408,7 @@ impl<D: Disk> Node<D> {
 
     fn note_released(&mut self, batch: &mut DeliveryBatch) {
         if batch.throttled {
-            self.engine.released(self.now, batch);
+            self.engine.released(self.store.engine_now(), batch);
         }
         self.counters.released_messages += batch.items.len() as u64;
     }
@@ -474,12 +431,4 @@ impl<D: Disk> Node<D> {
             }));
         }
     }
-
-    pub(crate) fn durable(&self) -> Lsn {
-        self.log.durable()
-    }
-}
-
-pub(crate) fn end_of<D: Disk>(log: &Log<D>) -> Lsn {
-    log.end()
 }

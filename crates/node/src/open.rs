@@ -9,15 +9,16 @@ use tanda_engine::{Lsn, Millis, Replica, named_snapshot};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
 use crate::delivery_journal::DeliveryJournal;
-use crate::node::Recovered;
 use crate::pages::{PageError, PageFile, PageReader};
 use crate::reclaim::Rates;
+use crate::replay::Replay;
 use crate::replay_pages::ReplayPages;
 use crate::snapshot::files::{Found, scan};
 use crate::snapshot::reserve::SnapshotReserve;
 use crate::snapshot::{Published, Schedule, Snapshots};
+use crate::store::Files;
 use crate::stream::{StreamError, StreamHeader};
-use crate::{Node, NodeConfig};
+use crate::{Node, NodeConfig, Store};
 
 /// The progress of recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,6 +58,8 @@ pub enum OpenError {
         /// A description of the problem.
         problem: String,
     },
+    /// The directory belongs to a cluster, and the caller is a single node.
+    Clustered,
     /// A newer build wrote this log.
     NewerVersion(tanda_wal::OpenError),
     /// The log is locked by another process, a disk call failed, or the settings are wrong.
@@ -86,6 +89,10 @@ impl OpenError {
                  deliveries.notes: no message is lost, but the most recently delivered ones may \
                  not be marked as redelivered"
             }
+            Self::Clustered => {
+                "pass --cluster-listen and --cluster-secret-file as before; to get a single node \
+                 with this data, restore a backup of the cluster"
+            }
             Self::NewerVersion(_) => "start the build that wrote this log, or a newer one",
             Self::Log(_) => "correct the cause and start again; nothing was changed",
         }
@@ -96,6 +103,7 @@ impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Corrupt(e) | Self::NewerVersion(e) | Self::Log(e) => e.fmt(f)?,
+            Self::Clustered => f.write_str("it belongs to a cluster")?,
             Self::Record { at, problem } => write!(
                 f,
                 "the record at log position {:#x} cannot be applied: {problem}",
@@ -116,6 +124,7 @@ impl Error for OpenError {
             Self::Record { .. }
             | Self::Snapshot { .. }
             | Self::Pages { .. }
+            | Self::Clustered
             | Self::Notes { .. } => None,
         }
     }
@@ -142,81 +151,123 @@ impl<D: Disk> Node<D> {
         clock: impl FnOnce() -> Millis,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
-        let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
-        let mut engine_config = config.engine;
-        engine_config.segment_shift = config.log.segment_bytes.trailing_zeros();
-        engine_config.memory_limit_bytes = config.memory_limit_bytes;
-        let page_bytes = tanda_engine::page_bytes(engine_config.page_messages);
-        let log_id = config.log.log_id;
-        let mut replica = Replica::new(engine_config);
-        let mut replay = Replay::default();
-        let scanned = scan(&*disk, log_id).map_err(disk_failed)?;
-        if let Some(found) = &scanned.found {
-            found.sync(&*disk).map_err(disk_failed)?;
+        let memory_limit_bytes = config.memory_limit_bytes;
+        // Start after the newest recorded time, so that message IDs keep increasing and no message
+        // appears to be enqueued in the future.
+        let clock = |replica: &Replica| match replica.newest_time() {
+            Millis(0) => clock(),
+            newest => clock().max(newest.after_ms(1)),
+        };
+        let recovered = recover(disk, config, clock, progress)?;
+        if recovered.store.entries.is_some() {
+            return Err(OpenError::Clustered);
         }
-        let loaded = match &scanned.found {
-            Some(found) => {
-                let pages = PageReader::open(&*disk, log_id, page_bytes).map_err(disk_failed)?;
-                load(found, &mut replica, &pages, &mut |bytes| {
-                    replay.note(found.header.at, bytes, progress);
-                })?
-            }
-            None => Loaded::default(),
-        };
-        let used = replica.pages_in_use();
-        let pages = PageFile::open(
-            Arc::clone(&disk),
-            log_id,
-            page_bytes,
-            &used,
-            loaded.sequence,
-        );
-        let mut pages = pages.map_err(pages_failed)?;
-        let mut records = Records {
-            replica: &mut replica,
-            pages: ReplayPages::new(&mut pages),
-            snapshot: loaded.sequence,
-            newest_named: 0,
-        };
-        let from = loaded.at;
-        let log = Log::open(Arc::clone(&disk), config.log, from, &mut |at, record| {
-            records.apply(at, record)?;
-            replay.note(at, record.len(), progress);
-            Ok(())
-        });
-        let newest_named = records.newest_named;
-        let mut log = log.map_err(|error| records.reason(error, &scanned.invalid))?;
-        scanned.invalidate_damaged(&*disk).map_err(disk_failed)?;
-        let needed = replica.segments().map(|(segment, _)| segment).collect();
-        log.keep_segments(&needed).map_err(classify)?;
-        progress(replay.done);
-        let at = replay.done.at;
-        let delivery_journal = open_delivery_journal(&disk, log_id, &mut replica)?;
-        let found = scanned.found.as_ref();
-        let found = found.map(|found| (found.index, loaded.published(&found.header)));
-        let recovered = Recovered {
-            snapshot_reserve: SnapshotReserve::new(Arc::clone(&disk), replica.catalog_bytes()),
-            replica,
-            log,
-            pages,
-            delivery_journal,
-            snapshots: Snapshots::new(disk, schedule, found),
-            log_id,
-            memory_limit: config.memory_limit_bytes,
-            rates,
-        };
-        let mut node = Self::start(recovered, clock()).map_err(|error| OpenError::Record {
+        let at = recovered.progress.at;
+        let started = Self::start(recovered.store, recovered.replica, memory_limit_bytes);
+        let mut node = started.map_err(|error| OpenError::Record {
             at,
             problem: error.problem,
         })?;
-        node.record_found_snapshot(newest_named);
+        node.store.record_found_snapshot(recovered.newest_named);
         Ok(node)
     }
 }
 
+/// The result of recovery.
+pub(crate) struct Recovered<D: Disk> {
+    pub(crate) store: Store<D>,
+    pub(crate) replica: Replica,
+    pub(crate) progress: RecoveryProgress,
+    /// The newest snapshot that a record refers to.
+    pub(crate) newest_named: u64,
+}
+
+/// Loads the newest snapshot and replays the log after it.
+pub(crate) fn recover<D: Disk>(
+    disk: Arc<D>,
+    config: NodeConfig,
+    clock: impl FnOnce(&Replica) -> Millis,
+    progress: &mut dyn FnMut(RecoveryProgress),
+) -> Result<Recovered<D>, OpenError> {
+    let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
+    let page_bytes = tanda_engine::page_bytes(config.engine.page_messages);
+    let log_id = config.log.log_id;
+    let (mut replay, mut reporter) = (Replay::new(config.for_engine()), Reporter::default());
+    let scanned = scan(&*disk, log_id).map_err(disk_failed)?;
+    let mut loaded = Loaded::default();
+    if let Some(found) = &scanned.found {
+        found.sync(&*disk).map_err(disk_failed)?;
+        let pages = PageReader::open(&*disk, log_id, page_bytes).map_err(disk_failed)?;
+        loaded = load(found, &mut replay, &pages, &mut |bytes| {
+            reporter.note(found.header.at, bytes, progress);
+        })?;
+    }
+    let used = replay.replica.pages_in_use();
+    let pages = PageFile::open(
+        Arc::clone(&disk),
+        log_id,
+        page_bytes,
+        &used,
+        loaded.sequence,
+    );
+    let mut pages = pages.map_err(pages_failed)?;
+    let mut records = Records {
+        replay: &mut replay,
+        pages: ReplayPages::new(&mut pages),
+        snapshot: loaded.sequence,
+        newest_named: 0,
+    };
+    let log = Log::open(
+        Arc::clone(&disk),
+        config.log,
+        loaded.at,
+        &mut |at, record| {
+            records.apply(at, record)?;
+            reporter.note(at, record.len(), progress);
+            Ok(())
+        },
+    );
+    let newest_named = records.newest_named;
+    let mut log = log.map_err(|error| records.reason(error, &scanned.invalid))?;
+    scanned.invalidate_damaged(&*disk).map_err(disk_failed)?;
+    let needed = replay
+        .replica
+        .segments()
+        .map(|(segment, _)| segment)
+        .collect();
+    log.keep_segments(&needed).map_err(classify)?;
+    progress(reporter.done);
+    let delivery_journal = open_delivery_journal(&disk, log_id, &mut replay)?;
+    let (replica, entries) = replay.finish(&mut pages, log.durable());
+    let found = scanned.found.as_ref();
+    let found = found.map(|found| (found.index, loaded.published(&found.header)));
+    let now = clock(&replica);
+    let files = Files {
+        log,
+        log_id,
+        entries,
+        pages,
+        delivery_journal,
+    };
+    let reserve = SnapshotReserve::new(Arc::clone(&disk), replica.catalog_bytes());
+    let store = Store::new(
+        files,
+        Snapshots::new(disk, schedule, found),
+        reserve,
+        rates,
+        now,
+    );
+    Ok(Recovered {
+        store,
+        replica,
+        progress: reporter.done,
+        newest_named,
+    })
+}
+
 /// Applies the log records after the loaded snapshot.
 struct Records<'a, D: Disk> {
-    replica: &'a mut Replica,
+    replay: &'a mut Replay,
     pages: ReplayPages<'a, D>,
     /// The number of the loaded snapshot.
     snapshot: u64,
@@ -231,7 +282,7 @@ impl<D: Disk> Records<'_, D> {
         if self.newest_named > self.snapshot {
             return Err(tanda_wal::ReplayError("its snapshot is missing".into()));
         }
-        let applied = self.replica.replay_with_pages(at, record, &mut self.pages);
+        let applied = self.replay.apply(at, record, &mut self.pages);
         applied.map_err(refusal)
     }
 
@@ -273,7 +324,7 @@ impl Loaded {
 /// Loads a snapshot into the engine.
 fn load<D: Disk>(
     found: &Found<D>,
-    replica: &mut Replica,
+    replay: &mut Replay,
     pages: &PageReader<D::File>,
     note: &mut dyn FnMut(usize),
 ) -> Result<Loaded, OpenError> {
@@ -301,7 +352,7 @@ fn load<D: Disk>(
             unread = pages.read(slot, into).err();
             unread.is_none()
         };
-        let applied = replica.replay_with_pages(header.at, record, read);
+        let applied = replay.apply(header.at, record, read);
         applied.map_err(|error| match unread {
             None => failed(error.problem),
             Some(PageError::Disk(error)) => disk_failed(error),
@@ -319,11 +370,15 @@ fn load<D: Disk>(
 fn open_delivery_journal<D: Disk>(
     disk: &Arc<D>,
     log_id: u128,
-    replica: &mut Replica,
+    replay: &mut Replay,
 ) -> Result<DeliveryJournal<D>, OpenError> {
     let opened = DeliveryJournal::open(Arc::clone(disk), log_id);
     let (delivery_journal, found) = opened.map_err(disk_failed)?;
-    match found.replay(replica) {
+    // A cluster's deliveries wait for their records, so its journal is older than the cluster.
+    if replay.entries.is_some() {
+        return Ok(delivery_journal);
+    }
+    match found.replay(&mut replay.replica) {
         Ok(()) => Ok(delivery_journal),
         Err(error) => Err(OpenError::Notes {
             problem: format!("deliveries.notes is invalid: {}", error.problem),
@@ -368,12 +423,12 @@ fn snapshot_gone(problem: &str, invalid: &[(&'static str, StreamError)]) -> Open
 }
 
 #[derive(Default)]
-struct Replay {
+struct Reporter {
     done: RecoveryProgress,
     reported: RecoveryProgress,
 }
 
-impl Replay {
+impl Reporter {
     fn note(&mut self, at: Lsn, len: usize, progress: &mut dyn FnMut(RecoveryProgress)) {
         const REPORT_BYTES: u64 = 16 << 20;
         const REPORT_RECORDS: u64 = 65_536;

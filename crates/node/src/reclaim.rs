@@ -2,7 +2,7 @@
 //! old messages do not pin disk space.
 //!
 //! A round chooses segments, finds their live messages, copies them in pieces at a limited rate,
-//! and waits for a snapshot with the new positions. This module tracks the round; [`crate::Node`]
+//! and waits for a snapshot with the new positions. This module tracks the round; [`crate::Store`]
 //! executes its steps.
 
 use std::collections::{BTreeMap, BTreeSet};

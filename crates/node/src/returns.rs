@@ -71,7 +71,7 @@ impl<D: Disk> Node<D> {
 
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
-        let (log, counters) = (&mut self.log, &mut self.counters);
+        let (log, counters) = (&mut self.store.log, &mut self.counters);
         let (shared, mut damaged) = (&mut self.shared_bodies, true);
         let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
             Ok(chunk) => Some(chunk),
@@ -91,7 +91,7 @@ impl<D: Disk> Node<D> {
     fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
         let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
         let unreadable = Unreadable {
-            due_at: self.now.after_ms(pause_ms),
+            due_at: self.store.now.after_ms(pause_ms),
             sub,
             batch,
             damaged,
@@ -108,7 +108,7 @@ impl<D: Disk> Node<D> {
         while self
             .unreadable
             .front()
-            .is_some_and(|u| u.due_at <= self.now)
+            .is_some_and(|u| u.due_at <= self.store.now)
             && let Some(unreadable) = self.unreadable.pop_front()
         {
             if unreadable.damaged {
@@ -125,7 +125,7 @@ impl<D: Disk> Node<D> {
     /// the consumer's credit and budget now. Requeued, they would always be delivered first and
     /// starve the intact messages.
     fn abandon_corrupt(&mut self, sub: SubId, batch: &DeliveryBatch) {
-        let now = self.now;
+        let now = self.store.engine_now();
         let credit = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
         let drained = Request::Conn(sub.conn, ConnRequest::Drained(batch.budget_bytes()));
         for request in [drained, Request::Sub(sub, SubRequest::Grant(credit))] {
@@ -135,7 +135,7 @@ impl<D: Disk> Node<D> {
 
     /// Returns all of `undelivered` to the engine.
     fn return_undelivered(&mut self, conn: ConnId) {
-        let now = self.now;
+        let now = self.store.engine_now();
         // Newest first, so that list items regain their original order.
         while let Some(undelivered) = self.undelivered.pop() {
             match undelivered {

@@ -26,7 +26,7 @@ impl<D: Disk> Node<D> {
         let CallContent::Log { at, len } = *content else {
             return;
         };
-        *content = match read(&mut self.log, at, len) {
+        *content = match read(&mut self.store.log, at, len) {
             Ok(bytes) => CallContent::Here(bytes),
             Err(error) => {
                 self.counters.read_errors += 1;

@@ -106,12 +106,15 @@ struct Taking<D: Disk> {
     target: Option<Box<Target<D>>>,
     /// The log's end when the last slice was taken.
     sliced_until: Option<Lsn>,
+    /// The log must also be proven up to this position.
+    needs_log_until: Lsn,
     failed: bool,
 }
 
 impl<D: Disk> Taking<D> {
     fn may_end(&self, proven: Lsn, durable: Lsn) -> bool {
-        proven >= self.header.at && self.sliced_until.is_some_and(|end| durable >= end)
+        proven >= self.header.at.max(self.needs_log_until)
+            && self.sliced_until.is_some_and(|end| durable >= end)
     }
 }
 
@@ -268,9 +271,24 @@ impl<D: Disk> Snapshots<D> {
             pending,
             target: Some(Box::new(Target::new(Arc::clone(&self.disk), other))),
             sliced_until: None,
+            needs_log_until: Lsn::ZERO,
             failed: false,
         });
         self.sequence
+    }
+
+    /// Makes the snapshot in progress wait until the log is proven up to `end`.
+    pub(crate) const fn end_after(&mut self, end: Lsn) {
+        if let Some(taking) = &mut self.taking {
+            taking.needs_log_until = end;
+        }
+    }
+
+    /// Whether the snapshot in progress needs more slices.
+    pub(crate) fn is_slicing(&self) -> bool {
+        self.taking
+            .as_ref()
+            .is_some_and(|taking| taking.sliced_until.is_none())
     }
 
     /// Whether the next slice is to be taken now.

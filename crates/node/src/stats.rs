@@ -3,8 +3,7 @@
 use tanda_engine::{Lsn, SegmentUse};
 use tanda_wal::{Disk, LogStats};
 
-use crate::node::end_of;
-use crate::{Node, Pinned, Published};
+use crate::{Node, Pinned, Published, Store};
 
 /// Statistics of a node. Counters start at zero with the process.
 #[derive(Clone, Debug)]
@@ -99,27 +98,7 @@ impl<D: Disk> Node<D> {
     #[must_use]
     pub fn stats(&self) -> NodeStats {
         let counters = self.counters.clone();
-        let owned = |(count, error): (u64, Option<&str>)| (count, error.map(str::to_owned));
-        let (snapshot_failures, last_snapshot_error) = owned(self.snapshots.failures());
-        let (note_errors, last_note_error) = owned(self.delivery_journal.errors());
-        let (page_errors, last_page_error) = owned(self.pages.errors());
-        let (copy_failures, last_copy_error) = owned(self.reclaim.failures());
         NodeStats {
-            snapshot: self.snapshots.published(),
-            taking_snapshot: self.snapshots.is_taking(),
-            snapshot_failures,
-            last_snapshot_error,
-            pages: self.pages.used(),
-            page_file_bytes: self.pages.bytes(),
-            page_errors,
-            last_page_error,
-            note_errors,
-            last_note_error,
-            pinned: self.reclaim.pinned,
-            oldest_kept_segment: self.oldest_kept(),
-            copied: self.reclaim.copied,
-            copy_failures,
-            last_copy_error,
             memory_bytes: self.memory_bytes(),
             script_bytes: self.memory.script_bytes,
             connection_bytes: self.buffers.connection_bytes,
@@ -127,9 +106,6 @@ impl<D: Disk> Node<D> {
             memory_limit_bytes: self.memory.limit_bytes,
             memory_full: self.memory.is_full,
             restrictions: self.restrictions().cloned().collect(),
-            log: self.log.stats(),
-            durable: self.durable(),
-            end: end_of(&self.log),
             waiting_effects: self.effects.len(),
             waiting_bytes: self.effects.bytes(),
             released_events: counters.released_events,
@@ -138,9 +114,56 @@ impl<D: Disk> Node<D> {
             read_errors: counters.read_errors,
             last_read_error: counters.last_read_error,
             unreadable_messages: self.unreadable.iter().map(|u| u.batch.items.len()).sum(),
-            storage_full: self.storage_full(),
-            storage_problem: self.storage_problem(),
-            failed: self.failed().map(str::to_owned),
+            ..NodeStats::of(&self.store)
+        }
+    }
+}
+
+impl NodeStats {
+    /// The statistics of a store, without those of an engine.
+    pub(crate) fn of<D: Disk>(store: &Store<D>) -> Self {
+        let owned = |(count, error): (u64, Option<&str>)| (count, error.map(str::to_owned));
+        let (snapshot_failures, last_snapshot_error) = owned(store.snapshots.failures());
+        let (note_errors, last_note_error) = owned(store.delivery_journal.errors());
+        let (page_errors, last_page_error) = owned(store.pages.errors());
+        let (copy_failures, last_copy_error) = owned(store.reclaim.failures());
+        Self {
+            snapshot: store.snapshots.published(),
+            taking_snapshot: store.snapshots.is_taking(),
+            snapshot_failures,
+            last_snapshot_error,
+            pages: store.pages.used(),
+            page_file_bytes: store.pages.bytes(),
+            page_errors,
+            last_page_error,
+            note_errors,
+            last_note_error,
+            pinned: store.reclaim.pinned,
+            oldest_kept_segment: store.oldest_kept(),
+            copied: store.reclaim.copied,
+            copy_failures,
+            last_copy_error,
+            log: store.log.stats(),
+            durable: store.durable(),
+            end: store.end(),
+            storage_full: store.is_full(),
+            storage_problem: store.storage_problem(),
+            failed: store.failed.clone(),
+            memory_bytes: store.memory_bytes(),
+            script_bytes: 0,
+            connection_bytes: 0,
+            outbound_bytes: 0,
+            memory_limit_bytes: 0,
+            memory_full: false,
+            restrictions: Vec::new(),
+            waiting_effects: 0,
+            waiting_bytes: 0,
+            released_events: 0,
+            released_messages: 0,
+            returned_messages: 0,
+            read_errors: 0,
+            last_read_error: None,
+            unreadable_messages: 0,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Timers for the log's idle marker and for retries on a full disk. [`crate::Node`] acts on them.
+//! Timers for the log's idle marker and for retries on a full disk. [`crate::Store`] acts on them.
 
 use tanda_engine::{Lsn, Millis};
 

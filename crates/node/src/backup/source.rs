@@ -4,10 +4,12 @@ use core::fmt;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ReplayError, expand_state, inline_contents};
+use tanda_engine::{ReplayError, expand_for_replica, expand_state, inline_contents};
 use tanda_wal::{Disk, LogReader, Lsn, ReadError};
 
 use super::Guard;
+use crate::Base;
+use crate::entries::record::Header;
 use crate::pages::{PageError, PageReader};
 use crate::snapshot::files::{FileReader, Opener};
 use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
@@ -17,8 +19,8 @@ use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 pub enum BackupError {
     /// The node needed the space, or has failed.
     #[error(
-        "the broker cancelled the backup because its disk is full or its log failed; free disk \
-         space and try again"
+        "the broker cancelled the backup because its disk is full, its log failed or it lost its \
+         leadership; check `tanda health` and try again"
     )]
     Cancelled,
     /// The snapshot cannot be read.
@@ -35,6 +37,20 @@ pub enum BackupError {
     Record(ReplayError),
 }
 
+/// Bytes per [`SnapshotPart`], unless one record is larger.
+const PART_BYTES: usize = 1 << 20;
+
+/// Some records of a snapshot for another member of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct SnapshotPart {
+    /// The entry that the snapshot corresponds to.
+    pub base: Base,
+    /// The next records.
+    pub records: Vec<Vec<u8>>,
+    /// No more records follow.
+    pub is_last: bool,
+}
+
 type Snapshot<D> = StreamReader<FileReader<<D as Disk>::File>>;
 
 /// A backup, read record by record on any thread. Every call may block on the disk. Its data is
@@ -47,6 +63,9 @@ pub struct BackupSource<D: Disk> {
     /// Records whose contents are still in the log.
     bare: VecDeque<Vec<u8>>,
     whole: VecDeque<Vec<u8>>,
+    /// In a cluster, the entry that the snapshot corresponds to.
+    base: Base,
+    is_for_replica: bool,
     guard: Guard,
 }
 
@@ -64,6 +83,8 @@ impl<D: Disk> BackupSource<D> {
             bodies,
             bare: VecDeque::new(),
             whole: VecDeque::new(),
+            base: Base::default(),
+            is_for_replica: false,
             guard,
         }
     }
@@ -93,6 +114,23 @@ impl<D: Disk> BackupSource<D> {
         next
     }
 
+    /// Reads the backup as a snapshot for another member, in place of [`Self::next_record`].
+    pub(crate) fn next_part(&mut self) -> Result<SnapshotPart, BackupError> {
+        self.is_for_replica = true;
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while bytes < PART_BYTES
+            && let Some(record) = self.next_record()?
+        {
+            bytes += record.len();
+            records.push(record);
+        }
+        Ok(SnapshotPart {
+            base: self.base.clone(),
+            records,
+            is_last: bytes < PART_BYTES,
+        })
+    }
+
     fn read_next(&mut self) -> Result<Option<Vec<u8>>, BackupError> {
         loop {
             if let Some(record) = self.whole.pop_front() {
@@ -115,6 +153,15 @@ impl<D: Disk> BackupSource<D> {
         let Some(record) = snapshot.next_record().map_err(BackupError::Snapshot)? else {
             return Ok(false);
         };
+        if let Some((header, roster)) = Header::decode(record) {
+            self.base = Base::of(header, roster);
+            return Ok(true);
+        }
+        let expand = if self.is_for_replica {
+            expand_for_replica
+        } else {
+            expand_state
+        };
         let (pages, mut failed) = (&self.pages, None);
         let read = &mut |slot, into: &mut Vec<u8>| {
             let read = pages.read(slot, into);
@@ -122,7 +169,7 @@ impl<D: Disk> BackupSource<D> {
             failed.is_none()
         };
         let mut bare = Vec::new();
-        expand_state(record, read, &mut bare).map_err(|error| match failed {
+        expand(record, read, &mut bare).map_err(|error| match failed {
             Some(problem) => BackupError::Page(problem),
             None => BackupError::Record(error),
         })?;

@@ -51,7 +51,7 @@ pub(crate) fn ack(world: &mut World, token: u32, count: u32) -> Vec<Vec<u8>> {
 fn ready(world: &mut World) -> BackupSource<MemDisk> {
     // The snapshot's position must be proven, which takes an idle marker.
     world.pass(1_000, 100);
-    world.node.take_backup().unwrap().unwrap()
+    world.node.store_mut().take_backup().unwrap().unwrap()
 }
 
 pub(crate) fn restored(records: &[Vec<u8>]) -> World {
@@ -89,7 +89,7 @@ fn a_backup_is_a_point_in_time_state() {
     world.create(named("q"));
     send(&mut world, 0..400);
     assert_eq!(ack(&mut world, 1, 50).len(), 50);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     // The snapshot begins here and excludes everything after it.
     let _more = world.node.run(world.now);
     assert_eq!(ack(&mut world, 2, 100).len(), 100);
@@ -101,7 +101,7 @@ fn a_backup_is_a_point_in_time_state() {
     // Ack all messages of the backup, and write more than the log held.
     assert_eq!(ack(&mut world, 3, 300).len(), 300);
     send(&mut world, 450..900);
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(5_000, 100);
     records.extend(rest_of(&mut source).unwrap());
     drop(source);
@@ -121,7 +121,7 @@ fn a_backup_completes_when_a_slow_flush_is_the_last_activity() {
     world.publish("q", &[body(1)]);
     world.run();
     let slow = world.node.take_flush().unwrap();
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     // The idle timer fires during the flush, and must be rearmed.
     for _ in 0..10 {
         world.now = world.now.after_ms(100);
@@ -139,20 +139,23 @@ fn data_pinned_by_a_backup_is_freed_when_it_ends() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..600);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     let source = ready(&mut world);
-    assert_eq!(world.node.begin_backup(), Err(BackupRefused::Busy));
+    assert_eq!(
+        world.node.store_mut().begin_backup(),
+        Err(BackupRefused::Busy)
+    );
     assert_eq!(ack(&mut world, 1, 10_000).len(), 600);
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(5_000, 100);
     let kept = world.node.stats().log.segments;
-    let sequence = world.node.published_snapshot().unwrap().sequence;
+    let sequence = world.node.store().published_snapshot().unwrap().sequence;
     drop(source);
     world.pass(5_000, 100);
-    assert!(world.node.published_snapshot().unwrap().sequence > sequence);
+    assert!(world.node.store().published_snapshot().unwrap().sequence > sequence);
     let left = world.node.stats().log.segments;
     assert!(left < kept / 2, "{left} of {kept} segments are left");
-    assert_eq!(world.node.begin_backup(), Ok(()));
+    assert_eq!(world.node.store_mut().begin_backup(), Ok(()));
 }
 
 #[test]
@@ -160,10 +163,10 @@ fn a_node_that_waits_for_a_backup_reader_becomes_idle() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..300);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     let _source = ready(&mut world);
     send(&mut world, 300..600);
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(10_000, 100);
     let next = world.node.next_deadline().unwrap();
     assert!(next > world.now, "{next:?} is not after {:?}", world.now);
@@ -174,7 +177,7 @@ fn a_full_disk_ends_a_backup_and_not_the_node() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..300);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     let mut source = ready(&mut world);
     assert!(source.next_record().unwrap().is_some());
     world.disk.set_capacity(Some(world.disk.used_bytes()));
@@ -188,10 +191,13 @@ fn a_full_disk_ends_a_backup_and_not_the_node() {
     assert!(world.node.storage_full());
     world.run();
     assert!(matches!(source.next_record(), Err(BackupError::Cancelled)));
-    assert_eq!(world.node.begin_backup(), Err(BackupRefused::NoSpace));
+    assert_eq!(
+        world.node.store_mut().begin_backup(),
+        Err(BackupRefused::NoSpace)
+    );
     world.disk.set_capacity(None);
     world.pass(5_000, 100);
-    assert_eq!(world.node.begin_backup(), Ok(()));
+    assert_eq!(world.node.store_mut().begin_backup(), Ok(()));
 }
 
 #[test]
@@ -199,7 +205,7 @@ fn a_failed_snapshot_fails_the_backup_and_the_next_one_works() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..100);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     world.run();
     while world.flush() {}
     world.run();
@@ -208,12 +214,12 @@ fn a_failed_snapshot_fails_the_backup_and_the_next_one_works() {
         .inject(DiskCall::Open, 1, Fault::Fail(std::io::ErrorKind::Other));
     world.run_until_idle();
     world.pass(1_000, 100);
-    let refused = world.node.take_backup();
+    let refused = world.node.store_mut().take_backup();
     assert!(
         matches!(refused, Some(Err(BackupRefused::Snapshot(_)))),
         "{refused:?}"
     );
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     world.pass(10_000, 100);
     let mut source = ready(&mut world);
     let mut copy = restored(&rest_of(&mut source).unwrap());
@@ -240,7 +246,7 @@ fn backed_up() -> (World, BackupSource<MemDisk>) {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..300);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     let source = ready(&mut world);
     (world, source)
 }
@@ -270,7 +276,10 @@ fn a_node_that_fails_ends_its_backup() {
     assert!(world.node.failed().is_some());
     let _idle = world.node.run(world.now);
     assert!(matches!(source.next_record(), Err(BackupError::Cancelled)));
-    assert_eq!(world.node.begin_backup(), Err(BackupRefused::Failed));
+    assert_eq!(
+        world.node.store_mut().begin_backup(),
+        Err(BackupRefused::Failed)
+    );
     let reopened = Node::open(Arc::new(world.disk.crash()), small(), world.now);
     assert!(reopened.is_ok());
 }
@@ -282,14 +291,14 @@ fn an_idle_node_can_be_backed_up() {
     send(&mut world, 0..50);
     // The whole log is proven and idle.
     world.pass(10_000, 100);
-    world.node.begin_backup().unwrap();
+    world.node.store_mut().begin_backup().unwrap();
     let records = rest_of(&mut ready(&mut world)).unwrap();
     let mut copy = restored(&records);
     assert_eq!(ack(&mut copy, 1, 100).len(), 50);
     // The same holds after a restart that writes nothing.
     let mut again = World::reopened(world.disk.kill(), world.now, small());
     again.pass(10_000, 100);
-    again.node.begin_backup().unwrap();
+    again.node.store_mut().begin_backup().unwrap();
     let records = rest_of(&mut ready(&mut again)).unwrap();
     assert_eq!(ack(&mut restored(&records), 1, 100).len(), 50);
 }

@@ -12,9 +12,9 @@ use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 
 /// Returns all records of a backup, if it succeeds.
 fn backup_of(world: &mut World) -> Option<Vec<Vec<u8>>> {
-    world.node.begin_backup().ok()?;
+    world.node.store_mut().begin_backup().ok()?;
     world.pass(1_000, 100);
-    let mut source = world.node.take_backup()?.ok()?;
+    let mut source = world.node.store_mut().take_backup()?.ok()?;
     rest_of(&mut source).ok()
 }
 
@@ -105,7 +105,7 @@ fn recovery_syncs_its_snapshot_before_depending_on_it() {
                 world.publish("jobs", &vec![vec![1; 1_000]; 10]);
                 world.run_until_idle();
             }
-            world.node.want_snapshot();
+            world.node.store_mut().want_snapshot();
             let job = loop {
                 world.now = world.now.after_ms(100);
                 world.run();
@@ -121,7 +121,7 @@ fn recovery_syncs_its_snapshot_before_depending_on_it() {
             let (disk, now) = (world.disk.kill(), world.now);
             drop(world);
             let mut world = World::reopened(disk, now, config());
-            let used = world.node.published_snapshot().is_some();
+            let used = world.node.store().published_snapshot().is_some();
             unsynced += u32::from(was_down && used);
             // The log claims a start, then the power is lost.
             world.publish("jobs", &[vec![2; 1_000]]);
@@ -147,7 +147,7 @@ fn a_snapshot_that_recovery_could_not_read_is_never_used_later() {
     world.create(named("jobs"));
     world.publish("jobs", &vec![vec![1; 1_000]; 10]);
     world.run_until_idle();
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     let job = loop {
         world.now = world.now.after_ms(100);
         world.run();
@@ -162,7 +162,7 @@ fn a_snapshot_that_recovery_could_not_read_is_never_used_later() {
     drop(world);
     disk.rot("snapshot-a", 30);
     let mut world = World::reopened(disk, now, config());
-    assert!(world.node.published_snapshot().is_none());
+    assert!(world.node.store().published_snapshot().is_none());
     // This process frees data that the snapshot may reference.
     world.publish("jobs", &[vec![2; 1_000]]);
     world.run_until_idle();
@@ -170,7 +170,7 @@ fn a_snapshot_that_recovery_could_not_read_is_never_used_later() {
     let (disk, now) = (world.disk.kill(), world.now);
     drop(world);
     let mut world = World::reopened(disk, now, config());
-    assert!(world.node.published_snapshot().is_none());
+    assert!(world.node.store().published_snapshot().is_none());
     assert_eq!(world.stats("jobs").counts.depth, 11);
 }
 
@@ -184,9 +184,9 @@ fn recovery_requires_the_snapshot_that_the_log_depends_on() {
             world.run_until_idle();
             assert_eq!(stored(&world.published(token).unwrap()).len(), 10);
         }
-        world.node.want_snapshot();
+        world.node.store_mut().want_snapshot();
         world.pass(2_000, 100);
-        assert!(world.node.published_snapshot().unwrap().sequence >= round);
+        assert!(world.node.store().published_snapshot().unwrap().sequence >= round);
     }
     let disk = world.disk.crash();
     drop(world);
@@ -217,9 +217,9 @@ fn an_io_error_in_recovery_is_not_reported_as_corruption() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..120);
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(2_000, 100);
-    assert!(world.node.published_snapshot().is_some() && world.node.stats().pages > 5);
+    assert!(world.node.store().published_snapshot().is_some() && world.node.stats().pages > 5);
     // Pages of the snapshot are loaded, so recovery has to read them.
     assert_eq!(ack(&mut world, 1, 60).len(), 60);
     let (disk, now) = (world.disk.crash(), world.now);
@@ -255,7 +255,7 @@ fn with_unnamed_snapshot(seed: u64) -> (MemDisk, Millis) {
         world.publish("q", &vec![vec![1; 1_000]; 10]);
         world.run_until_idle();
     }
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     let job = loop {
         world.now = world.now.after_ms(100);
         world.run();
@@ -276,7 +276,7 @@ fn a_recovered_snapshot_is_required_once_segments_are_freed() {
         disk.crash_after(operations);
         if let Ok(node) = Node::open(Arc::new(disk.clone()), no_snapshots(), now) {
             let mut world = World::of(node, disk.clone(), now);
-            assert!(world.node.published_snapshot().is_some());
+            assert!(world.node.store().published_snapshot().is_some());
             // Acking all messages frees their segments.
             let left = ack(&mut world, 1, 300).len();
             assert!(left == 300 || disk.is_down());
@@ -326,7 +326,7 @@ fn leased(world: &mut World) -> Vec<MessageId> {
         world.run_until_idle();
         ids.extend(stored(&world.published(token).unwrap()));
     }
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(3_000, 100);
     assert_eq!(world.received(consumer).len(), 12);
     ids

@@ -326,18 +326,18 @@ fn a_failed_early_sync_of_pages_is_reported_and_loses_nothing() {
         assert!(world.flush());
         sent.extend(stored(&world.published(token).unwrap()));
     }
-    assert!(world.node.published_snapshot().is_none());
+    assert!(world.node.store().published_snapshot().is_none());
     world
         .disk
         .inject(DiskCall::Sync, 1, Fault::Fail(ErrorKind::Other));
     assert!(world.background(), "the pages are to be synced");
-    let (failures, cause) = world.node.snapshot_failures();
+    let (failures, cause) = world.node.store().snapshot_failures();
     assert_eq!(failures, 1);
     assert!(cause.unwrap().contains("sync index.pages"), "{cause:?}");
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(10_000, 1_000);
     assert!(
-        world.node.published_snapshot().is_none(),
+        world.node.store().published_snapshot().is_none(),
         "names lost pages"
     );
 

@@ -211,8 +211,8 @@ fn a_snapshot_whose_sync_failed_is_not_used_after_a_kill() {
         world.publish("jobs", &vec![vec![1; 1_000]; 10]);
         world.run_until_idle();
     }
-    assert!(world.node.published_snapshot().is_none());
-    world.node.want_snapshot();
+    assert!(world.node.store().published_snapshot().is_none());
+    world.node.store_mut().want_snapshot();
     for _ in 0..100 {
         world.now = world.now.after_ms(100);
         world.run();
@@ -225,11 +225,11 @@ fn a_snapshot_whose_sync_failed_is_not_used_after_a_kill() {
             break;
         }
     }
-    assert_eq!(world.node.snapshot_failures().0, 1);
+    assert_eq!(world.node.store().snapshot_failures().0, 1);
     // The snapshot is readable, but no sync will ever make it durable.
     let (disk, now) = (world.disk.kill(), world.now);
     drop(world);
     let mut world = World::reopened(disk, now, config());
-    assert_eq!(world.node.published_snapshot(), None);
+    assert_eq!(world.node.store().published_snapshot(), None);
     assert_eq!(world.stats("jobs").counts.depth, 50);
 }

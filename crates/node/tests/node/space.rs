@@ -89,7 +89,7 @@ fn acks_continue_on_a_full_disk_after_the_state_outgrew_its_snapshot() {
         world.run_until_idle();
         assert!(world.settled(token).is_some(), "no answer to ack {count}");
     }
-    assert_eq!(world.node.snapshot_failures(), (0, None));
+    assert_eq!(world.node.store().snapshot_failures(), (0, None));
     delete(&mut world, "big");
     world.pass(5_000, 100);
     assert!(!world.node.storage_full());
@@ -175,10 +175,10 @@ fn a_deleted_queue_is_freed_when_disk_space_is_low() {
     world.pass(5_000, 100);
     let used = world.disk.used_bytes();
     assert!(used <= empty + SEGMENT_BYTES, "{used} > {empty}");
-    let snapshot = world.node.published_snapshot();
+    let snapshot = world.node.store().published_snapshot();
     world.pass(5_000, 100);
     assert_eq!(
-        world.node.published_snapshot(),
+        world.node.store().published_snapshot(),
         snapshot,
         "it comes to rest"
     );

@@ -22,9 +22,9 @@ pub(crate) fn scene() -> MemDisk {
     fill(&mut world, "ready", 0);
     fill(&mut world, "delayed", 5_400_000);
     fill(&mut world, "behind", 0);
-    world.node.want_snapshot();
+    world.node.store_mut().want_snapshot();
     world.pass(1_000, 100);
-    assert!(world.node.published_snapshot().is_some());
+    assert!(world.node.store().published_snapshot().is_some());
     fill(&mut world, "behind", 0);
     assert_eq!(world.node.stats().pages, 4);
     // Recovery needs only the slots that the snapshot names.

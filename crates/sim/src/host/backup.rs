@@ -68,7 +68,7 @@ impl Host {
         let Some(node) = self.node.as_mut() else {
             return BackupStep::Nothing;
         };
-        match node.begin_backup() {
+        match node.store_mut().begin_backup() {
             Ok(()) => {
                 self.backup = Backup::Asked;
                 BackupStep::Asked
@@ -82,7 +82,7 @@ impl Host {
         match core::mem::take(&mut self.backup) {
             Backup::None => BackupStep::Nothing,
             Backup::Asked => {
-                let taken = self.node.as_mut().and_then(tanda_node::Node::take_backup);
+                let taken = self.node.as_mut().and_then(tanda_node::|node| node.store_mut().take_backup());
                 match taken {
                     None => {
                         self.backup = Backup::Asked;
@@ -93,7 +93,7 @@ impl Host {
                 }
             }
             Backup::Abandoned => {
-                let taken = self.node.as_mut().and_then(tanda_node::Node::take_backup);
+                let taken = self.node.as_mut().and_then(tanda_node::|node| node.store_mut().take_backup());
                 match taken {
                     None => {
                         self.backup = Backup::Abandoned;

@@ -230,12 +230,12 @@ impl World {
     fn renew_snapshot(&mut self) -> Check {
         let sequence = |world: &Self| {
             let node = world.hosts.operated().node.as_ref();
-            node.and_then(tanda_node::Node::published_snapshot)
+            node.and_then(tanda_node::|node| node.store().published_snapshot())
                 .map_or(0, |published| published.sequence)
         };
         let before = sequence(self);
         if let Some(node) = &mut self.hosts.operated_mut().node {
-            node.want_snapshot();
+            node.store_mut().want_snapshot();
         }
         let until = self.now.after_ms(SNAPSHOT_MS_MAX);
         while sequence(self) == before {

@@ -1,0 +1,91 @@
+//! Reading and writing the replicated log of a cluster's member.
+
+use bytes::Bytes;
+use tanda_wal::{Disk, ReadError};
+
+use crate::entries::record::{Header, Kind};
+use crate::{Entries, Store};
+
+/// The operations of consensus on a [`Store`]. They do nothing unless it belongs to a cluster. A
+/// failed append fails the store.
+pub struct ReplicatedLog<'a, D: Disk>(pub(crate) &'a mut Store<D>);
+
+impl<D: Disk> ReplicatedLog<'_, D> {
+    /// The entries.
+    pub const fn entries(&mut self) -> Option<&mut Entries> {
+        self.0.entries.as_mut()
+    }
+
+    /// Appends an entry of another leader, or the first one of this node's term. It replaces those
+    /// at and after `index`. `commit` may be beyond it.
+    pub fn append(
+        &mut self,
+        (term, index): (u32, u64),
+        is_roster: bool,
+        bytes: &[u8],
+        commit: u64,
+    ) {
+        let kind = if is_roster { Kind::Roster } else { Kind::Entry };
+        let header = Header {
+            kind,
+            term,
+            index,
+            commit: commit.min(index - 1),
+        };
+        if let Some(entries) = &mut self.0.entries {
+            let appended = entries.append(&mut self.0.log, header, &[bytes]);
+            self.0.on_appended(appended);
+        }
+    }
+
+    /// Appends the leader's change of the members.
+    pub fn append_roster(&mut self, roster: &[u8]) {
+        if let Some(entries) = &mut self.0.entries {
+            let appended = entries.append_own(&mut self.0.log, Kind::Roster, &[roster]);
+            self.0.on_appended(appended);
+        }
+    }
+
+    /// Appends a vote for a candidate in a term.
+    pub fn append_vote(&mut self, vote: (u32, u64)) {
+        let Some(entries) = &mut self.0.entries else {
+            return;
+        };
+        let (header, before) = (entries.vote_record(vote), self.0.log.end());
+        entries.on_vote(header);
+        let appended = self.0.log.append_uncached(&header.encode());
+        self.0.snapshots.on_named(before, self.0.log.end());
+        self.0.on_appended(appended);
+    }
+
+    /// Records the commit index, unless the log has it.
+    pub(crate) fn append_commit(&mut self) {
+        let entries = self.0.entries.as_ref();
+        if let Some(vote) = entries
+            .filter(|it| it.has_unwritten_commit())
+            .map(Entries::vote)
+        {
+            self.append_vote(vote);
+        }
+    }
+
+    /// Reads the bytes of an entry; `None` if it is not kept.
+    pub fn read(&mut self, index: u64) -> Option<Result<Bytes, ReadError>> {
+        let entry = self.0.entries.as_ref()?.get(index)?;
+        Some(match entry.len {
+            0 => Ok(Bytes::new()),
+            len => self.0.log.read(entry.payload_at(), len),
+        })
+    }
+
+    /// Forgets applied entries up to `index`, so that their segments can be freed.
+    pub fn compact(&mut self, index: u64) {
+        let oldest = self.0.oldest_entry_window();
+        if let Some(entries) = &mut self.0.entries {
+            entries.compact(index);
+        }
+        if self.0.oldest_entry_window() != oldest {
+            self.0.sweep_soon();
+        }
+    }
+}
