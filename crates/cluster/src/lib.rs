@@ -1,1 +1,33 @@
-//! Replication and membership.
+//! One member of a cluster, as a deterministic state machine (ADR 14).
+//!
+//! A [`Member`] joins or founds a cluster, replicates the log, starts the engine while it leads,
+//! and sends its own connections' requests to the leader. It uses no threads, clocks or sockets.
+//!
+//! ```text
+//!  connection ─► Router ─► Gateway ─► Node (leader) ─► entries ─► Replication ─► Follower
+//!  connection ◄─ Router ◄─ Gateway ◄─ events, once a majority has synced the entries
+//! ```
+
+mod changes;
+mod config;
+mod joining;
+mod leadership;
+mod lease;
+mod member;
+mod membership;
+mod packet;
+mod peers;
+mod probe;
+mod published;
+mod replication;
+mod role;
+mod roster;
+mod stage;
+mod transfer;
+mod view;
+
+pub use config::MemberConfig;
+pub use member::{Member, OpenError};
+pub use packet::{Lane, PROTOCOL_VERSION, Packet};
+pub use peers::LeaderAlarms;
+pub use probe::Probe;

@@ -1,5 +1,5 @@
 //! Wakes every connection on a broker-wide change: API keys and users, deleted virtual hosts,
-//! alarms, or shutdown.
+//! alarms, the cluster's leader, or shutdown.
 //!
 //! One task watches for these changes, so that a connection only waits on its mailbox. Waiting on
 //! four more channels cost a tenth of an Amaquet command's CPU time.
@@ -9,7 +9,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use tanda_engine::ConnId;
+use tanda_engine::{ClusterView, ConnId};
 use tokio::sync::watch;
 
 use super::{
@@ -45,15 +45,19 @@ impl Broadcaster {
         let mut principals = shard.principals();
         let mut deleted_vhosts = shard.deleted_vhosts();
         let mut alarms = shard.alarms().subscribe();
+        let mut cluster = shard.cluster();
         loop {
+            // A change after this point wakes the connections again.
+            let seen = cluster.as_ref().map(|it| Arc::clone(&it.borrow()));
+            self.wake_all();
             tokio::select! {
                 Ok(()) = principals.changed() => {}
                 Ok(()) = deleted_vhosts.changed() => {}
                 Ok(()) = alarms.changed() => {}
+                Some(()) = leader_or_state_changed(cluster.as_mut().zip(seen)) => {}
                 Ok(()) = stop.changed() => {}
                 else => return,
             }
-            self.wake_all();
         }
     }
 
@@ -62,6 +66,16 @@ impl Broadcaster {
             mailbox.call();
         }
     }
+}
+
+/// Ignores the changes of a view's details, which are frequent.
+async fn leader_or_state_changed(
+    cluster: Option<(&mut watch::Receiver<Arc<ClusterView>>, Arc<ClusterView>)>,
+) -> Option<()> {
+    let (cluster, seen) = cluster?;
+    let differs =
+        |view: &Arc<ClusterView>| (view.leader, &view.own_state) != (seen.leader, &seen.own_state);
+    cluster.wait_for(differs).await.ok().map(drop)
 }
 
 impl Drop for BroadcastGuard {

@@ -37,6 +37,8 @@ pub(super) trait Handler {
     fn is_blocked(&self, conn: ConnId) -> bool;
     /// Whether the turn has run out of time, regardless of its steps.
     fn is_late(&self) -> bool;
+    /// Begins the time of a turn.
+    fn restart_clock(&mut self) {}
 }
 
 #[derive(Debug, Default)]

@@ -6,10 +6,43 @@ use tanda_engine::{ConnId, ConnRequest, Millis, PublishBatch, PublishItem, Reque
 use tanda_node::Node;
 use tanda_wal::Disk;
 
-use super::{deferred::Handler, outboxes::Outboxes};
+use super::{
+    deferred::{Deferred, Handler},
+    outboxes::Outboxes,
+};
 
 /// Time limit of a slice, for small requests that cause a lot of work.
-const SLICE_TIME: Duration = Duration::from_millis(5);
+pub(super) const SLICE_TIME: Duration = Duration::from_millis(5);
+/// Maximum requests per slice: about a millisecond of small ones.
+const SLICE_REQUESTS: usize = 1024;
+/// A slice ends once it has handled this many bytes of requests.
+const SLICE_BYTES: usize = 4 << 20;
+/// The clock is read once per this many requests.
+const CLOCK_EVERY: usize = 8;
+
+/// Handles a slice of the requests from `next`, and one turn of deferred ones. Returns how many it
+/// took.
+pub(super) fn handle_slice<H: Handler>(
+    node: &mut H,
+    deferred: &mut Deferred,
+    mut next: impl FnMut(&mut H) -> Option<Request>,
+) -> usize {
+    let (mut handled, mut bytes) = (0, 0);
+    while let Some(request) = next(node) {
+        handled += 1;
+        bytes += request.weight_bytes();
+        deferred.handle_or_defer(request, node);
+        let is_late = handled % CLOCK_EVERY == 0 && node.is_late();
+        if handled == SLICE_REQUESTS || bytes >= SLICE_BYTES || is_late {
+            break;
+        }
+    }
+    if !deferred.is_empty() {
+        node.restart_clock();
+        deferred.run_turn(node);
+    }
+    handled
+}
 
 pub(super) struct Dispatch<'a, D: Disk> {
     pub(super) node: &'a mut Node<D>,
@@ -41,6 +74,10 @@ impl<D: Disk> Handler for Dispatch<'_, D> {
 
     fn is_blocked(&self, conn: ConnId) -> bool {
         self.node.is_blocked(conn)
+    }
+
+    fn restart_clock(&mut self) {
+        self.began = Instant::now();
     }
 
     fn is_late(&self) -> bool {

@@ -6,36 +6,26 @@
 //! what is durable. Requests accumulate during a flush, so a commit carries many under load, while
 //! a single request is committed immediately. Small flushes may run on this thread (`pace`).
 
-use std::{
-    sync::{Arc, atomic},
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
-use tanda_engine::{ConnId, Event, Millis, QuotaTable, ScriptJob};
+use tanda_engine::{ConnId, Event, Millis, ScriptJob};
 use tanda_node::{BackgroundJob, Node};
-use tanda_session::quota::Ledger;
-use tanda_wal::{Disk, DiskError, FlushJob};
-use tokio::sync::watch;
+use tanda_wal::{Disk, FlushJob};
 
 use super::{
     BackupReply, Control, ShardInbox, ShardStatus, ShardTaken,
     dead_letter_log::DeadLetterLog,
-    deferred::{Deferred, Handler},
-    dispatch::Dispatch,
+    deferred::Deferred,
+    dispatch::{Dispatch, handle_slice},
     inbox::{Wait, Want},
     memory_report::MemoryReport,
     outboxes::Outboxes,
     pace::{Pace, Round},
+    store_report::StoreReport,
     sync::{Finished, Worker},
+    watches::Watches,
 };
-use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
-
-/// Maximum requests per round: about a millisecond of small ones.
-const SLICE_REQUESTS: usize = 1024;
-/// A round ends once it has handled this many bytes of requests.
-const SLICE_BYTES: usize = 4 << 20;
-/// The clock is read once per this many requests.
-const CLOCK_EVERY: usize = 8;
+use crate::{clock::Clock, script::ScriptHost};
 
 /// The shard's worker threads. They exit when this is dropped.
 pub(super) struct Helpers<D: Disk> {
@@ -44,19 +34,6 @@ pub(super) struct Helpers<D: Disk> {
     /// Runs low-priority disk work.
     pub(super) background: Worker<BackgroundJob<D>>,
     pub(super) scripts: ScriptHost,
-}
-
-/// State that the shard shares with all connections.
-#[derive(Debug)]
-pub(super) struct Watches {
-    /// The durable API keys and users.
-    pub(super) principals: watch::Sender<Principals>,
-    pub(super) alarms: watch::Sender<Alarms>,
-    /// The size of their buffers.
-    pub(super) connection_bytes: Arc<atomic::AtomicUsize>,
-    pub(super) ledger: Arc<Ledger>,
-    /// The table that the ledger has.
-    pub(super) quotas: Arc<QuotaTable>,
 }
 
 pub(super) struct Driver<D: Disk> {
@@ -81,25 +58,10 @@ pub(super) struct Driver<D: Disk> {
     busy: bool,
     /// The last round committed its requests on this thread, so the next round only finishes them.
     follows_up: bool,
-    reported: Reported,
+    store_report: StoreReport,
+    memory_report: MemoryReport,
     dead_letter_log: DeadLetterLog,
 }
-
-/// The conditions already logged, so that each is logged once.
-#[derive(Debug, Default)]
-struct Reported {
-    failed: bool,
-    /// Set while the log cannot create a file; true when it lacks file descriptors.
-    storage_full: Option<bool>,
-    memory: MemoryReport,
-    snapshot_failures: u64,
-    /// The read error count when last logged.
-    read_errors: u64,
-    read_errors_at: Option<Instant>,
-}
-
-/// Minimum time between logs of read errors, since unreadable messages are retried repeatedly.
-const READ_ERRORS_EVERY: Duration = Duration::from_secs(10);
 
 impl<D: Disk> Driver<D> {
     pub(super) fn new(
@@ -127,7 +89,8 @@ impl<D: Disk> Driver<D> {
             backup: None,
             busy: true,
             follows_up: false,
-            reported: Reported::default(),
+            store_report: StoreReport::default(),
+            memory_report: MemoryReport::default(),
             dead_letter_log: DeadLetterLog::default(),
         }
     }
@@ -149,11 +112,8 @@ impl<D: Disk> Driver<D> {
     }
 
     fn work(&mut self, now: Millis, began: Instant) {
-        let scripts = self.helpers.scripts.memory_bytes();
-        self.node.note_script_memory(scripts as u64);
-        let connections = &self.watches.connection_bytes;
-        let bytes = connections.load(atomic::Ordering::Relaxed);
-        self.node.note_connection_memory(bytes as u64);
+        self.watches
+            .note_memory(&mut self.node, &self.helpers.scripts);
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);
@@ -196,6 +156,8 @@ impl<D: Disk> Driver<D> {
                     // Run another pass to write any records that the outcome produced.
                     self.busy = true;
                 }
+                // Only a cluster's node has links.
+                Finished::Packet(..) => {}
             }
             self.report_changes();
         }
@@ -262,21 +224,8 @@ impl<D: Disk> Driver<D> {
             now,
             began,
         };
-        let (mut handled, mut bytes) = (0, 0);
-        while let Some(request) = self.taken.requests.pop_front() {
-            handled += 1;
-            bytes += request.weight_bytes();
-            self.deferred.handle_or_defer(request, &mut node);
-            let is_late = handled % CLOCK_EVERY == 0 && node.is_late();
-            if handled == SLICE_REQUESTS || bytes >= SLICE_BYTES || is_late {
-                break;
-            }
-        }
-        if !self.deferred.is_empty() {
-            node.began = Instant::now();
-            self.deferred.run_turn(&mut node);
-        }
-        handled
+        let requests = &mut self.taken.requests;
+        handle_slice(&mut node, &mut self.deferred, |_| requests.pop_front())
     }
 
     /// Flushes inline or on the sync thread, unless a flush is in progress. Returns true if it
@@ -306,101 +255,19 @@ impl<D: Disk> Driver<D> {
     }
 
     fn release(&mut self) {
-        self.publish_tables();
+        self.watches.publish(self.node.tables());
         self.node.drain_released(&mut self.released);
         self.deferred.join(&mut self.released);
-        if self.node.read_errors() != self.reported.read_errors {
-            self.report_read_errors();
-        }
+        self.store_report.follow_reads(&self.node);
         if !self.released.is_empty() {
             self.outboxes.deliver(&mut self.released);
         }
     }
 
-    /// Must run before events are delivered, so that a revocation is in effect when its reply
-    /// arrives.
-    fn publish_tables(&mut self) {
-        if !Arc::ptr_eq(&self.watches.quotas, self.node.quotas()) {
-            self.watches.quotas = Arc::clone(self.node.quotas());
-            self.watches
-                .ledger
-                .set_table(Arc::clone(self.node.quotas()));
-        }
-        let sender = &self.watches.principals;
-        let (keys, users) = (self.node.keys(), self.node.users());
-        let is_known = {
-            let known = sender.borrow();
-            Arc::ptr_eq(&known.keys, keys) && Arc::ptr_eq(&known.users, users)
-        };
-        if !is_known {
-            sender.send_replace(Principals {
-                keys: Arc::clone(keys),
-                users: Arc::clone(users),
-            });
-        }
-    }
-
-    /// Logs changes in the state of storage, memory and snapshots, once each.
     fn report_changes(&mut self) {
-        if let Some(cause) = self.node.failed().filter(|_| !self.reported.failed) {
-            self.reported.failed = true;
-            tracing::error!(
-                %cause,
-                "the log failed: nothing more is confirmed; what was confirmed is safe; free or \
-                 repair the disk, then restart"
-            );
-        }
-        self.report_storage();
-        self.reported
-            .memory
-            .follow(&self.node, &self.watches.alarms);
-        self.report_snapshot_failures();
-    }
-
-    fn report_storage(&mut self) {
-        let error = self.node.storage_error();
-        let is_descriptors = error.map(DiskError::is_out_of_descriptors);
-        if is_descriptors == self.reported.storage_full {
-            return;
-        }
-        self.reported.storage_full = is_descriptors;
-        self.watches.alarms.send_modify(|alarms| {
-            alarms.disk_full = is_descriptors == Some(false);
-            alarms.descriptors = is_descriptors == Some(true);
-        });
-        match self.node.storage_problem() {
-            Some(problem) => {
-                tracing::warn!("{problem}; new messages are refused, settlements continue")
-            }
-            None => tracing::info!("the log has space again: accepting new messages"),
-        }
-    }
-
-    fn report_snapshot_failures(&mut self) {
-        let (failures, cause) = self.node.snapshot_failures();
-        if failures != self.reported.snapshot_failures {
-            self.reported.snapshot_failures = failures;
-            tracing::error!(
-                cause,
-                "cannot write a snapshot: the log grows until one succeeds; no data is lost"
-            );
-        }
-    }
-
-    #[cold]
-    fn report_read_errors(&mut self) {
-        let recent = |at: Instant| at.elapsed() < READ_ERRORS_EVERY;
-        if self.reported.read_errors_at.is_some_and(recent) {
-            return;
-        }
-        let errors = self.node.read_errors();
-        tracing::error!(
-            errors = errors - self.reported.read_errors,
-            cause = self.node.last_read_error(),
-            "messages cannot be read back from the log and are not delivered; check the disk"
-        );
-        self.reported.read_errors = errors;
-        self.reported.read_errors_at = Some(Instant::now());
+        self.store_report
+            .follow(self.node.store(), &self.watches.alarms);
+        self.memory_report.follow(&self.node, &self.watches.alarms);
     }
 
     fn answer(&mut self) {
@@ -418,12 +285,16 @@ impl<D: Disk> Driver<D> {
                 }
                 Control::Backup(reply) => self.begin_backup(reply),
                 Control::Serving => self.node.on_serving(self.clock.now()),
+                Control::FindVhost(name, reply) => {
+                    reply.send(self.node.engine().find_vhost(&name)).ok();
+                }
+                Control::Leave => {}
             }
         }
     }
 
     fn begin_backup(&mut self, reply: BackupReply<D>) {
-        match self.node.begin_backup() {
+        match self.node.store_mut().begin_backup() {
             Ok(()) => {
                 self.backup = Some(reply);
                 // The next pass starts the backup's snapshot.
@@ -435,7 +306,7 @@ impl<D: Disk> Driver<D> {
 
     fn hand_over_backup(&mut self) {
         if self.backup.is_some()
-            && let Some(backup) = self.node.take_backup()
+            && let Some(backup) = self.node.store_mut().take_backup()
             && let Some(reply) = self.backup.take()
         {
             // If the requester is gone, dropping the backup cancels it.

@@ -43,6 +43,17 @@ impl MemoryReport {
         }
     }
 
+    /// Forgets an engine that has ended, and shows the alarm of the node that leads instead.
+    pub(super) fn follow_leader(&mut self, is_short: bool, alarms: &watch::Sender<Alarms>) {
+        if self.is_short != is_short {
+            alarms.send_modify(|alarms| alarms.memory = is_short);
+        }
+        *self = Self {
+            is_short,
+            ..Self::default()
+        };
+    }
+
     fn follow_restrictions<D: Disk>(&mut self, node: &Node<D>) {
         if node.restriction_changes() == self.changes {
             return;

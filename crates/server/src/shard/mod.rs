@@ -17,13 +17,16 @@ mod gather;
 mod guard;
 mod inbox;
 mod mailbox;
+mod member_driver;
 mod memory_report;
 mod outboxes;
 mod pace;
 mod pieces;
+mod store_report;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod watches;
 
 use std::{
     collections::BTreeSet,
@@ -36,13 +39,15 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
+use tanda_cluster::{Member, Packet};
 use tanda_engine::{ClusterView, ConnId, Request, VhostId};
-use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
+use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
 use tokio::{
-    sync::{oneshot, watch},
+    sync::{Semaphore, oneshot, watch},
     time::timeout,
 };
 
@@ -52,15 +57,18 @@ pub(crate) use self::{
     mailbox::Mailbox,
 };
 use self::{
-    driver::{Driver, Helpers, Watches},
+    driver::{Driver, Helpers},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
+    member_driver::{ClusterParts, MemberDriver, tables_of},
     sync::{Finished, Worker},
+    watches::Watches,
 };
 use crate::{
     alarms::Alarms,
     clock::Clock,
     disk::RealDisk,
+    random,
     script::{Done, ScriptHost},
     users::Principals,
 };
@@ -71,6 +79,11 @@ type ShardTaken<D> = Taken<Finished<D>, Control<D>>;
 /// Records that wait for the disk take at most 1/N of the memory limit. Nothing else slows a
 /// publisher whose confirms wait for no sync.
 const BACKLOG_OF_LIMIT: usize = 8;
+
+/// The memory for packets that wait for the shard. Small ones have their own, so that heartbeats
+/// never wait for entries.
+const PACKET_BYTES_MAX: u32 = 32 << 20;
+const SMALL_PACKET_BYTES: u32 = 8 << 10;
 
 /// Longer than any call to a healthy disk.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,6 +99,10 @@ enum Control<D: Disk> {
     Backup(BackupReply<D>),
     /// Announces that the listeners are opening.
     Serving,
+    /// Looks up a virtual host in the node's own state.
+    FindVhost(String, oneshot::Sender<Option<VhostId>>),
+    /// Hands over the leadership of the cluster.
+    Leave,
 }
 
 /// Virtual hosts deleted since startup.
@@ -111,6 +128,8 @@ pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
+    /// For small packets and for large ones.
+    packet_memory: [Arc<Semaphore>; 2],
     quotas: Arc<Ledger>,
     alarms: watch::Sender<Alarms>,
     deleted_vhosts: watch::Sender<DeletedVhosts>,
@@ -143,66 +162,96 @@ impl Shard {
         limits: InboxLimits,
         script_limits: tanda_script::Limits,
     ) -> io::Result<(Self, Threads)> {
-        let inbox = Arc::new(ShardInbox::new(limits));
-        let (flusher, sync) = Worker::sync(Arc::clone(&inbox))?;
-        let (jobs, background) = Worker::background(Arc::clone(&inbox))?;
-        let (script_host, scripts) = ScriptHost::start(script_limits, &script_done(&inbox))?;
-        let helpers = Helpers {
-            flusher,
-            background: jobs,
-            scripts: script_host,
-        };
-        let (publisher, principals) = watch::channel(Principals {
-            keys: Arc::clone(node.keys()),
-            users: Arc::clone(node.users()),
-        });
-        let (alarms, _) = watch::channel(Alarms::default());
-        let (deleted_vhosts, _) = watch::channel(DeletedVhosts::default());
-        let quotas = Arc::<Ledger>::default();
-        quotas.set_table(Arc::clone(node.quotas()));
-        let connection_bytes = Arc::<AtomicUsize>::default();
-        let watches = Watches {
-            connection_bytes: Arc::clone(&connection_bytes),
-            ledger: Arc::clone(&quotas),
-            quotas: Arc::clone(node.quotas()),
-            principals: publisher,
-            alarms: alarms.clone(),
-        };
+        let (shard, watches) = Self::new(limits, node.tables(), 1);
         let backlog_bytes_max = match usize::try_from(node.stats().memory_limit_bytes) {
             Ok(0) | Err(_) => limits.bytes_max,
             Ok(limit) => limits.bytes_max.min(limit / BACKLOG_OF_LIMIT),
         };
-        let driver = Driver::new(
-            node,
-            watches,
-            clock,
-            Arc::clone(&inbox),
-            helpers,
-            backlog_bytes_max,
-        );
-        let shard = std::thread::Builder::new()
-            .name("tanda-shard".to_owned())
-            .spawn(move || abort_on_panic("shard", || driver.run()))?;
-        let next_conn = Arc::new(AtomicU64::new(1));
-        Ok((
-            Self {
-                inbox,
-                principals,
-                cluster: None,
-                quotas,
-                alarms,
-                deleted_vhosts,
-                broadcaster: Broadcaster::default(),
-                next_conn,
-                connection_bytes,
-            },
-            Threads {
-                shard,
-                sync,
-                background,
-                scripts,
-            },
-        ))
+        let threads = Threads::spawn(&shard.inbox, script_limits, move |inbox, helpers| {
+            Driver::new(node, watches, clock, inbox, helpers, backlog_bytes_max).run();
+        })?;
+        Ok((shard, threads))
+    }
+
+    /// Like [`Self::start`], for a cluster's node. `send` takes its packets, and must not block.
+    pub(crate) fn start_member(
+        member: Member<RealDisk>,
+        send: Box<dyn Fn(Packet) + Send>,
+        clock: Clock,
+        limits: InboxLimits,
+        script_limits: tanda_script::Limits,
+    ) -> io::Result<(Self, Threads)> {
+        // Operators see the connections of all nodes, so their IDs should differ.
+        let prefix = u64::try_from(random::u128() >> 104).unwrap_or(0) << 40;
+        let (mut shard, watches) = Self::new(limits, tables_of(&member), prefix + 1);
+        let (view, cluster) = watch::channel(Arc::clone(member.view()));
+        shard.cluster = Some(cluster);
+        let deleted_vhosts = shard.deleted_vhosts.clone();
+        let cluster = ClusterParts {
+            send,
+            view,
+            deleted_vhosts,
+            script_limits,
+        };
+        let threads = Threads::spawn(&shard.inbox, script_limits, move |inbox, helpers| {
+            MemberDriver::new(member, cluster, watches, clock, inbox, helpers).run();
+        })?;
+        Ok((shard, threads))
+    }
+
+    fn new(limits: InboxLimits, tables: Tables<'_>, first_conn: u64) -> (Self, Watches) {
+        let (publisher, principals) = watch::channel(Principals {
+            keys: Arc::clone(tables.keys),
+            users: Arc::clone(tables.users),
+        });
+        let shard = Self {
+            inbox: Arc::new(ShardInbox::new(limits)),
+            principals,
+            quotas: Arc::default(),
+            alarms: watch::Sender::default(),
+            deleted_vhosts: watch::Sender::default(),
+            broadcaster: Broadcaster::default(),
+            next_conn: Arc::new(AtomicU64::new(first_conn)),
+            connection_bytes: Arc::default(),
+            cluster: None,
+            packet_memory: [(); 2].map(|()| Arc::new(Semaphore::new(PACKET_BYTES_MAX as usize))),
+        };
+        shard.quotas.set_table(Arc::clone(tables.quotas));
+        let watches = Watches {
+            connection_bytes: shard.connection_bytes(),
+            ledger: Arc::clone(&shard.quotas),
+            quotas: Arc::clone(tables.quotas),
+            principals: publisher,
+            alarms: shard.alarms.clone(),
+        };
+        (shard, watches)
+    }
+
+    /// Passes on a packet from another node. Waits while the shard is behind.
+    pub(crate) async fn on_packet(&self, packet: Bytes) {
+        let bytes = u32::try_from(packet.len()).unwrap_or(u32::MAX);
+        let [small, large] = &self.packet_memory;
+        let memory = Arc::clone(if bytes <= SMALL_PACKET_BYTES {
+            small
+        } else {
+            large
+        });
+        let bytes = bytes.clamp(SMALL_PACKET_BYTES / 8, PACKET_BYTES_MAX);
+        if let Ok(permit) = memory.acquire_many_owned(bytes).await {
+            self.inbox.finished(Finished::Packet(packet, permit));
+        }
+    }
+
+    /// Hands the leadership to another node, if possible, and starts no more elections.
+    pub(crate) fn leave(&self) {
+        self.inbox.ask(Control::Leave);
+    }
+
+    /// The virtual host with this name in the node's own state, which needs no quorum.
+    pub(crate) async fn find_vhost(&self, name: &str) -> Option<VhostId> {
+        let (reply, answer) = oneshot::channel();
+        self.inbox.ask(Control::FindVhost(name.to_owned(), reply));
+        answer.await.ok()?
     }
 
     /// Watches the durable API keys and users. A change appears here before its reply is sent.
@@ -294,6 +343,32 @@ impl Shard {
 }
 
 impl Threads {
+    /// Starts the helper threads, and the shard thread, which runs `drive`.
+    fn spawn(
+        inbox: &Arc<ShardInbox<RealDisk>>,
+        script_limits: tanda_script::Limits,
+        drive: impl FnOnce(Arc<ShardInbox<RealDisk>>, Helpers<RealDisk>) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (flusher, sync) = Worker::sync(Arc::clone(inbox))?;
+        let (jobs, background) = Worker::background(Arc::clone(inbox))?;
+        let (script_host, scripts) = ScriptHost::start(script_limits, &script_done(inbox))?;
+        let helpers = Helpers {
+            flusher,
+            background: jobs,
+            scripts: script_host,
+        };
+        let inbox = Arc::clone(inbox);
+        let shard = std::thread::Builder::new()
+            .name("tanda-shard".to_owned())
+            .spawn(move || abort_on_panic("shard", || drive(inbox, helpers)))?;
+        Ok(Self {
+            shard,
+            sync,
+            background,
+            scripts,
+        })
+    }
+
     /// Waits for all threads, which end after [`Shard::stop`].
     pub(crate) fn join(self) {
         // A panic in these threads has already aborted the process.

@@ -10,8 +10,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use tanda_node::{BackgroundJob, BackgroundOutcome};
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{ShardInbox, guard::abort_on_panic};
 
@@ -24,11 +26,13 @@ const REST_MIN: Duration = Duration::from_millis(2);
 /// Maximum rest, so that one disk stall does not cause a long pause.
 const REST_MAX: Duration = Duration::from_millis(20);
 
-/// The outcome of a job.
+/// What another thread passes to the shard, ahead of any requests.
 pub(crate) enum Finished<D: Disk> {
     /// With the time that the flush took.
     Flush(FlushOutcome<D>, Duration),
     Background(BackgroundOutcome<D>),
+    /// A packet from another node, with its share of the memory for such packets.
+    Packet(Bytes, OwnedSemaphorePermit),
 }
 
 /// A handle to a worker thread. Dropping it stops the thread.

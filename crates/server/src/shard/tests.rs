@@ -15,8 +15,9 @@ use tanda_wal::{
 
 use super::{
     Control, InboxLimits, Mailbox, ShardInbox, ShardStatus,
-    driver::{Driver, Helpers, Watches},
+    driver::{Driver, Helpers},
     sync::Worker,
+    watches::Watches,
 };
 use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
 

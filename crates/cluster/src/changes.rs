@@ -1,0 +1,256 @@
+//! The leader's decisions about the members: operators' changes, admissions and promotions.
+//!
+//! A change describes a state to reach, so the next leader can continue one that is sent again.
+
+use std::collections::VecDeque;
+
+use tanda_consensus::{Group, TICK_MS};
+use tanda_engine::{
+    ClusterChange, ClusterChangeError, Membership, Millis, NodeId, NodeRole, ReplyTo,
+};
+use tanda_node::Entries;
+
+use crate::MemberConfig;
+use crate::packet::{Applicant, Outbox};
+use crate::peers::Peers;
+use crate::roster::{NODES_MAX, Roster};
+
+/// A change that has not taken effect after this time is refused.
+const CHANGE_MS: u64 = 4_000;
+const PENDING_MAX: usize = 16;
+/// A member that lacks no more of the log than this may vote or lead.
+const LAG_BYTES_MAX: u64 = 64 << 20;
+
+pub(crate) type Answer = (ReplyTo, Result<(), ClusterChangeError>);
+
+/// The cluster as its leader sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a> {
+    pub(crate) now: Millis,
+    pub(crate) own_id: NodeId,
+    pub(crate) roster: &'a Roster,
+    pub(crate) peers: &'a Peers,
+    pub(crate) group: &'a Group,
+    pub(crate) entries: &'a Entries,
+}
+
+/// The next step toward a change.
+pub(crate) enum Action {
+    Commit(Roster),
+    HandOver(NodeId),
+}
+
+#[derive(Default)]
+pub(crate) struct Changes {
+    /// Each with the time at which it is refused.
+    pending: VecDeque<(ReplyTo, ClusterChange, Millis)>,
+    applicants: VecDeque<Applicant>,
+    pub(crate) answers: Vec<Answer>,
+    check_at: Millis,
+}
+
+impl Changes {
+    pub(crate) fn on_change(&mut self, now: Millis, reply: ReplyTo, change: ClusterChange) {
+        if self.pending.len() < PENDING_MAX {
+            self.pending
+                .push_back((reply, change, now.after_ms(CHANGE_MS)));
+        } else {
+            let problem =
+                format!("{PENDING_MAX} changes of the cluster are in progress; try again");
+            self.answers
+                .push((reply, Err(ClusterChangeError::Refused(problem))));
+        }
+    }
+
+    pub(crate) fn on_applicant(&mut self, applicant: Applicant) {
+        let is_known = self
+            .applicants
+            .iter()
+            .any(|it| it.instance == applicant.instance);
+        if !is_known && self.applicants.len() < PENDING_MAX {
+            self.applicants.push_back(applicant);
+        }
+    }
+
+    /// Whether [`Self::next`] may have anything to do.
+    pub(crate) fn is_due(&self, now: Millis) -> bool {
+        self.check_at <= now || !self.pending.is_empty() || !self.applicants.is_empty()
+    }
+
+    /// Answers the changes that are decided, and returns the next step. No change of the members
+    /// may be in progress.
+    pub(crate) fn next(
+        &mut self,
+        cluster: Cluster<'_>,
+        config: &MemberConfig,
+        out: &mut Outbox,
+    ) -> Option<Action> {
+        while let Some((reply, change, deadline)) = self.pending.front().copied() {
+            let result = match cluster.step_toward(change) {
+                Ok(Some(action)) if cluster.now < deadline => return Some(action),
+                Ok(Some(_)) => Err(refused(
+                    "the change did not take effect in time; check `tanda cluster status`"
+                        .to_owned(),
+                )),
+                Ok(None) => Ok(()),
+                Err(error) => Err(error),
+            };
+            self.pending.pop_front();
+            self.answers.push((reply, result));
+        }
+        // An applicant asks again until it is admitted.
+        while let Some(applicant) = self.applicants.pop_front() {
+            match cluster.admit(&applicant) {
+                Ok(Some(roster)) => return Some(Action::Commit(roster)),
+                Ok(None) => {}
+                Err(problem) => out.note(format!(
+                    "cannot admit the node at {}: {problem}",
+                    applicant.info.address
+                )),
+            }
+        }
+        self.check_at = cluster.now.after_ms(TICK_MS);
+        cluster.update(config).map(Action::Commit)
+    }
+}
+
+impl Cluster<'_> {
+    /// The voter that should lead in place of this node.
+    pub(crate) fn successor(&self) -> Option<NodeId> {
+        let able = self
+            .roster
+            .voters()
+            .filter(|id| self.can_lead(*id) && !self.roster.is_draining(*id));
+        able.max_by_key(|id| (self.group.matched(id.0), core::cmp::Reverse(*id)))
+    }
+
+    fn can_lead(&self, id: NodeId) -> bool {
+        self.is_caught_up(id) && self.peers.status(id).is_some_and(|it| !it.is_leaving)
+    }
+
+    fn is_caught_up(&self, id: NodeId) -> bool {
+        let (status, matched) = (
+            self.peers.live_status(self.now, id),
+            self.group.matched(id.0),
+        );
+        status.is_some_and(|it| it.role == NodeRole::Follower)
+            && matched >= self.entries.base().1
+            && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
+    }
+
+    /// `None` if the change has taken effect.
+    fn step_toward(&self, change: ClusterChange) -> Result<Option<Action>, ClusterChangeError> {
+        use ClusterChange::{CancelDrain, Drain, MoveLeader, Remove};
+
+        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | Remove(id)) = change;
+        let mut roster = self.roster.clone();
+        let Some(node) = roster.nodes.get_mut(&id) else {
+            let is_done = change == Remove(id) && self.roster.was_removed(id);
+            return is_done
+                .then_some(None)
+                .ok_or(ClusterChangeError::NodeNotFound);
+        };
+        let hand_over = || {
+            let problem = format!(
+                "no other node can lead in place of node {id}; start another voter, or cancel its drain"
+            );
+            self.successor()
+                .map(Action::HandOver)
+                .ok_or_else(|| refused(problem))
+        };
+        match change {
+            Drain(_) if id == self.own_id && node.is_draining => return hand_over().map(Some),
+            Drain(_) if id == self.own_id => node.is_draining = hand_over().map(|_| true)?,
+            Drain(_) => node.is_draining = true,
+            CancelDrain(_) => node.is_draining = false,
+            MoveLeader(_) if id == self.own_id => {}
+            // Fila calls a node that is not a member of the queue's group not found.
+            MoveLeader(_) if node.membership == Membership::Learner => {
+                return Err(ClusterChangeError::NodeNotFound);
+            }
+            MoveLeader(_) if node.is_draining => {
+                return Err(refused(format!(
+                    "node {id} is drained; cancel its drain first"
+                )));
+            }
+            MoveLeader(_) if self.can_lead(id) => return Ok(Some(Action::HandOver(id))),
+            MoveLeader(_) => {
+                return Err(refused(format!(
+                    "node {id} is unreachable or catching up; try again once it is up"
+                )));
+            }
+            Remove(_) => {
+                roster = self.without(id).map_err(refused)?;
+                if id == self.own_id {
+                    return hand_over().map(Some);
+                }
+            }
+        }
+        Ok((roster != *self.roster).then_some(Action::Commit(roster)))
+    }
+
+    /// The roster without a node, unless the rest would have no quorum.
+    fn without(&self, id: NodeId) -> Result<Roster, String> {
+        let mut roster = self.roster.clone();
+        roster.nodes.remove(&id);
+        let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
+        let (up, voters) = (
+            roster.voters().filter(is_up).count(),
+            roster.voters().count(),
+        );
+        if 2 * up <= voters {
+            return Err(format!(
+                "without node {id}, {up} of {voters} voters would be up, which is no majority; start the missing nodes, or add one first"
+            ));
+        }
+        Ok(roster)
+    }
+
+    fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {
+        let mut roster = self.roster.clone();
+        if roster.id_of(applicant.instance).is_some() {
+            return Ok(None);
+        }
+        // A new directory at a member's address means that the member has lost its disk.
+        let mut nodes = self.roster.nodes.iter();
+        if let Some((id, _)) = nodes.find(|(_, node)| node.info.address == applicant.info.address) {
+            if *id == self.own_id || self.peers.is_reachable(self.now, *id) {
+                return Err(format!(
+                    "node {id} was heard at that address just now; if it still runs, give each node its own --cluster-advertise"
+                ));
+            }
+            return self.without(*id).map(Some);
+        }
+        if roster.nodes.len() >= NODES_MAX {
+            return Err(format!(
+                "the cluster has {NODES_MAX} nodes already; remove one"
+            ));
+        }
+        roster.add(
+            applicant.instance,
+            applicant.info.clone(),
+            Membership::Learner,
+        );
+        Ok(Some(roster))
+    }
+
+    /// The roster with changed addresses, or with one more voter, if either is due.
+    fn update(&self, config: &MemberConfig) -> Option<Roster> {
+        let mut roster = self.roster.clone();
+        let mut promotes = roster.voters().count() < config.voters_max;
+        for (id, node) in &mut roster.nodes {
+            let reported = self.peers.status(*id).map(|status| &status.info);
+            if let Some(info) = reported.or_else(|| (*id == self.own_id).then_some(&config.info)) {
+                node.info.clone_from(info);
+            }
+            if promotes && node.membership == Membership::Learner && self.is_caught_up(*id) {
+                (node.membership, promotes) = (Membership::Voter, false);
+            }
+        }
+        (roster != *self.roster).then_some(roster)
+    }
+}
+
+const fn refused(problem: String) -> ClusterChangeError {
+    ClusterChangeError::Refused(problem)
+}

@@ -1,0 +1,48 @@
+//! The settings of a member.
+
+use tanda_engine::NodeInfo;
+use tanda_node::NodeConfig;
+
+/// The settings of one member of a cluster.
+#[derive(Clone, Debug)]
+pub struct MemberConfig {
+    /// The settings of the node. The ID of its log also identifies the member.
+    pub node: NodeConfig,
+    /// The member's addresses.
+    pub info: NodeInfo,
+    /// Found a cluster, unless the directory or one of `join` belongs to one.
+    pub init: bool,
+    /// The addresses of other nodes.
+    pub join: Vec<String>,
+    /// Random, and different at each start.
+    pub seed: u64,
+    /// While this member leads, it promotes learners until there are this many voters.
+    pub voters_max: usize,
+    /// How much of the log is kept for a member that is down. One that is catching up gets four
+    /// times as much.
+    pub log_retention_bytes: u64,
+    /// The rate limit for sending snapshots.
+    pub transfer_bytes_per_second: u64,
+}
+
+impl MemberConfig {
+    /// The defaults, with which the member neither founds nor joins a cluster.
+    #[must_use]
+    pub const fn new(node: NodeConfig, info: NodeInfo) -> Self {
+        Self {
+            node,
+            info,
+            init: false,
+            join: Vec::new(),
+            seed: 0,
+            voters_max: 3,
+            log_retention_bytes: 1 << 30,
+            transfer_bytes_per_second: 64 << 20,
+        }
+    }
+
+    /// Distinguishes this data directory from any other, also at the same address.
+    pub(crate) const fn instance(&self) -> u128 {
+        self.node.log.log_id
+    }
+}

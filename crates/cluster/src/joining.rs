@@ -1,0 +1,146 @@
+//! A node that belongs to no cluster yet.
+
+use std::collections::BTreeSet;
+
+use tanda_engine::Millis;
+
+use crate::MemberConfig;
+use crate::packet::{Applicant, Body, Outbox};
+use crate::roster::{Roster, is_valid_info};
+
+const ASK_MS: u64 = 100;
+
+/// The error of a node that would have to discard its data to join.
+pub(crate) const HAS_DATA: &str = "the data directory holds a single node's data, which joining a \
+    cluster would discard; join with an empty directory, or found a new cluster from this one with \
+    --cluster-init";
+
+pub(crate) struct Joining {
+    has_data: bool,
+    ask_at: Millis,
+    /// Listed nodes that have no cluster, and will not found one before this node.
+    yielding: BTreeSet<String>,
+    /// A cluster exists; with its leader's address, if that is known.
+    found: Option<Option<String>>,
+}
+
+/// How joining ends.
+pub(crate) enum Joined {
+    Founded(Roster),
+    Admitted(Roster),
+    Refused(String),
+}
+
+impl Joining {
+    pub(crate) const fn new(has_data: bool) -> Self {
+        Self {
+            has_data,
+            ask_at: Millis(0),
+            yielding: BTreeSet::new(),
+            found: None,
+        }
+    }
+
+    pub(crate) const fn next_deadline(&self) -> Millis {
+        self.ask_at
+    }
+
+    pub(crate) fn run(
+        &mut self,
+        now: Millis,
+        config: &MemberConfig,
+        out: &mut Outbox,
+    ) -> Option<Joined> {
+        if config.init && self.found.is_none() && self.awaited(config).next().is_none() {
+            let roster = Roster::of_founder(config.instance(), config.info.clone());
+            return Some(Joined::Founded(roster));
+        }
+        if self.ask_at <= now {
+            self.ask_at = now.after_ms(ASK_MS);
+            let leader = self
+                .found
+                .iter()
+                .flatten()
+                .filter(|it| !config.join.contains(it));
+            for address in config.join.iter().chain(leader) {
+                out.send_to_address(address, Body::Join(self.applicant(config, address)));
+            }
+        }
+        None
+    }
+
+    pub(crate) fn on_packet(
+        &mut self,
+        body: Body,
+        config: &MemberConfig,
+        out: &mut Outbox,
+    ) -> Option<Joined> {
+        match body {
+            Body::Join(other) if is_valid_info(&other.info) => {
+                let answer = Body::NoCluster(self.applicant(config, &other.dialled));
+                out.send_to_address(&other.info.address, answer);
+            }
+            Body::NoCluster(other) if config.join.contains(&other.dialled) => {
+                // Of several nodes that may found the cluster, one with data does.
+                let own = (!self.has_data, config.instance());
+                if !other.may_found || own <= (!other.has_data, other.instance) {
+                    self.yielding.insert(other.dialled);
+                }
+            }
+            Body::NotYet(_) if self.has_data => return Some(Joined::Refused(HAS_DATA.to_owned())),
+            Body::NotYet(leader) => self.found = Some(leader.or_else(|| self.found.take()?)),
+            Body::Welcome(roster) if roster.is_valid() && !self.has_data => {
+                return roster
+                    .id_of(config.instance())
+                    .map(|_| Joined::Admitted(roster));
+            }
+            Body::Raft(_)
+            | Body::Status(_)
+            | Body::Upstream(_)
+            | Body::Downstream(_)
+            | Body::Transfer(_)
+            | Body::Join(_)
+            | Body::NoCluster(_)
+            | Body::Welcome(_)
+            | Body::Removed
+            | Body::OtherCluster(_) => {}
+        }
+        None
+    }
+
+    /// What the node waits for.
+    pub(crate) fn describe(&self, config: &MemberConfig) -> String {
+        let list = |all: Vec<&str>| all.join(", ");
+        match &self.found {
+            Some(Some(leader)) => format!("waiting for the leader at {leader} to admit this node"),
+            Some(None) => {
+                "waiting for the cluster to elect a leader, which admits this node".to_owned()
+            }
+            None if config.init => format!(
+                "waiting for {} to say whether a cluster exists, or to found one",
+                list(self.awaited(config).collect())
+            ),
+            None => format!(
+                "waiting for a cluster at {}; start one node with --cluster-init",
+                list(config.join.iter().map(String::as_str).collect())
+            ),
+        }
+    }
+
+    fn awaited<'a>(&'a self, config: &'a MemberConfig) -> impl Iterator<Item = &'a str> {
+        let others = config.join.iter().filter(|it| **it != config.info.address);
+        others
+            .filter(|it| !self.yielding.contains(*it))
+            .map(String::as_str)
+    }
+
+    fn applicant(&self, config: &MemberConfig, dialled: &str) -> Box<Applicant> {
+        Box::new(Applicant {
+            instance: config.instance(),
+            info: config.info.clone(),
+            may_found: config.init,
+            has_data: self.has_data,
+            dialled: dialled.to_owned(),
+        })
+    }
+}

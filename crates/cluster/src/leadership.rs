@@ -1,0 +1,204 @@
+//! What a member has while it leads: the engine, and the gateway through which requests reach it.
+
+use std::collections::VecDeque;
+
+use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, Request, ScriptJob};
+use tanda_forward::Gateway;
+use tanda_node::Node;
+use tanda_wal::Disk;
+
+use crate::changes::Changes;
+use crate::lease::LEASE_MS;
+use crate::peers::Peers;
+use crate::transfer::Sender;
+
+/// The engine gets no requests while more of the log than this is uncommitted or unsynced.
+const BACKLOG_BYTES_MAX: u64 = 32 << 20;
+/// How long a handover waits for the requests in flight, and then for their commit.
+const HANDOVER_STEP_MS: u64 = 1_000;
+/// Allowance for clocks that run at different rates during a lease.
+const DRIFT_MS: u64 = 100;
+/// The bits of a script job's ticket from here on name the term, since each engine counts from 0.
+const TICKET_TERM_SHIFT: u32 = 48;
+
+pub(crate) struct Leadership<D: Disk> {
+    pub(crate) node: Node<D>,
+    pub(crate) term: u32,
+    pub(crate) gateway: Gateway,
+    pub(crate) changes: Changes,
+    pub(crate) sender: Sender<D>,
+    since: Millis,
+    handover: Option<Handover>,
+    /// The newest change of the tables that another node may lack: its commit index and time.
+    table_change: Option<(u64, Millis)>,
+    /// Responses that wait for such a change to reach all nodes.
+    held: VecDeque<((u64, Millis), ConnId, Event)>,
+}
+
+/// A planned transfer of the leadership.
+#[derive(Clone, Copy)]
+struct Handover {
+    to: NodeId,
+    /// The engine has stopped, and its last records are being committed.
+    is_committing: bool,
+    step_ends_at: Millis,
+}
+
+impl<D: Disk> Leadership<D> {
+    pub(crate) fn new(now: Millis, node: Node<D>, term: u32, sender: Sender<D>) -> Self {
+        Self {
+            node,
+            term,
+            gateway: Gateway::new(term.into()),
+            changes: Changes::default(),
+            sender,
+            since: now,
+            handover: None,
+            table_change: None,
+            held: VecDeque::new(),
+        }
+    }
+
+    /// Whether the engine may decide anything.
+    pub(crate) fn is_running(&self) -> bool {
+        self.handover.is_none_or(|it| !it.is_committing)
+    }
+
+    /// Whether the engine may take more requests.
+    pub(crate) fn has_capacity(&self) -> bool {
+        let (store, entries) = (self.node.store(), self.node.store().entries());
+        let unapplied = entries.map_or(0, |it| it.bytes_from(it.applied() + 1));
+        self.is_running() && unapplied <= BACKLOG_BYTES_MAX && !store.is_log_behind()
+    }
+
+    pub(crate) fn handle(&mut self, now: Millis, mut request: Request) {
+        if !self.is_running() || self.gateway.is_stale(&request) {
+            return;
+        }
+        if let Request::ScriptDone { job, .. } = &mut request {
+            job.ticket ^= self.ticket_mask();
+            if job.ticket >> TICKET_TERM_SHIFT != 0 {
+                return;
+            }
+        }
+        if let Request::Admin {
+            reply,
+            request: AdminRequest::ChangeCluster(change),
+        } = request
+        {
+            self.changes.on_change(now, reply, change);
+        } else {
+            self.node.handle(now, request);
+        }
+    }
+
+    pub(crate) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+        let first = out.len();
+        self.node.take_script_jobs(out);
+        out.iter_mut()
+            .skip(first)
+            .for_each(|job| job.ticket ^= self.ticket_mask());
+    }
+
+    const fn ticket_mask(&self) -> u64 {
+        (self.term as u64) << TICKET_TERM_SHIFT
+    }
+
+    /// The tables of users, keys or quotas have changed, by the entry `commit` at the latest.
+    pub(crate) const fn on_tables_changed(&mut self, now: Millis, commit: u64) {
+        self.table_change = Some((commit, now));
+    }
+
+    /// Whether a change of the tables has yet to reach another node.
+    pub(crate) fn awaits_peers(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Passes committed events to the gateway, leaving `events` empty.
+    pub(crate) fn route(&mut self, now: Millis, events: &mut Vec<(ConnId, Event)>, peers: &Peers) {
+        let since = self.since;
+        let has_spread = |(index, at): (u64, Millis)| {
+            peers.ids().filter_map(|id| peers.get(id)).all(|peer| {
+                // The previous leader may have granted a lease until this one's term began.
+                let lease_from = peer.asked_at.map_or(since, |it| it.max(since)).min(at);
+                peer.status.as_ref().is_some_and(|it| it.applied >= index)
+                    || lease_from.after_ms(LEASE_MS + DRIFT_MS) <= now
+            })
+        };
+        self.table_change.take_if(|change| has_spread(*change));
+        while let Some((_, conn, event)) = self.held.pop_front_if(|it| has_spread(it.0)) {
+            self.gateway.on_event(conn, event);
+        }
+        for (conn, event) in events.drain(..) {
+            match self.table_change.filter(|_| may_change_tables(&event)) {
+                Some(change) => self.held.push_back((change, conn, event)),
+                None => self.gateway.on_event(conn, event),
+            }
+        }
+        for (reply, result) in self.changes.answers.drain(..) {
+            let (token, answer) = (reply.token, Box::new(AdminReply::ClusterChanged(result)));
+            self.gateway.on_event(
+                reply.conn,
+                Event::Admin {
+                    token,
+                    reply: answer,
+                },
+            );
+        }
+    }
+
+    pub(crate) const fn is_handing_over(&self) -> bool {
+        self.handover.is_some()
+    }
+
+    pub(crate) fn begin_handover(&mut self, now: Millis, to: NodeId) {
+        self.gateway.pause(now);
+        let step_ends_at = now.after_ms(HANDOVER_STEP_MS);
+        self.handover = Some(Handover {
+            to,
+            is_committing: false,
+            step_ends_at,
+        });
+    }
+
+    /// Returns the successor once the leadership should pass to it.
+    pub(crate) fn advance_handover(&mut self, now: Millis) -> Option<NodeId> {
+        let it = self.handover.as_mut()?;
+        if !it.is_committing && (self.gateway.is_quiet() || it.step_ends_at <= now) {
+            (it.is_committing, it.step_ends_at) = (true, now.after_ms(HANDOVER_STEP_MS));
+        }
+        let entries = self.node.store().entries();
+        let is_committed = entries.is_some_and(|it| it.applied() == it.last());
+        if it.is_committing && is_committed && self.node.is_drained() && self.held.is_empty() {
+            self.gateway.close(now);
+        } else if !it.is_committing || now < it.step_ends_at {
+            return None;
+        }
+        Some(it.to)
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        let node = self.node.next_deadline().filter(|_| self.is_running());
+        [
+            node,
+            self.gateway.next_deadline(),
+            self.sender.next_deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+}
+
+fn may_change_tables(event: &Event) -> bool {
+    use AdminReply::{AclSet, ApiKeyCreated, ApiKeyRevoked, Bootstrapped, User, VhostDeleted};
+
+    let Event::Admin { reply, .. } = event else {
+        return false;
+    };
+    let is_key = matches!(
+        **reply,
+        ApiKeyCreated(_) | Bootstrapped(_) | ApiKeyRevoked(_) | AclSet(_)
+    );
+    is_key || matches!(**reply, User(_) | VhostDeleted(_))
+}

@@ -1,0 +1,80 @@
+//! The time during which a node may rely on its own tables of users and keys.
+//!
+//! The node asks the leader for the commit index. Once it has applied that index, it holds a lease
+//! from the time at which it asked. The leader answers a change of those tables only when every
+//! node has applied it or cannot hold an older lease.
+
+use std::collections::VecDeque;
+
+use tanda_consensus::ReadId;
+use tanda_engine::Millis;
+
+/// Longer than an election, so that clients outlast one.
+pub(crate) const LEASE_MS: u64 = 3_000;
+const RENEW_MS: u64 = 400;
+/// Interval of requests while the newest has no answer.
+const RETRY_MS: u64 = 100;
+const ANSWERS_MAX: usize = 8;
+
+#[derive(Debug)]
+pub(crate) struct Lease {
+    /// Makes the requests of this process unique in the cluster.
+    prefix: u64,
+    ask_at: Millis,
+    /// Commit indices that are not applied yet, each with the time of its request.
+    answers: VecDeque<(u64, Millis)>,
+    /// The node has applied everything that was committed at this time.
+    current_as_of: Option<Millis>,
+}
+
+impl Lease {
+    pub(crate) const fn new(prefix: u64) -> Self {
+        Self {
+            prefix,
+            ask_at: Millis(0),
+            answers: VecDeque::new(),
+            current_as_of: None,
+        }
+    }
+
+    pub(crate) const fn ask_soon(&mut self) {
+        self.ask_at = Millis(0);
+    }
+
+    /// The next request, if one is due.
+    pub(crate) fn take_request(&mut self, now: Millis) -> Option<ReadId> {
+        (self.ask_at <= now).then(|| {
+            self.ask_at = now.after_ms(RETRY_MS);
+            (u128::from(self.prefix) << 64) | u128::from(now.0)
+        })
+    }
+
+    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64) {
+        let asked_at = u64::try_from(id ^ (u128::from(self.prefix) << 64)).map(Millis);
+        let Some(asked_at) = asked_at.ok().filter(|at| *at <= now) else {
+            return;
+        };
+        if self.ask_at == asked_at.after_ms(RETRY_MS) {
+            self.ask_at = asked_at.after_ms(RENEW_MS);
+        }
+        if self.answers.len() == ANSWERS_MAX {
+            self.answers.pop_front();
+        }
+        self.answers.push_back((index, asked_at));
+    }
+
+    pub(crate) fn on_applied(&mut self, applied: u64) {
+        while let Some((_, asked_at)) = self.answers.pop_front_if(|it| it.0 <= applied) {
+            self.current_as_of = self.current_as_of.max(Some(asked_at));
+        }
+    }
+
+    pub(crate) fn is_current_as_of(&self, time: Millis) -> bool {
+        self.current_as_of >= Some(time)
+    }
+
+    pub(crate) fn is_valid(&self, now: Millis) -> bool {
+        self.current_as_of
+            .is_some_and(|at| now < at.after_ms(LEASE_MS))
+    }
+}

@@ -1,0 +1,536 @@
+//! A member of a cluster, as its driver sees it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tanda_engine::{
+    ApiKeyTable, ClusterView, ConnId, Event, Millis, OwnState, QuotaTable, Request, ScriptJob,
+    UserTable, VhostId,
+};
+use tanda_forward::{Gateway, Leader, Router};
+use tanda_node::{
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
+    NodeStats, RecoveryProgress, Store,
+};
+use tanda_wal::{Disk, FlushJob, FlushOutcome};
+
+use crate::joining::HAS_DATA;
+use crate::membership::{Cx, Membership};
+use crate::packet::{Body, Outbox};
+use crate::probe::Probe;
+use crate::published::Published;
+use crate::role::Role;
+use crate::stage::{Receipt, Stage};
+use crate::{LeaderAlarms, MemberConfig, Packet, view};
+
+/// A backup waits this long for the node to catch up, and then takes what the node has.
+const BACKUP_WAIT_MS: u64 = 5_000;
+
+/// Why a member cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The data directory cannot be recovered.
+    #[error(transparent)]
+    Node(#[from] tanda_node::OpenError),
+    /// The data directory does not fit the settings. The text says why, and what to do.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// One node of a cluster.
+///
+/// The caller loops: pass in packets, requests and the outcomes of jobs; pass what
+/// [`Self::next_request`] returns to [`Self::handle`]; call [`Self::run`]; start the jobs; then
+/// [`Self::drain_released`] and [`Self::drain_packets`]. It repeats at once if `run` returned
+/// `true` or [`Self::has_requests`], and otherwise waits for input or [`Self::next_deadline`].
+pub struct Member<D: Disk> {
+    disk: Arc<D>,
+    config: MemberConfig,
+    role: Role<D>,
+    stage: Stage,
+    router: Router,
+    out: Outbox,
+    published: Published,
+    started_at: Millis,
+    now: Millis,
+    /// The gateway may have requests for the engine.
+    has_requests: bool,
+    backup: Backup,
+    /// The engine's events; empty between calls.
+    events: Vec<(ConnId, Event)>,
+}
+
+/// An operator's backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Backup {
+    None,
+    /// It waits until the node has everything that was confirmed at this time.
+    Waiting(Millis),
+    Begun,
+}
+
+impl<D: Disk> Member<D> {
+    /// Recovers the data directory. One that belongs to no cluster then founds or joins one.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open(
+        disk: Arc<D>,
+        config: MemberConfig,
+        now: Millis,
+        progress: &mut dyn FnMut(RecoveryProgress),
+    ) -> Result<Self, OpenError> {
+        let follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
+        if follower.has_single_node_data() && !config.init {
+            return Err(OpenError::Refused(HAS_DATA.to_owned()));
+        }
+        if follower.store().entries().is_none() && !config.init && config.join.is_empty() {
+            let problem = "the data directory belongs to no cluster; pass --cluster-init to found one, or --cluster-join with the address of a member";
+            return Err(OpenError::Refused(problem.to_owned()));
+        }
+        let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
+        let stage = Stage::of(&mut Cx {
+            now,
+            role: &mut role,
+            config: &config,
+            out: &mut out,
+        });
+        if let Stage::Stopped(problem) = stage {
+            return Err(OpenError::Refused(problem));
+        }
+        let mut member = Self {
+            disk,
+            router: Router::new(config.seed),
+            config,
+            role,
+            stage,
+            out,
+            published: Published::default(),
+            started_at: now,
+            now,
+            has_requests: false,
+            backup: Backup::None,
+            events: Vec::new(),
+        };
+        member.publish(true);
+        Ok(member)
+    }
+
+    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage, &mut Router) {
+        self.now = self.now.max(now);
+        let cx = Cx {
+            now: self.now,
+            role: &mut self.role,
+            config: &self.config,
+            out: &mut self.out,
+        };
+        (cx, &mut self.stage, &mut self.router)
+    }
+
+    /// Handles a packet from another node. An invalid one is ignored.
+    pub fn on_packet(&mut self, now: Millis, bytes: Bytes) {
+        let (started_at, has_backup) = (self.started_at, self.backup != Backup::None);
+        let (mut cx, stage, router) = self.parts(now);
+        stage.on_packet(
+            &mut cx,
+            &bytes,
+            Receipt {
+                router,
+                started_at,
+                has_backup,
+            },
+        );
+        self.has_requests = true;
+    }
+
+    /// Takes a request from one of this node's connections, for the leader.
+    pub fn on_request(&mut self, now: Millis, request: Request) {
+        self.now = self.now.max(now);
+        self.router.on_request(self.now, request);
+    }
+
+    /// Whether the caller should stop taking requests from its connections.
+    #[must_use]
+    pub const fn is_congested(&self) -> bool {
+        self.router.is_congested()
+    }
+
+    /// Whether the leader has all requests of this node's connections.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.router.is_idle()
+    }
+
+    /// Whether [`Self::next_request`] may return a request.
+    #[must_use]
+    pub fn has_requests(&self) -> bool {
+        self.has_requests && self.role.leadership().is_some_and(|it| it.has_capacity())
+    }
+
+    /// While this node leads, the next request of any node's connections. The caller may defer it,
+    /// but keeps the order of each connection.
+    pub fn next_request(&mut self) -> Option<Request> {
+        self.role.leadership().filter(|it| it.has_capacity())?;
+        let request = self
+            .role
+            .leadership_mut()?
+            .gateway
+            .next_request()
+            .or_else(|| {
+                self.send_upstream();
+                self.role.leadership_mut()?.gateway.next_request()
+            });
+        self.has_requests = request.is_some();
+        request
+    }
+
+    /// Passes a request from [`Self::next_request`], or a script's result, to the engine.
+    pub fn handle(&mut self, now: Millis, request: Request) {
+        if let Some(it) = self.role.leadership_mut() {
+            it.handle(now, request);
+        }
+    }
+
+    /// Changes when an engine ends. The caller then drops the requests that it has deferred.
+    #[must_use]
+    pub fn engine_epoch(&self) -> u64 {
+        self.stage
+            .membership()
+            .map_or(u64::MAX, |it| it.engine_epoch)
+    }
+
+    /// Runs one bounded pass. Returns `true` if it should be called again at once.
+    #[must_use]
+    pub fn run(&mut self, now: Millis) -> bool {
+        let disk = Arc::clone(&self.disk);
+        let (mut cx, stage, _) = self.parts(now);
+        let (has_work, is_tick) = stage.run(&mut cx, &disk);
+        self.publish(is_tick);
+        self.router.run(self.now);
+        self.has_requests |= is_tick;
+        let is_reopening = self
+            .role
+            .follower()
+            .is_some_and(|it| it.is_deposed() && it.is_idle());
+        has_work || (is_reopening && !self.out.packets.is_empty())
+    }
+
+    /// Updates what connections read. The view's details change only if `in_full`.
+    fn publish(&mut self, in_full: bool) {
+        let (now, role) = (self.now, &mut self.role);
+        let has_changed = role
+            .tables()
+            .is_some_and(|it| self.published.set_tables(it));
+        let own_state = match &self.stage {
+            Stage::Member(it) => view::own_state(now, it, role),
+            Stage::Joining(it) => OwnState::Joining(it.describe(&self.config)),
+            Stage::Stopped(problem) => OwnState::Stopped(problem.clone()),
+        };
+        let Some(it) = self.stage.membership() else {
+            self.router.set_leader(now, None);
+            let view = ClusterView {
+                own_state,
+                leader: None,
+                ..ClusterView::clone(&self.published.view)
+            };
+            return self.published.set_view(view);
+        };
+        if let Some(leadership) = role.leadership_mut().filter(|_| has_changed) {
+            leadership.on_tables_changed(now, it.group().commit());
+        }
+        let (leader, term) = (view::leader(it, role), it.group().term().into());
+        let route = leader.map(|id| Leader {
+            id,
+            term,
+            is_local: id == it.id,
+        });
+        let view = &self.published.view;
+        let has_moved = (&view.own_state, view.leader) != (&own_state, leader);
+        // The last packets of a handover come first.
+        if it.ended_gateway.is_none() {
+            self.router
+                .set_leader(now, route.filter(|_| own_state == OwnState::Current));
+        }
+        if in_full || has_moved || role.is_deposed() {
+            self.published
+                .set_view(view::describe(now, it, role, &self.config));
+            self.published
+                .follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
+        }
+        if role
+            .follower()
+            .and_then(Follower::replica)
+            .is_some_and(|it| it.counts().unknown_positions > 0)
+        {
+            self.out.note(DIVERGED.to_owned());
+        }
+    }
+
+    /// Appends the events for this node's connections to `out`.
+    pub fn drain_released(&mut self, out: &mut Vec<(ConnId, Event)>) {
+        self.drain_released_with(out, |_| ());
+    }
+
+    /// Like [`Self::drain_released`]. `rewrite` sees the engine's events for all nodes first.
+    pub fn drain_released_with(
+        &mut self,
+        out: &mut Vec<(ConnId, Event)>,
+        rewrite: impl FnOnce(&mut Vec<(ConnId, Event)>),
+    ) {
+        self.publish(false);
+        if let Some(it) = self.stage.membership_mut() {
+            let mut ended = it.ended_gateway.take();
+            if let Some(leadership) = self.role.leadership_mut() {
+                leadership.node.drain_released(&mut self.events);
+                rewrite(&mut self.events);
+                leadership.route(self.now, &mut self.events, &it.peers);
+            }
+            let current = self.role.leadership_mut().map(|it| &mut it.gateway);
+            for gateway in ended.as_mut().into_iter().chain(current) {
+                send_downstream(self.now, gateway, it, &mut self.router, &mut self.out);
+            }
+        }
+        self.router.drain_events(out);
+    }
+
+    /// Appends the packets for other nodes to `out`.
+    pub fn drain_packets(&mut self, out: &mut Vec<Packet>) {
+        self.send_upstream();
+        out.append(&mut self.out.packets);
+    }
+
+    fn send_upstream(&mut self) {
+        while let Some((to, upstream)) = self.router.take_upstream() {
+            let Some(it) = self.stage.membership() else {
+                continue;
+            };
+            if to != it.id {
+                it.peers
+                    .send(&mut self.out, to, Body::Upstream(upstream), &[]);
+            } else if let Some(leadership) = self.role.leadership_mut() {
+                leadership.gateway.on_upstream(self.now, to, upstream);
+                self.has_requests = true;
+            }
+        }
+    }
+
+    /// When [`Self::run`] must be called even without input.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let (stage, node) = match &self.stage {
+            Stage::Joining(it) => (Some(it.next_deadline()), self.role.next_deadline()),
+            Stage::Member(it) => (Some(it.next_deadline()), self.role.next_deadline()),
+            Stage::Stopped(_) => (None, None),
+        };
+        [stage, node, self.router.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// See [`Node::take_flush`].
+    #[must_use]
+    pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
+        let job = self.role.store_mut()?.take_flush()?;
+        if let Some(it) = self.stage.membership_mut() {
+            it.flush_began = Some(self.now);
+        }
+        Some(job)
+    }
+
+    /// See [`Node::on_flushed`].
+    pub fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<D>) {
+        let (mut cx, stage, _) = self.parts(now);
+        cx.role.on_flushed(now, outcome);
+        if let Some(it) = stage.membership_mut() {
+            it.flush_began = None;
+        }
+        stage.synchronize(&mut cx);
+    }
+
+    /// See [`Node::take_background`].
+    #[must_use]
+    pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
+        self.role.take_background()
+    }
+
+    /// See [`Node::on_background`].
+    pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
+        self.role.on_background(now, outcome);
+    }
+
+    /// See [`Node::take_script_jobs`].
+    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+        if let Some(it) = self.role.leadership_mut() {
+            it.take_script_jobs(out);
+        }
+    }
+
+    /// Begins a backup of this node's state; see [`Store::begin_backup`]. If the cluster has a
+    /// quorum, the backup has everything that any node has confirmed so far.
+    ///
+    /// # Errors
+    /// Another backup, or a snapshot for another node, is in progress.
+    pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
+        if self.backup != Backup::None
+            || self
+                .role
+                .leadership()
+                .is_some_and(|it| it.sender.uses_backup())
+        {
+            return Err(BackupRefused::Busy);
+        }
+        // A request for the commit index in this millisecond may be older than the call.
+        self.backup = Backup::Waiting(self.now.after_ms(1));
+        Ok(())
+    }
+
+    /// See [`Store::take_backup`]. Poll it after each pass.
+    pub fn take_backup(&mut self) -> Option<Result<BackupSource<D>, BackupRefused>> {
+        let is_stable =
+            self.role.entries().is_some_and(Entries::is_stable) && !self.role.is_deposed();
+        let (Some(it), Some(store)) = (
+            self.stage.membership(),
+            self.role.store_mut().filter(|_| is_stable),
+        ) else {
+            let problem = "the node has no complete state now; back up another node, or try again";
+            let was_wanted = core::mem::replace(&mut self.backup, Backup::None) != Backup::None;
+            return was_wanted.then(|| Err(BackupRefused::Snapshot(problem.to_owned())));
+        };
+        let result = match self.backup {
+            Backup::Waiting(since)
+                if it.lease.is_current_as_of(since)
+                    || since.after_ms(BACKUP_WAIT_MS) <= self.now =>
+            {
+                self.backup = Backup::Begun;
+                store.begin_backup().err().map(Err)
+            }
+            Backup::Begun => store.take_backup(),
+            Backup::None | Backup::Waiting(_) => None,
+        };
+        result.inspect(|_| self.backup = Backup::None)
+    }
+
+    /// Prepares for the end of the process: hands the leadership over if another node can take it,
+    /// and starts no more elections.
+    pub fn begin_leaving(&mut self, now: Millis) {
+        if let Some(it) = self.parts(now).1.membership_mut() {
+            it.is_leaving = true;
+            it.reporter.report_soon();
+        }
+    }
+
+    /// The committed API keys; see [`Node::keys`]. They are current while the view says so.
+    #[must_use]
+    pub const fn keys(&self) -> &Arc<ApiKeyTable> {
+        &self.published.keys
+    }
+
+    /// The committed users; see [`Self::keys`].
+    #[must_use]
+    pub const fn users(&self) -> &Arc<UserTable> {
+        &self.published.users
+    }
+
+    /// The committed quotas; see [`Self::keys`].
+    #[must_use]
+    pub const fn quotas(&self) -> &Arc<QuotaTable> {
+        &self.published.quotas
+    }
+
+    /// What this node knows about the cluster. A change is a new `Arc`.
+    #[must_use]
+    pub const fn view(&self) -> &Arc<ClusterView> {
+        &self.published.view
+    }
+
+    /// The alarms of the leader, if that is another node.
+    #[must_use]
+    pub fn leader_alarms(&self) -> LeaderAlarms {
+        let status = || self.stage.membership()?.peers.status(self.view().leader?);
+        status().map(|it| it.alarms).unwrap_or_default()
+    }
+
+    /// Takes the virtual hosts whose deletion this node has learnt of.
+    pub fn take_deleted_vhosts(&mut self) -> Vec<VhostId> {
+        core::mem::take(&mut self.published.deleted_vhosts)
+    }
+
+    /// Takes warnings for the operator.
+    pub fn take_notices(&mut self) -> Vec<String> {
+        core::mem::take(&mut self.out.notices)
+    }
+
+    /// The virtual host with this name in this node's state.
+    #[must_use]
+    pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
+        match self.node() {
+            Some(node) => node.engine().find_vhost(name),
+            None => self.role.follower()?.replica()?.find_vhost(name),
+        }
+    }
+
+    /// The node, while this member leads.
+    #[must_use]
+    pub fn node(&self) -> Option<&Node<D>> {
+        self.role.leadership().map(|it| &it.node)
+    }
+
+    /// The node, while this member leads.
+    pub fn node_mut(&mut self) -> Option<&mut Node<D>> {
+        self.role.leadership_mut().map(|it| &mut it.node)
+    }
+
+    /// The member's files; `None` if they could not be reopened.
+    #[must_use]
+    pub fn store(&self) -> Option<&Store<D>> {
+        self.role.store()
+    }
+
+    /// The member's files; `None` if they could not be reopened.
+    pub fn store_mut(&mut self) -> Option<&mut Store<D>> {
+        self.role.store_mut()
+    }
+
+    /// Why the member has stopped taking part, if it has.
+    #[must_use]
+    pub fn failed(&self) -> Option<&str> {
+        if let Stage::Stopped(problem) = &self.stage {
+            Some(problem)
+        } else {
+            None
+        }
+    }
+
+    /// The node's statistics. Those of the engine are zero unless it leads.
+    #[must_use]
+    pub fn stats(&self) -> NodeStats {
+        self.role.stats()
+    }
+
+    /// Read access for tests and the simulator.
+    pub const fn probe(&mut self) -> Probe<'_, D> {
+        Probe {
+            role: &mut self.role,
+            stage: &self.stage,
+        }
+    }
+}
+
+const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and delete its data directory, so that it copies the state again";
+
+fn send_downstream(
+    now: Millis,
+    gateway: &mut Gateway,
+    it: &Membership,
+    router: &mut Router,
+    out: &mut Outbox,
+) {
+    while let Some((to, downstream)) = gateway.take_downstream() {
+        if to == it.id {
+            router.on_downstream(now, to, downstream);
+        } else {
+            it.peers.send(out, to, Body::Downstream(downstream), &[]);
+        }
+    }
+}

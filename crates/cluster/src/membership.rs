@@ -1,0 +1,538 @@
+//! A node that belongs to a cluster: elections, changes of role, and catching up.
+
+mod report;
+mod retention;
+
+use bytes::Bytes;
+use tanda_consensus::{Body as Raft, Group, Message, Step, TICK_MS};
+use tanda_engine::{Millis, NodeId, NodeRole};
+use tanda_forward::Gateway;
+use tanda_node::{Entries, Follower, Store};
+use tanda_wal::Disk;
+
+use self::report::Reporter;
+use crate::MemberConfig;
+use crate::changes::{Action, Cluster};
+use crate::leadership::Leadership;
+use crate::lease::Lease;
+use crate::packet::{Applicant, Body, Outbox, Transfer};
+use crate::peers::{EngineClock, LeaderAlarms, Peers, Status};
+use crate::replication::{Io, Replication};
+use crate::role::Role;
+use crate::roster::Roster;
+use crate::transfer::{Received, Receiver, Sender};
+
+/// A follower takes no entries while more than this waits for its disk.
+const UNDURABLE_BYTES_MAX: usize = 64 << 20;
+/// A leader whose sync takes this long gives way to a follower.
+const SYNC_MS_MAX: u64 = 5_000;
+/// A drained node starts an election only if no other has won one within this time.
+const DRAINED_WAIT_MS: u64 = 1_500;
+/// The longest that a follower waits for a leader to start its engine.
+const BUSY_MS_MAX: u32 = 120_000;
+
+pub(crate) const REMOVED: &str =
+    "this node was removed from its cluster; to add it again, delete its data directory first";
+
+/// The parts of the member that outlast its membership.
+pub(crate) struct Cx<'a, D: Disk> {
+    pub(crate) now: Millis,
+    pub(crate) role: &'a mut Role<D>,
+    pub(crate) config: &'a MemberConfig,
+    pub(crate) out: &'a mut Outbox,
+}
+
+/// An error is the reason for which the member stops.
+pub(crate) struct Membership {
+    pub(crate) id: NodeId,
+    pub(crate) roster: Roster,
+    roster_index: u64,
+    pub(crate) replication: Replication,
+    pub(crate) peers: Peers,
+    pub(crate) lease: Lease,
+    pub(crate) reporter: Reporter,
+    engine_clock: EngineClock,
+    needs_snapshot: bool,
+    receiver: Option<Receiver>,
+    tick_at: Millis,
+    /// This node starts no election before this time.
+    quiet_until: Millis,
+    /// The last time at which a leader was known.
+    led_at: Millis,
+    /// When the flush in flight began.
+    pub(crate) flush_began: Option<Millis>,
+    pub(crate) is_leaving: bool,
+    /// The number of engines that have ended, and the last one's gateway while it has packets.
+    pub(crate) engine_epoch: u64,
+    pub(crate) ended_gateway: Option<Gateway>,
+}
+
+impl Membership {
+    pub(crate) fn new(
+        now: Millis,
+        config: &MemberConfig,
+        entries: &Entries,
+    ) -> Result<Self, String> {
+        let roster = roster_of(entries)?;
+        let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
+        let mut peers = Peers::default();
+        peers.on_roster(&roster, id);
+        Ok(Self {
+            id,
+            replication: Replication::new(id, config.seed, &roster, entries)?,
+            roster,
+            roster_index: entries.roster().0,
+            peers,
+            lease: Lease::new(config.seed ^ (id.0 << 56)),
+            reporter: Reporter::default(),
+            engine_clock: EngineClock::default(),
+            needs_snapshot: false,
+            receiver: None,
+            tick_at: now,
+            quiet_until: now,
+            led_at: now,
+            flush_began: None,
+            is_leaving: false,
+            engine_epoch: 0,
+            ended_gateway: None,
+        })
+    }
+
+    pub(crate) const fn group(&self) -> &Group {
+        &self.replication.group
+    }
+
+    /// Rebuilds the group from a log that was reopened or replaced.
+    pub(crate) fn restart<D: Disk>(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
+        let entries = cx.role.entries().ok_or("the log has lost its entries")?;
+        self.set_roster(entries)?;
+        self.reporter.earlier_elections += self.group().elections();
+        let seed = cx.config.seed ^ cx.now.0;
+        self.replication = Replication::new(self.id, seed, &self.roster, entries)?;
+        self.reporter.report_soon();
+        Ok(())
+    }
+
+    fn set_roster(&mut self, entries: &Entries) -> Result<(), String> {
+        (self.roster, self.roster_index) = (roster_of(entries)?, entries.roster().0);
+        self.peers.on_roster(&self.roster, self.id);
+        self.roster
+            .nodes
+            .get(&self.id)
+            .map(drop)
+            .ok_or_else(|| REMOVED.to_owned())
+    }
+
+    fn with_group<D: Disk>(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
+        if let Some(store) = cx.role.store_mut() {
+            self.replication.with(
+                &mut Io {
+                    store,
+                    peers: &self.peers,
+                    out: cx.out,
+                },
+                change,
+            );
+        }
+    }
+
+    pub(crate) fn on_raft<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        from: NodeId,
+        message: &Message,
+        rest: Bytes,
+    ) {
+        let is_deposed = cx.role.is_deposed();
+        let (Some(peer), Some(store)) = (self.peers.on_heard(cx.now, from), cx.role.store_mut())
+        else {
+            return;
+        };
+        if matches!(message.body, Raft::ReadIndex(_)) {
+            peer.asked_at = Some(cx.now);
+        }
+        // The leader sends entries again. A deposed node must first reopen its log.
+        let takes_entries = store.entries().is_some_and(Entries::is_complete)
+            && store.undurable_bytes() <= UNDURABLE_BYTES_MAX
+            && !is_deposed;
+        let is_newer = message.term > self.replication.group.term();
+        let is_append = matches!(message.body, Raft::Append { .. } | Raft::Compacted(_));
+        if is_append && (!takes_entries || is_newer && self.replication.group.is_leader()) {
+            return;
+        }
+        let io = &mut Io {
+            store,
+            peers: &self.peers,
+            out: cx.out,
+        };
+        match self.replication.step(io, from, message, rest) {
+            Step::Done => {}
+            Step::Matched => self.needs_snapshot = false,
+            Step::NeedsSnapshot => self.needs_snapshot = true,
+        }
+    }
+
+    pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
+        let (wants_reply, busy_ms, term) = (status.wants_reply, status.busy_ms, status.term);
+        self.engine_clock.on_status(now, &status);
+        if !self.peers.on_status(now, from, status) {
+            return;
+        }
+        if wants_reply {
+            self.reporter.report_soon();
+        }
+        if term >= self.group().term() && (busy_ms > 0 || self.group().leader() == Some(from.0)) {
+            self.quiet_until = now.after_ms(busy_ms.min(BUSY_MS_MAX).into());
+        }
+    }
+
+    /// `may_send` is false while an operator's backup is in progress.
+    pub(crate) fn on_transfer<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        from: NodeId,
+        transfer: Transfer,
+        rest: Bytes,
+        may_send: bool,
+    ) -> Result<(), String> {
+        if let (Role::Leader(it), Transfer::Fetch { id, number }) = (&mut *cx.role, &transfer) {
+            let io = &mut Io {
+                store: it.node.store_mut(),
+                peers: &self.peers,
+                out: cx.out,
+            };
+            it.sender
+                .on_fetch(cx.now, io, from, (*id, *number), may_send);
+        }
+        let (source, last) = ((from, self.group().term()), self.group().last());
+        let receiver = self.receiver.as_mut().filter(|it| it.source == source);
+        let (Some(receiver), Some(follower)) = (receiver, cx.role.follower_mut()) else {
+            return Ok(());
+        };
+        let Received { began, ended } = receiver.on_packet(transfer, rest, last, follower);
+        if ended {
+            self.receiver = None;
+            self.reporter.report_soon();
+        }
+        let is_complete = cx.role.entries().is_some_and(Entries::is_complete);
+        if ended && is_complete && (began || !self.needs_snapshot) {
+            self.reporter.snapshots_received += 1;
+        }
+        if began {
+            self.needs_snapshot = false;
+            self.restart(cx)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_applicant<D: Disk>(&self, cx: &mut Cx<'_, D>, applicant: Applicant) {
+        let address = applicant.info.address.clone();
+        if self.roster.id_of(applicant.instance).is_some() {
+            return cx
+                .out
+                .send_to_address(&address, Body::Welcome(self.roster.clone()));
+        }
+        let leader = self
+            .group()
+            .leader()
+            .and_then(|id| self.roster.nodes.get(&NodeId(id)));
+        cx.out.send_to_address(
+            &address,
+            Body::NotYet(leader.map(|it| it.info.address.clone())),
+        );
+        if let Some(leadership) = cx.role.leadership_mut().filter(|_| !applicant.has_data) {
+            leadership.changes.on_applicant(applicant);
+        }
+    }
+
+    /// Passes the group's progress to the node. Call it after each change of either.
+    pub(crate) fn synchronize<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+        self.with_group(cx, |_| ());
+        let group = &self.replication.group;
+        match cx.role {
+            Role::Leader(it) if group.is_leader() && group.term() == it.term => {
+                it.node.on_committed(cx.now, group.commit(), group.synced());
+            }
+            Role::Leader(_) => self.depose(cx),
+            Role::Follower(it) => it.on_committed(group.commit()),
+            Role::Closed(_) => {}
+        }
+        if let Some(problem) = cx.role.store().and_then(|store| store.failed()) {
+            return Err(format!(
+                "this node's log failed: {problem}; repair its disk and restart it, or delete its data directory so that it copies the state again"
+            ));
+        }
+        let Some(entries) = cx.role.entries() else {
+            return Ok(());
+        };
+        let applied = entries.applied();
+        let (is_stable, mut changed) = (entries.is_stable() && !cx.role.is_deposed(), Ok(()));
+        if entries.roster().0 != self.roster_index {
+            self.set_roster(entries)?;
+            let members = self.roster.members();
+            self.with_group(cx, |group| changed = group.on_members(&members));
+        }
+        self.replication.group.on_applied(applied);
+        while let Some((id, index)) = self.replication.group.take_read() {
+            self.lease.on_answer(cx.now, id, index);
+        }
+        if is_stable {
+            self.lease.on_applied(applied);
+        }
+        changed
+    }
+
+    fn depose<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        if let Role::Leader(it) = cx.role.take() {
+            *cx.role = Role::Follower(Box::new(Follower::deposed(it.node)));
+            self.ended_gateway = Some(it.gateway);
+            self.engine_epoch += 1;
+            self.reporter.report_soon();
+        }
+    }
+
+    /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
+    pub(crate) fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(bool, bool), String> {
+        let is_tick = self.tick_at <= cx.now;
+        if is_tick {
+            self.tick(cx);
+        }
+        self.synchronize(cx)?;
+        let mut has_work = match cx.role {
+            Role::Leader(it) => it.is_running() && it.node.run(cx.now),
+            Role::Follower(it) => it.run(cx.now, self.replication.group.synced()),
+            Role::Closed(_) => false,
+        };
+        self.synchronize(cx)?;
+        has_work |= self.follow(cx)?;
+        self.lead(cx);
+        if self.reporter.on_leader(&self.replication.group) {
+            self.lease.ask_soon();
+        }
+        if self.group().leader().is_some()
+            && let Some(id) = self.lease.take_request(cx.now)
+        {
+            self.with_group(cx, |group| group.request_read(id));
+        }
+        self.synchronize(cx)?;
+        self.report(cx);
+        Ok((has_work, is_tick))
+    }
+
+    fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        self.tick_at = cx.now.after_ms(TICK_MS);
+        if self.group().leader().is_some() {
+            self.led_at = cx.now;
+        }
+        let drained_ms = u64::from(self.roster.is_draining(self.id)) * DRAINED_WAIT_MS;
+        let may_campaign = self.quiet_until.max(self.led_at.after_ms(drained_ms)) <= cx.now
+            && cx.role.follower().is_some_and(|it| it.replica().is_some())
+            && !self.is_leaving;
+        self.with_group(cx, |group| {
+            group.set_may_campaign(may_campaign);
+            group.tick();
+        });
+        let pinned = cx.role.leadership().and_then(|it| it.sender.retained());
+        if let Some(store) = cx.role.store_mut() {
+            let limit = cx.config.log_retention_bytes;
+            let base = retention::compact(cx.now, store, &self.peers, limit, pinned);
+            self.replication.group.compact(base);
+        }
+    }
+
+    /// Does a follower's work. Returns whether there is more.
+    fn follow<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, String> {
+        let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
+            return Ok(false);
+        };
+        let (group, is_complete) = (&self.replication.group, follower.replica().is_some());
+        let source = group.leader().map(|id| (NodeId(id), group.term()));
+        let source = source.filter(|it| it.0 != self.id && (self.needs_snapshot || !is_complete));
+        self.receiver.take_if(|it| Some(it.source) != source);
+        if let Some(source) = source {
+            let id = cx.config.seed ^ cx.now.0;
+            let receiver = self
+                .receiver
+                .get_or_insert_with(|| Receiver::new(source, id));
+            if let Some(fetch) = receiver.take_fetch(cx.now, follower) {
+                self.peers
+                    .send(cx.out, source.0, Body::Transfer(fetch), &[]);
+            }
+        }
+        // A leader's first entry is the last, so that it has applied all of its predecessors'.
+        let applied = cx.role.entries().map_or(0, Entries::applied);
+        if !group.can_propose() || applied < group.last().index {
+            return Ok(false);
+        }
+        // The status must leave before the start, which blocks this thread.
+        if !self
+            .reporter
+            .announce_start(group.term(), &follower.stats())
+        {
+            self.promote(cx)?;
+        }
+        Ok(true)
+    }
+
+    fn promote<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+        let term = self.group().term();
+        if let Role::Follower(follower) = cx.role.take() {
+            let started = follower.promote(cx.now, term, self.engine_clock.offset_ms());
+            let node =
+                started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
+            self.engine_clock.set(term, node.store().engine_offset_ms());
+            let sender = Sender::new(cx.config.transfer_bytes_per_second);
+            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term, sender)));
+            self.reporter.report_soon();
+        }
+        Ok(())
+    }
+
+    /// Does a leader's work besides the engine's.
+    fn lead<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        let (now, group) = (cx.now, &self.replication.group);
+        let Some(it) = cx.role.leadership_mut() else {
+            return;
+        };
+        it.gateway.run(now);
+        let io = &mut Io {
+            store: it.node.store_mut(),
+            peers: &self.peers,
+            out: cx.out,
+        };
+        it.sender.run(now, io, group.commit());
+        let is_full = |id: &NodeId| {
+            self.peers
+                .live_status(now, *id)
+                .is_none_or(|it| it.is_disk_full)
+        };
+        let lacking = self
+            .roster
+            .voters()
+            .filter(|id| *id != self.id)
+            .filter(is_full)
+            .count();
+        let any_full = self.peers.ids().any(|id| {
+            self.peers
+                .live_status(now, id)
+                .is_some_and(|it| it.is_disk_full)
+        });
+        it.node
+            .note_followers_full(any_full && 2 * lacking >= self.roster.voters().count());
+        let mut successor = it.advance_handover(now);
+        if let Some(entries) = it.node.store().entries().filter(|_| !it.is_handing_over()) {
+            let cluster = Cluster {
+                now,
+                own_id: self.id,
+                roster: &self.roster,
+                peers: &self.peers,
+                group,
+                entries,
+            };
+            if self
+                .flush_began
+                .is_some_and(|at| at.after_ms(SYNC_MS_MAX) <= now)
+            {
+                successor = cluster.successor();
+            }
+            let must_leave = self.is_leaving || self.roster.is_draining(self.id);
+            let leave = must_leave
+                .then(|| cluster.successor().map(Action::HandOver))
+                .flatten();
+            let may_change = group.can_change_members() && it.changes.is_due(now);
+            match may_change
+                .then(|| it.changes.next(cluster, cx.config, cx.out))
+                .flatten()
+                .or(leave)
+            {
+                Some(Action::Commit(roster)) => it
+                    .node
+                    .store_mut()
+                    .replicated_log()
+                    .append_roster(&roster.encode()),
+                Some(Action::HandOver(to)) => it.begin_handover(now, to),
+                None => {}
+            }
+        }
+        if let Some(to) = successor {
+            self.with_group(cx, |group| group.transfer(to.0));
+            self.depose(cx);
+        }
+    }
+
+    fn report<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        let wants_reply = cx.role.leadership().is_some_and(Leadership::awaits_peers);
+        if !self.reporter.take_due(cx.now, wants_reply) {
+            return;
+        }
+        if wants_reply {
+            self.with_group(cx, Group::send_heartbeats);
+        }
+        let status = Status {
+            wants_reply,
+            ..self.status(cx.now, cx.role, cx.config)
+        };
+        for id in self.peers.ids() {
+            self.peers
+                .send(cx.out, id, Body::Status(Box::new(status.clone())), &[]);
+        }
+        // The others may have new addresses too, or belong to another cluster.
+        if !self.peers.has_heard_any() {
+            for address in cx
+                .config
+                .join
+                .iter()
+                .filter(|it| **it != cx.config.info.address)
+            {
+                cx.out
+                    .send_to_address(address, Body::Status(Box::new(status.clone())));
+            }
+        }
+    }
+
+    pub(crate) fn status<D: Disk>(
+        &self,
+        now: Millis,
+        role: &Role<D>,
+        config: &MemberConfig,
+    ) -> Status {
+        let is_stable = role.entries().is_some_and(Entries::is_stable);
+        Status {
+            incarnation: config.seed,
+            sequence: self.reporter.sequence,
+            info: config.info.clone(),
+            role: match role {
+                Role::Leader(_) => NodeRole::Leader,
+                Role::Follower(_) if is_stable && !self.needs_snapshot => NodeRole::Follower,
+                Role::Follower(_) | Role::Closed(_) => NodeRole::CatchingUp,
+            },
+            term: self.group().term(),
+            commit: self.group().commit(),
+            applied: role.entries().map_or(0, Entries::applied),
+            clock: now,
+            engine_clock: self.engine_clock.at(now),
+            busy_ms: self
+                .reporter
+                .busy_ms(self.group(), role.leadership().is_some()),
+            is_disk_full: role
+                .store()
+                .is_some_and(|store| store.storage_error().is_some()),
+            alarms: LeaderAlarms {
+                memory: role.leadership().is_some_and(|it| it.node.memory_short()),
+                disk: role.store().is_some_and(Store::is_disk_short),
+            },
+            // A deposed node cannot lead before it has reopened its log.
+            is_leaving: self.is_leaving || role.is_deposed(),
+            wants_reply: false,
+        }
+    }
+
+    pub(crate) fn next_deadline(&self) -> Millis {
+        self.tick_at.min(self.reporter.next_deadline())
+    }
+}
+
+fn roster_of(entries: &Entries) -> Result<Roster, String> {
+    let (index, bytes) = entries.roster();
+    Roster::decode(bytes).ok_or_else(|| format!("the list of members in entry {index} is invalid"))
+}

@@ -1,0 +1,83 @@
+//! When a member sends its status, and the counters that it shows to operators.
+
+use tanda_consensus::Group;
+use tanda_engine::Millis;
+use tanda_node::NodeStats;
+
+const STATUS_MS: u64 = 200;
+/// The interval while a response waits for the other nodes.
+const URGENT_MS: u64 = 5;
+/// Generous estimates of what starting the engine costs.
+const START_MS_PER_PAGE: u64 = 1;
+const START_BYTES_PER_MS: u64 = 50 << 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Reporter {
+    pub(crate) sequence: u64,
+    sent_at: Millis,
+    due_at: Millis,
+    /// The term in which the start of the engine was announced, and the estimate of its time.
+    start: (u32, u32),
+    /// The newest term whose leader this node has seen.
+    led_term: u32,
+    pub(crate) leader_changes: u64,
+    /// The elections of groups before the present one.
+    pub(crate) earlier_elections: u64,
+    pub(crate) snapshots_received: u64,
+}
+
+impl Reporter {
+    pub(crate) const fn report_soon(&mut self) {
+        self.due_at = Millis(0);
+    }
+
+    pub(crate) const fn next_deadline(&self) -> Millis {
+        self.due_at
+    }
+
+    /// Whether a status is due, which then counts as sent.
+    pub(super) fn take_due(&mut self, now: Millis, is_urgent: bool) -> bool {
+        if is_urgent {
+            self.due_at = self.due_at.min(self.sent_at.after_ms(URGENT_MS));
+        }
+        if now < self.due_at {
+            return false;
+        }
+        self.sequence += 1;
+        (self.sent_at, self.due_at) = (
+            now,
+            now.after_ms(if is_urgent { URGENT_MS } else { STATUS_MS }),
+        );
+        true
+    }
+
+    /// Returns whether the group has a new leader.
+    pub(super) fn on_leader(&mut self, group: &Group) -> bool {
+        let is_new = group.leader().is_some() && group.term() > self.led_term;
+        if is_new {
+            (self.led_term, self.leader_changes) = (group.term(), self.leader_changes + 1);
+        }
+        is_new
+    }
+
+    /// Returns false if the start was announced already.
+    pub(super) fn announce_start(&mut self, term: u32, stats: &NodeStats) -> bool {
+        let state_bytes = stats.memory_bytes - stats.log.cached_bytes as u64;
+        let ms = stats.pages as u64 * START_MS_PER_PAGE + state_bytes / START_BYTES_PER_MS;
+        self.report_soon();
+        core::mem::replace(
+            &mut self.start,
+            (term, u32::try_from(ms).unwrap_or(u32::MAX)),
+        )
+        .0 != term
+    }
+
+    pub(super) fn busy_ms(&self, group: &Group, has_started: bool) -> u32 {
+        let is_starting = group.is_leader() && group.term() == self.start.0 && !has_started;
+        if is_starting && group.can_propose() {
+            self.start.1
+        } else {
+            0
+        }
+    }
+}

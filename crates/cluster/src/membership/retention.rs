@@ -1,0 +1,76 @@
+//! How much of the log a member keeps for the others. Any member may become their leader.
+
+use tanda_engine::{Millis, NodeId, NodeRole};
+use tanda_node::{Entries, Store};
+use tanda_wal::Disk;
+
+use crate::peers::Peers;
+
+/// The most entries that are kept for a node that is down. Each takes 36 bytes of memory.
+const ENTRIES_MAX: u64 = 1 << 19;
+/// A node that is up gets this many times as much, so that it can finish catching up.
+const REACHABLE_FACTOR: u64 = 4;
+/// The limit while the disk is short of space.
+const DISK_SHORT_BYTES: u64 = 16 << 20;
+
+/// Forgets the entries that no node needs or may have, and returns the newest one forgotten.
+/// `pinned` is a node that receives a snapshot, with the entry after which it will need the log.
+pub(super) fn compact<D: Disk>(
+    now: Millis,
+    store: &mut Store<D>,
+    peers: &Peers,
+    mut bytes_max: u64,
+    pinned: Option<(NodeId, u64)>,
+) -> u64 {
+    let Some(entries) = store.entries() else {
+        return 0;
+    };
+    if store.is_disk_short() {
+        bytes_max = bytes_max.min(DISK_SHORT_BYTES);
+    }
+    let base = entries.base().1;
+    let needs = peers.ids().filter_map(|id| {
+        let pinned = pinned.filter(|it| it.0 == id).map(|it| it.1.max(base));
+        let needed = pinned
+            .max(peers.status(id).map(|it| it.applied))
+            .unwrap_or(base);
+        let factor = if peers.is_reachable(now, id) {
+            REACHABLE_FACTOR
+        } else {
+            1
+        };
+        // A node that has applied less than `base` may still have the entries up to there.
+        let is_behind = peers
+            .status(id)
+            .is_some_and(|it| it.role == NodeRole::CatchingUp);
+        let oldest = oldest_within(
+            entries,
+            bytes_max.saturating_mul(factor),
+            ENTRIES_MAX * factor,
+        );
+        (needed >= base || !is_behind).then(|| needed.max(oldest))
+    });
+    let target = needs.min().unwrap_or(u64::MAX);
+    store.replicated_log().compact(target);
+    store.entries().map_or(0, |entries| entries.base().1)
+}
+
+/// The oldest entry after which the log is within both limits.
+fn oldest_within(entries: &Entries, bytes_max: u64, count_max: u64) -> u64 {
+    let (mut low, mut high) = (
+        entries
+            .base()
+            .1
+            .max(entries.last().saturating_sub(count_max)),
+        entries.last(),
+    );
+    while low < high {
+        let middle = low.midpoint(high);
+        if entries.bytes_from(middle + 1) <= bytes_max {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    low
+}

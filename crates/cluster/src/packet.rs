@@ -1,0 +1,213 @@
+//! The packets between members: an envelope in postcard's encoding, then any records.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tanda_consensus::{Message, Position};
+use tanda_engine::{NodeId, NodeInfo};
+use tanda_forward::{Downstream, Upstream};
+
+use crate::peers::Status;
+use crate::roster::Roster;
+
+/// The version of the packets. Links reject a node with another one.
+pub const PROTOCOL_VERSION: u16 = 1;
+
+/// A class of packets with its own connection, so that one class never waits for another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Lane {
+    /// Heartbeats, votes and membership.
+    Control,
+    /// Log entries.
+    Replication,
+    /// Clients' requests and their responses.
+    Forwarding,
+    /// Snapshots.
+    Snapshot,
+}
+
+impl Lane {
+    /// All lanes.
+    pub const ALL: [Self; 4] = [
+        Self::Control,
+        Self::Replication,
+        Self::Forwarding,
+        Self::Snapshot,
+    ];
+
+    /// The size of the largest packet.
+    #[must_use]
+    pub const fn packet_bytes_max(self) -> usize {
+        match self {
+            Self::Control | Self::Forwarding => 1 << 20,
+            Self::Replication | Self::Snapshot => tanda_wal::RECORD_BYTES_MAX + (4 << 20),
+        }
+    }
+}
+
+/// Bytes for another node. They may be lost, repeated or reordered.
+#[derive(Clone, Debug)]
+pub struct Packet {
+    /// The recipient's address.
+    pub to: Arc<str>,
+    /// The connection to use.
+    pub lane: Lane,
+    /// What to pass to the recipient's [`Member::on_packet`](crate::Member::on_packet).
+    pub bytes: Bytes,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Envelope {
+    /// These are 0 where the sender does not know them.
+    pub(crate) cluster_id: u128,
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    pub(crate) body: Body,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Body {
+    /// The entries of an append follow the envelope.
+    Raft(Message),
+    Status(Box<Status>),
+    Upstream(Upstream),
+    Downstream(Downstream),
+    Transfer(Transfer),
+    /// A node without a cluster asks to join.
+    Join(Box<Applicant>),
+    /// The answer of a node that has no cluster either.
+    NoCluster(Box<Applicant>),
+    /// The answer of a member while the applicant is none, with the leader's address.
+    NotYet(Option<String>),
+    Welcome(Roster),
+    /// The recipient is no longer a member.
+    Removed,
+    /// The node at this address belongs to another cluster.
+    OtherCluster(String),
+}
+
+/// A node without a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Applicant {
+    pub(crate) instance: u128,
+    pub(crate) info: NodeInfo,
+    pub(crate) may_found: bool,
+    pub(crate) has_data: bool,
+    /// The address that the asking node dialled, as its configuration has it.
+    pub(crate) dialled: String,
+}
+
+/// A step of a snapshot transfer, which the receiver identifies with a random number.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Transfer {
+    Fetch {
+        id: u64,
+        number: u64,
+    },
+    /// The records follow the envelope.
+    Part {
+        id: u64,
+        number: u64,
+        head: PartHead,
+    },
+    /// The leader does not know the transfer, or cannot read its snapshot.
+    Failed {
+        id: u64,
+    },
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct PartHead {
+    pub(crate) position: Position,
+    pub(crate) stable_from: u64,
+    pub(crate) roster: Bytes,
+    pub(crate) lens: Vec<u32>,
+    pub(crate) is_last: bool,
+}
+
+impl Envelope {
+    /// The envelope and the bytes after it.
+    pub(crate) fn decode(bytes: &Bytes) -> Option<(Self, Bytes)> {
+        let (envelope, rest) = postcard::take_from_bytes(bytes).ok()?;
+        Some((envelope, bytes.slice_ref(rest)))
+    }
+}
+
+/// Splits the bytes after an envelope; `None` unless the lengths cover them exactly.
+pub(crate) fn split(mut bytes: Bytes, lens: impl Iterator<Item = u32>) -> Option<Vec<Bytes>> {
+    let records =
+        lens.map(|len| (len as usize <= bytes.len()).then(|| bytes.split_to(len as usize)));
+    records.collect::<Option<_>>().filter(|_| bytes.is_empty())
+}
+
+/// What the member has to say to other nodes and to its operator.
+#[derive(Default)]
+pub(crate) struct Outbox {
+    pub(crate) cluster_id: u128,
+    pub(crate) from: NodeId,
+    pub(crate) packets: Vec<Packet>,
+    pub(crate) notices: Vec<String>,
+    /// The latest notices, which are not repeated.
+    noted: Vec<String>,
+}
+
+impl Outbox {
+    const NOTED_MAX: usize = 16;
+
+    /// Sends a packet to the node with this ID at this address.
+    pub(crate) fn send(&mut self, to: (NodeId, Arc<str>), body: Body, records: &[Bytes]) {
+        let lane = match &body {
+            Body::Raft(Message {
+                body: tanda_consensus::Body::Append { .. },
+                ..
+            }) => Lane::Replication,
+            Body::Upstream(_) | Body::Downstream(_) => Lane::Forwarding,
+            Body::Transfer(Transfer::Part { .. }) => Lane::Snapshot,
+            Body::Raft(_)
+            | Body::Status(_)
+            | Body::Transfer(_)
+            | Body::Join(_)
+            | Body::NoCluster(_)
+            | Body::NotYet(_)
+            | Body::Welcome(_)
+            | Body::Removed
+            | Body::OtherCluster(_) => Lane::Control,
+        };
+        let envelope = Envelope {
+            cluster_id: self.cluster_id,
+            from: self.from,
+            to: to.0,
+            body,
+        };
+        let head_bytes = postcard::experimental::serialized_size(&envelope).unwrap_or(0);
+        let capacity = head_bytes + records.iter().map(Bytes::len).sum::<usize>();
+        match postcard::to_extend(&envelope, Vec::with_capacity(capacity)) {
+            Ok(mut bytes) => {
+                records
+                    .iter()
+                    .for_each(|record| bytes.extend_from_slice(record));
+                self.packets.push(Packet {
+                    to: to.1,
+                    lane,
+                    bytes: bytes.into(),
+                });
+            }
+            Err(error) => self.note(format!("bug: a packet cannot be encoded: {error}")),
+        }
+    }
+
+    /// Sends a packet to whichever node has this address.
+    pub(crate) fn send_to_address(&mut self, address: &str, body: Body) {
+        self.send((NodeId(0), address.into()), body, &[]);
+    }
+
+    pub(crate) fn note(&mut self, notice: String) {
+        if self.noted.contains(&notice) || self.notices.len() >= Self::NOTED_MAX {
+            return;
+        }
+        self.noted.truncate(Self::NOTED_MAX - 1);
+        self.noted.insert(0, notice.clone());
+        self.notices.push(notice);
+    }
+}

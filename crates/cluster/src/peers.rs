@@ -1,0 +1,186 @@
+//! What a member knows about the others, from the status that each sends to all.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
+
+use crate::packet::{Body, Outbox};
+use crate::roster::{NODES_MAX, Roster};
+
+/// A node that has sent nothing for this long is unreachable.
+const REACHABLE_MS: u64 = 2_000;
+
+/// The leader's shortages, for which every node should block its publishers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaderAlarms {
+    /// Memory is short.
+    pub memory: bool,
+    /// Disk space is short.
+    pub disk: bool,
+}
+
+/// What a member says about itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Status {
+    /// Identifies the process; `sequence` counts its statuses.
+    pub(crate) incarnation: u64,
+    pub(crate) sequence: u64,
+    pub(crate) info: NodeInfo,
+    /// A leader reports its role only while its engine runs.
+    pub(crate) role: NodeRole,
+    pub(crate) term: u32,
+    pub(crate) commit: u64,
+    pub(crate) applied: u64,
+    pub(crate) clock: Millis,
+    /// The newest term whose engine's time the node knows, and that time.
+    pub(crate) engine_clock: Option<(u32, Millis)>,
+    /// The leader is starting its engine, and may be silent for this long.
+    pub(crate) busy_ms: u32,
+    pub(crate) is_disk_full: bool,
+    pub(crate) alarms: LeaderAlarms,
+    pub(crate) is_leaving: bool,
+    /// The recipient should send its status at once.
+    pub(crate) wants_reply: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Peer {
+    address: Arc<str>,
+    heard_at: Option<Millis>,
+    pub(crate) status: Option<Status>,
+    pub(crate) clock_skew_ms: i64,
+    /// When the node last asked this one for a lease.
+    pub(crate) asked_at: Option<Millis>,
+}
+
+/// The other members, and nodes whose membership this one has not applied yet.
+#[derive(Debug, Default)]
+pub(crate) struct Peers(BTreeMap<NodeId, Peer>);
+
+impl Peers {
+    pub(crate) fn on_roster(&mut self, roster: &Roster, own_id: NodeId) {
+        self.0.retain(|id, _| !roster.was_removed(*id));
+        for (id, node) in roster.nodes.iter().filter(|(id, _)| **id != own_id) {
+            let peer = self.0.entry(*id).or_insert_with(Peer::new);
+            // A node's own word is newer than the log's.
+            if peer.status.is_none() {
+                peer.address = node.info.address.as_str().into();
+            }
+        }
+    }
+
+    pub(crate) fn on_heard(&mut self, now: Millis, id: NodeId) -> Option<&mut Peer> {
+        let peer = self.0.get_mut(&id)?;
+        peer.heard_at = Some(now);
+        Some(peer)
+    }
+
+    /// Returns false if the status is outdated, or there are too many peers.
+    pub(crate) fn on_status(&mut self, now: Millis, id: NodeId, status: Status) -> bool {
+        if self.0.len() >= 2 * NODES_MAX && !self.0.contains_key(&id) {
+            return false;
+        }
+        let peer = self.0.entry(id).or_insert_with(Peer::new);
+        let is_newer =
+            |it: &Status| it.incarnation == status.incarnation && it.sequence >= status.sequence;
+        if peer.status.as_ref().is_some_and(is_newer) {
+            return false;
+        }
+        if *peer.address != *status.info.address {
+            peer.address = status.info.address.as_str().into();
+        }
+        peer.clock_skew_ms = status
+            .clock
+            .0
+            .checked_signed_diff(now.0)
+            .unwrap_or(i64::MAX);
+        (peer.heard_at, peer.status) = (Some(now), Some(status));
+        true
+    }
+
+    pub(crate) fn get(&self, id: NodeId) -> Option<&Peer> {
+        self.0.get(&id)
+    }
+
+    pub(crate) fn status(&self, id: NodeId) -> Option<&Status> {
+        self.0.get(&id)?.status.as_ref()
+    }
+
+    /// The status of a reachable node.
+    pub(crate) fn live_status(&self, now: Millis, id: NodeId) -> Option<&Status> {
+        self.status(id).filter(|_| self.is_reachable(now, id))
+    }
+
+    pub(crate) fn is_reachable(&self, now: Millis, id: NodeId) -> bool {
+        let heard_at = self.0.get(&id).and_then(|peer| peer.heard_at);
+        heard_at.is_some_and(|at| now < at.after_ms(REACHABLE_MS))
+    }
+
+    pub(crate) fn has_heard_any(&self) -> bool {
+        self.0.values().any(|peer| peer.heard_at.is_some())
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.0.keys().copied()
+    }
+
+    /// Sends a packet, unless the node's address is unknown.
+    pub(crate) fn send(&self, out: &mut Outbox, to: NodeId, body: Body, records: &[Bytes]) {
+        if let Some(peer) = self.0.get(&to) {
+            out.send((to, Arc::clone(&peer.address)), body, records);
+        }
+    }
+}
+
+impl Peer {
+    fn new() -> Self {
+        Self {
+            address: "".into(),
+            heard_at: None,
+            status: None,
+            clock_skew_ms: 0,
+            asked_at: None,
+        }
+    }
+}
+
+/// The engine's time relative to this node's clock. A new leader continues the time of the last
+/// one, so that leases, delays and throttles do not depend on the clocks agreeing.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EngineClock(Option<(u32, i64)>);
+
+impl EngineClock {
+    pub(crate) const fn set(&mut self, term: u32, offset_ms: i64) {
+        self.0 = Some((term, offset_ms));
+    }
+
+    pub(crate) fn on_status(&mut self, now: Millis, status: &Status) {
+        let Some((term, time)) = status.engine_clock else {
+            return;
+        };
+        let Some(sample) = time.0.checked_signed_diff(now.0) else {
+            return;
+        };
+        match self.0 {
+            // A delayed status underestimates the time, so the highest sample is the best. It
+            // decays, because clocks drift.
+            Some((known, offset_ms)) if known == term && status.role == NodeRole::Leader => {
+                self.set(term, sample.max(offset_ms.saturating_sub(1)));
+            }
+            Some((known, _)) if known >= term => {}
+            Some(_) | None => self.set(term, sample),
+        }
+    }
+
+    pub(crate) fn offset_ms(self) -> i64 {
+        self.0.map_or(0, |(_, offset_ms)| offset_ms)
+    }
+
+    pub(crate) fn at(self, now: Millis) -> Option<(u32, Millis)> {
+        self.0
+            .map(|(term, offset_ms)| (term, Millis(now.0.saturating_add_signed(offset_ms))))
+    }
+}

@@ -1,0 +1,191 @@
+//! Connects the Raft group to the node's log and to the other members.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use tanda_consensus::{Body as Raft, EntryHead, Group, Message, Position, Recovered, Step, Vote};
+use tanda_engine::{Lsn, NodeId};
+use tanda_node::{Entries, Entry, Store};
+use tanda_wal::{Disk, ReadError};
+
+use crate::packet::{Body, Outbox, split};
+use crate::peers::Peers;
+use crate::roster::Roster;
+
+/// What the group's writes and messages need.
+pub(crate) struct Io<'a, D: Disk> {
+    pub(crate) store: &'a mut Store<D>,
+    pub(crate) peers: &'a Peers,
+    pub(crate) out: &'a mut Outbox,
+}
+
+pub(crate) struct Replication {
+    pub(crate) group: Group,
+    /// Writes that are not durable yet: the end of each in the log, and its number.
+    unsynced: VecDeque<(Lsn, u64)>,
+}
+
+impl Replication {
+    pub(crate) fn new(
+        id: NodeId,
+        seed: u64,
+        roster: &Roster,
+        entries: &Entries,
+    ) -> Result<Self, String> {
+        let ((term, index), (vote_term, candidate)) = (entries.base(), entries.vote());
+        let recovered = Recovered {
+            vote: Vote {
+                term: vote_term,
+                candidate,
+            },
+            base: Position { term, index },
+            entries: (index + 1..)
+                .map_while(|index| entries.get(index))
+                .map(head_of)
+                .collect(),
+            applied: entries.applied(),
+            members: roster.members(),
+        };
+        Ok(Self {
+            group: Group::new(id.0, seed, recovered)?,
+            unsynced: VecDeque::new(),
+        })
+    }
+
+    /// Changes the group, and carries out what it asks for.
+    pub(crate) fn with<D: Disk, R>(
+        &mut self,
+        io: &mut Io<'_, D>,
+        change: impl FnOnce(&mut Group) -> R,
+    ) -> R {
+        self.propose(io);
+        let result = change(&mut self.group);
+        self.settle(io, 0, &[]);
+        result
+    }
+
+    /// Handles a message, with the bytes that followed its envelope.
+    pub(crate) fn step<D: Disk>(
+        &mut self,
+        io: &mut Io<'_, D>,
+        from: NodeId,
+        message: &Message,
+        rest: Bytes,
+    ) -> Step {
+        let (mut first, mut records) = (0, Some(Vec::new()));
+        if let Raft::Append {
+            previous, entries, ..
+        } = &message.body
+        {
+            first = previous.index.saturating_add(1);
+            records = split(rest, entries.iter().map(|head| head.len));
+        }
+        let Some(records) = records else {
+            return Step::Done;
+        };
+        self.propose(io);
+        let step = self.group.step(from.0, message);
+        self.settle(io, first, &records);
+        step
+    }
+
+    /// Hands the leader's new entries to the group, which must have them before anything else.
+    pub(crate) fn propose<D: Disk>(&mut self, io: &mut Io<'_, D>) {
+        self.settle(io, 0, &[]);
+        while let Some(entries) = io.store.replicated_log().entries() {
+            let count = self.group.propose(entries.unproposed().map(head_of));
+            if count == 0 {
+                return;
+            }
+            entries.on_proposed(count);
+            self.settle(io, 0, &[]);
+        }
+    }
+
+    /// Appends the group's writes, whose entries from `first` on have the bytes `records`, and
+    /// sends its messages.
+    fn settle<D: Disk>(&mut self, io: &mut Io<'_, D>, first: u64, records: &[Bytes]) {
+        if let Some(writes) = self.group.take_writes() {
+            let mut log = io.store.replicated_log();
+            if let Some(vote) = writes.vote {
+                log.append_vote((vote.term, vote.candidate));
+            }
+            for index in writes.entries {
+                let head = self.group.head(index).unwrap_or_default();
+                let stored = log.entries().and_then(|entries| entries.get(index));
+                if stored.is_none_or(|entry| entry.term != head.term) {
+                    let offset = index
+                        .checked_sub(first)
+                        .and_then(|it| usize::try_from(it).ok());
+                    let bytes = offset
+                        .and_then(|it| records.get(it))
+                        .map_or(&[][..], |it| it);
+                    log.append(
+                        (head.term, index),
+                        head.changes_members,
+                        bytes,
+                        self.group.commit(),
+                    );
+                }
+            }
+            self.unsynced.push_back((io.store.end(), writes.number));
+        }
+        if io.store.failed().is_some() {
+            return;
+        }
+        let mut synced = None;
+        while let Some((_, number)) = self.unsynced.pop_front_if(|it| it.0 <= io.store.durable()) {
+            synced = Some(number);
+        }
+        if let Some(number) = synced {
+            self.group.on_synced(number);
+        }
+        while let Some((to, message)) = self.group.take_message() {
+            match records_of(io.store, &message) {
+                Ok(records) => io
+                    .peers
+                    .send(io.out, NodeId(to), Body::Raft(message), &records),
+                Err((index, error)) => on_unreadable(io, index, error.as_ref()),
+            }
+        }
+    }
+}
+
+/// The bytes of a message's entries, or the first entry that cannot be read.
+fn records_of<D: Disk>(
+    store: &mut Store<D>,
+    message: &Message,
+) -> Result<Vec<Bytes>, (u64, Option<ReadError>)> {
+    let Raft::Append {
+        previous, entries, ..
+    } = &message.body
+    else {
+        return Ok(Vec::new());
+    };
+    let indices = (previous.index + 1..).take(entries.len());
+    let read = indices.map(|index| match store.replicated_log().read(index) {
+        Some(read) => read.map_err(|error| (index, Some(error))),
+        None => Err((index, None)),
+    });
+    read.collect()
+}
+
+/// The message is dropped, and the group sends it again. After damage it sends a snapshot instead.
+fn on_unreadable<D: Disk>(io: &mut Io<'_, D>, index: u64, error: Option<&ReadError>) {
+    if let Some(error) = error {
+        io.out.note(format!(
+            "a log entry cannot be read for another node: {error}; check the disk"
+        ));
+    }
+    if matches!(error, Some(ReadError::Corrupt(_))) {
+        io.store.replicated_log().compact(index);
+    }
+}
+
+const fn head_of(entry: Entry) -> EntryHead {
+    EntryHead {
+        term: entry.term,
+        len: entry.len,
+        changes_members: entry.is_roster,
+    }
+}

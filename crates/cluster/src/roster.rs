@@ -1,0 +1,114 @@
+//! The members of a cluster, as its log stores them (docs/formats/replication.md).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tanda_consensus::Members;
+use tanda_engine::{Membership, NodeId, NodeInfo};
+
+/// The most members of a cluster.
+pub(crate) const NODES_MAX: usize = 16;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Roster {
+    pub(crate) cluster_id: u128,
+    /// IDs are never reused, so a lower one that is missing was removed.
+    pub(crate) next_id: u64,
+    pub(crate) nodes: BTreeMap<NodeId, Node>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Node {
+    /// The ID of the node's log.
+    pub(crate) instance: u128,
+    pub(crate) info: NodeInfo,
+    pub(crate) membership: Membership,
+    pub(crate) is_draining: bool,
+}
+
+impl Roster {
+    pub(crate) fn of_founder(instance: u128, info: NodeInfo) -> Self {
+        let mut roster = Self {
+            cluster_id: instance.max(1),
+            next_id: 1,
+            nodes: BTreeMap::new(),
+        };
+        roster.add(instance, info, Membership::Voter);
+        roster
+    }
+
+    pub(crate) fn add(&mut self, instance: u128, info: NodeInfo, membership: Membership) {
+        let node = Node {
+            instance,
+            info,
+            membership,
+            is_draining: false,
+        };
+        self.nodes.insert(NodeId(self.next_id), node);
+        self.next_id += 1;
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes).ok().filter(Self::is_valid)
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        let has_valid_ids = self
+            .nodes
+            .keys()
+            .all(|id| (1..self.next_id).contains(&id.0));
+        let is_bounded = self.nodes.len() <= NODES_MAX && self.next_id < u64::from(u32::MAX);
+        has_valid_ids && is_bounded && self.voters().next().is_some()
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        // Encoding into a vector fails only for types that this one does not have.
+        postcard::to_stdvec(self).unwrap_or_default()
+    }
+
+    pub(crate) fn id_of(&self, instance: u128) -> Option<NodeId> {
+        let found = self
+            .nodes
+            .iter()
+            .find(|(_, node)| node.instance == instance);
+        found.map(|(id, _)| *id)
+    }
+
+    pub(crate) fn was_removed(&self, id: NodeId) -> bool {
+        (1..self.next_id).contains(&id.0) && !self.nodes.contains_key(&id)
+    }
+
+    pub(crate) fn is_draining(&self, id: NodeId) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.is_draining)
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.with(Membership::Voter)
+    }
+
+    pub(crate) fn with(&self, membership: Membership) -> impl Iterator<Item = NodeId> {
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(move |(_, node)| node.membership == membership);
+        nodes.map(|(id, _)| *id)
+    }
+
+    pub(crate) fn members(&self) -> Members {
+        Members {
+            voters: self.voters().map(|id| id.0).collect(),
+            learners: self.with(Membership::Learner).map(|id| id.0).collect(),
+        }
+    }
+}
+
+/// Whether the addresses are small enough to be stored and repeated.
+pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
+    const TEXT_BYTES_MAX: usize = 300;
+    let listeners = info
+        .listeners
+        .iter()
+        .flat_map(|(name, address)| [name, address]);
+    let is_plain = |text: &String| text.len() <= TEXT_BYTES_MAX && !text.contains(char::is_control);
+    info.listeners.len() <= 16 && listeners.chain([&info.address]).all(is_plain)
+}

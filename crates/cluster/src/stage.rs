@@ -1,0 +1,250 @@
+//! Whether a node is joining a cluster, belongs to one, or has stopped; and which packets it takes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tanda_engine::{Millis, NodeId};
+use tanda_forward::Router;
+use tanda_node::{Base, Follower};
+use tanda_wal::Disk;
+
+use crate::joining::{Joined, Joining};
+use crate::membership::{Cx, Membership, REMOVED};
+use crate::packet::{Body, Envelope};
+use crate::role::Role;
+use crate::roster::is_valid_info;
+
+/// A member that hears only another cluster for this long after its start stops.
+const OTHER_CLUSTER_MS: u64 = 3_000;
+
+pub(crate) enum Stage {
+    Joining(Joining),
+    Member(Box<Membership>),
+    /// With the reason.
+    Stopped(String),
+}
+
+/// What the stage needs to know about the rest of the member when a packet arrives.
+pub(crate) struct Receipt<'a> {
+    pub(crate) router: &'a mut Router,
+    pub(crate) started_at: Millis,
+    pub(crate) has_backup: bool,
+}
+
+impl Stage {
+    pub(crate) fn of<D: Disk>(cx: &mut Cx<'_, D>) -> Self {
+        let Some(entries) = cx.role.entries() else {
+            let has_data = cx
+                .role
+                .follower()
+                .is_some_and(Follower::has_single_node_data);
+            return Self::Joining(Joining::new(has_data));
+        };
+        match Membership::new(cx.now, cx.config, entries) {
+            Ok(it) => {
+                (cx.out.cluster_id, cx.out.from) = (it.roster.cluster_id, it.id);
+                Self::Member(Box::new(it))
+            }
+            Err(problem) => Self::Stopped(problem),
+        }
+    }
+
+    pub(crate) fn membership(&self) -> Option<&Membership> {
+        if let Self::Member(it) = self {
+            Some(it)
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut Membership> {
+        if let Self::Member(it) = self {
+            Some(it)
+        } else {
+            None
+        }
+    }
+
+    /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
+    pub(crate) fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> (bool, bool) {
+        let result = match self {
+            Self::Joining(it) => {
+                let has_work = cx.role.follower_mut().is_some_and(|it| it.run(cx.now, 0));
+                let joined = it.run(cx.now, cx.config, cx.out);
+                Ok((self.on_joined(cx, joined) || has_work, true))
+            }
+            Self::Member(it) => reopen(it, cx, disk).and_then(|()| it.run(cx)),
+            Self::Stopped(_) => Ok((false, false)),
+        };
+        self.stop_on(cx, result).unwrap_or((false, true))
+    }
+
+    /// Passes the group's progress to the node, after a flush.
+    pub(crate) fn synchronize<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        let result = self
+            .membership_mut()
+            .map_or(Ok(()), |it| it.synchronize(cx));
+        self.stop_on(cx, result);
+    }
+
+    pub(crate) fn on_packet<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        bytes: &Bytes,
+        receipt: Receipt<'_>,
+    ) {
+        let Some((envelope, rest)) = Envelope::decode(bytes) else {
+            return cx.out.note(
+                "another node sent an invalid packet; run one release on all nodes".to_owned(),
+            );
+        };
+        match self {
+            Self::Joining(it) => {
+                let joined = it.on_packet(envelope.body, cx.config, cx.out);
+                self.on_joined(cx, joined);
+            }
+            Self::Member(it) => {
+                let result =
+                    receive(it, cx, envelope, rest, receipt).and_then(|()| it.synchronize(cx));
+                self.stop_on(cx, result);
+            }
+            Self::Stopped(_) => {}
+        }
+    }
+
+    /// Returns whether the stage changed.
+    fn on_joined<D: Disk>(&mut self, cx: &mut Cx<'_, D>, joined: Option<Joined>) -> bool {
+        let (Some(joined), Some(follower)) = (joined, cx.role.follower_mut()) else {
+            return false;
+        };
+        match joined {
+            Joined::Founded(roster) => follower.found(roster.encode()),
+            Joined::Admitted(roster) => follower.begin_install(Base {
+                roster: roster.encode().into(),
+                ..Base::default()
+            }),
+            Joined::Refused(problem) => {
+                *self = Self::Stopped(problem);
+                return true;
+            }
+        }
+        *self = Self::of(cx);
+        true
+    }
+
+    fn stop_on<D: Disk, T>(&mut self, cx: &mut Cx<'_, D>, result: Result<T, String>) -> Option<T> {
+        let problem = match result {
+            Ok(value) => return Some(value),
+            Err(problem) => problem,
+        };
+        *self = Self::Stopped(problem);
+        *cx.role = match cx.role.take() {
+            Role::Leader(it) => Role::Follower(Box::new(Follower::deposed(it.node))),
+            other @ (Role::Follower(_) | Role::Closed(_)) => other,
+        };
+        None
+    }
+}
+
+/// Recovers a deposed leader as a follower, once its successor needs nothing more from it.
+fn reopen<D: Disk>(it: &mut Membership, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> Result<(), String> {
+    let Some(follower) = cx
+        .role
+        .follower()
+        .filter(|it| it.is_deposed() && it.is_idle())
+    else {
+        return Ok(());
+    };
+    let is_transferring = it.group().is_leader() && !it.group().can_propose();
+    if is_transferring || follower.store().undurable_bytes() > 0 || !cx.out.packets.is_empty() {
+        return Ok(());
+    }
+    drop(cx.role.take());
+    let opened = Follower::open(
+        Arc::clone(disk),
+        cx.config.node.clone(),
+        cx.now,
+        &mut |_| (),
+    );
+    let follower = opened.map_err(|error| format!("this node cannot reopen its log: {error}"))?;
+    *cx.role = Role::Follower(Box::new(follower));
+    it.restart(cx)
+}
+
+fn receive<D: Disk>(
+    it: &mut Membership,
+    cx: &mut Cx<'_, D>,
+    envelope: Envelope,
+    rest: Bytes,
+    receipt: Receipt<'_>,
+) -> Result<(), String> {
+    let Envelope {
+        cluster_id,
+        from,
+        to,
+        body,
+    } = envelope;
+    let is_own_cluster = cluster_id == it.roster.cluster_id;
+    let is_for_us =
+        is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
+    let is_member = is_for_us && !it.roster.was_removed(from);
+    match body {
+        Body::Join(applicant) if is_valid_info(&applicant.info) => it.on_applicant(cx, *applicant),
+        Body::Status(status) if is_valid_info(&status.info) => {
+            let address = &status.info.address;
+            if is_member {
+                it.on_status(cx.now, from, *status);
+            } else if is_for_us {
+                cx.out
+                    .send((from, address.as_str().into()), Body::Removed, &[]);
+            } else if !is_own_cluster {
+                cx.out.note(other_cluster(address, cluster_id, it));
+                cx.out
+                    .send_to_address(address, Body::OtherCluster(cx.config.info.address.clone()));
+            }
+        }
+        Body::OtherCluster(address) if !is_own_cluster && address.len() < 300 => {
+            let problem = other_cluster(&address.escape_debug().to_string(), cluster_id, it);
+            if !it.peers.has_heard_any()
+                && receipt.started_at.after_ms(OTHER_CLUSTER_MS) <= cx.now
+                && cx.config.join.contains(&address)
+            {
+                return Err(problem);
+            }
+            cx.out.note(problem);
+        }
+        Body::Removed if is_for_us && to == it.id => return Err(REMOVED.to_owned()),
+        Body::Raft(message) if is_member => it.on_raft(cx, from, &message, rest),
+        Body::Transfer(transfer) if is_member => {
+            it.on_transfer(cx, from, transfer, rest, !receipt.has_backup)?
+        }
+        Body::Upstream(upstream) if is_member && it.roster.nodes.contains_key(&from) => {
+            if let Some(leadership) = cx.role.leadership_mut() {
+                leadership.gateway.on_upstream(cx.now, from, upstream);
+            }
+        }
+        Body::Downstream(downstream) if is_member => {
+            receipt.router.on_downstream(cx.now, from, downstream)
+        }
+        Body::Raft(_)
+        | Body::Status(_)
+        | Body::Upstream(_)
+        | Body::Downstream(_)
+        | Body::Transfer(_)
+        | Body::Join(_)
+        | Body::NoCluster(_)
+        | Body::NotYet(_)
+        | Body::Welcome(_)
+        | Body::Removed
+        | Body::OtherCluster(_) => {}
+    }
+    Ok(())
+}
+
+fn other_cluster(address: &str, cluster_id: u128, it: &Membership) -> String {
+    format!(
+        "the node at {address} belongs to cluster {cluster_id:032x}, and this node to cluster {:032x}; \
+         correct --cluster-join, or delete the data directory of the node that should join the other",
+        it.roster.cluster_id
+    )
+}

@@ -1,0 +1,10 @@
+//! Sends the leader's state to a member whose log the leader cannot continue.
+//!
+//! The receiver fetches one part at a time, and only while its disk keeps up, so neither side holds
+//! more than a few parts in memory. The leader serves one receiver at a time, from a backup.
+
+mod receiver;
+mod sender;
+
+pub(crate) use receiver::{Received, Receiver};
+pub(crate) use sender::Sender;

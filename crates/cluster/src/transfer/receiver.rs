@@ -1,0 +1,121 @@
+//! The member that receives a snapshot.
+
+use bytes::Bytes;
+use tanda_consensus::Position;
+use tanda_engine::{Millis, NodeId};
+use tanda_node::{Base, Follower};
+use tanda_wal::Disk;
+
+use crate::packet::{PartHead, Transfer, split};
+use crate::roster::Roster;
+
+/// Interval at which an unanswered request is repeated.
+const FETCH_MS: u64 = 200;
+/// No part is fetched while more than this waits for the disk.
+const UNDURABLE_BYTES_MAX: usize = 8 << 20;
+
+pub(crate) struct Receiver {
+    /// The leader and its term.
+    pub(crate) source: (NodeId, u32),
+    id: u64,
+    next: u64,
+    fetch_at: Millis,
+}
+
+/// What a packet did to the follower.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Received {
+    /// The old state and log are gone.
+    pub(crate) began: bool,
+    /// The transfer is over, with or without a complete state.
+    pub(crate) ended: bool,
+}
+
+impl Receiver {
+    pub(crate) const fn new(source: (NodeId, u32), id: u64) -> Self {
+        Self {
+            source,
+            id,
+            next: 0,
+            fetch_at: Millis(0),
+        }
+    }
+
+    /// The next request, if one is due.
+    pub(crate) fn take_fetch<D: Disk>(
+        &mut self,
+        now: Millis,
+        follower: &Follower<D>,
+    ) -> Option<Transfer> {
+        let has_room = follower.store().undurable_bytes() <= UNDURABLE_BYTES_MAX;
+        let is_ready = has_room && (self.next > 0 || follower.is_state_free());
+        (is_ready && self.fetch_at <= now).then(|| {
+            self.fetch_at = now.after_ms(FETCH_MS);
+            Transfer::Fetch {
+                id: self.id,
+                number: self.next,
+            }
+        })
+    }
+
+    /// `last` is the end of the member's log.
+    pub(crate) fn on_packet<D: Disk>(
+        &mut self,
+        transfer: Transfer,
+        rest: Bytes,
+        last: Position,
+        follower: &mut Follower<D>,
+    ) -> Received {
+        let failed = Received {
+            began: false,
+            ended: true,
+        };
+        let head = match transfer {
+            Transfer::Failed { id } if id == self.id => return failed,
+            Transfer::Part { id, number, head } if (id, number) == (self.id, self.next) => head,
+            Transfer::Fetch { .. } | Transfer::Part { .. } | Transfer::Failed { .. } => {
+                return Received::default();
+            }
+        };
+        let PartHead {
+            position,
+            stable_from,
+            roster,
+            lens,
+            is_last,
+        } = head;
+        let is_valid = Roster::decode(&roster).is_some()
+            && (1..=self.source.1).contains(&position.term)
+            && (1..1 << 62).contains(&position.index);
+        // An older snapshot would take away entries that this member has confirmed.
+        let is_current = if self.next == 0 {
+            position >= last
+        } else {
+            position == last
+        };
+        let Some(records) = split(rest, lens.into_iter()).filter(|_| is_valid && is_current) else {
+            return failed;
+        };
+        let base = Base {
+            term: position.term,
+            index: position.index,
+            stable_from,
+            roster,
+        };
+        let began = self.next == 0;
+        if began && !follower.is_state_free() {
+            return Received::default();
+        } else if began {
+            follower.begin_install(base.clone());
+        }
+        records.iter().for_each(|record| follower.install(record));
+        if is_last && follower.store().failed().is_none() {
+            follower.end_install(base);
+        }
+        (self.next, self.fetch_at) = (self.next + 1, Millis(0));
+        Received {
+            began,
+            ended: is_last,
+        }
+    }
+}

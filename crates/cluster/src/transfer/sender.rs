@@ -1,0 +1,240 @@
+//! The leader's side of a snapshot transfer.
+
+use bytes::Bytes;
+use tanda_consensus::Position;
+use tanda_engine::{Millis, NodeId};
+use tanda_node::{BackupRefused, BackupSource, SnapshotPart};
+use tanda_wal::Disk;
+
+use crate::packet::{Body, PartHead, Transfer};
+use crate::replication::Io;
+
+/// A transfer ends when its receiver has been silent for this long.
+const SILENCE_MS: u64 = 5_000;
+/// A part is sent again after this time, and a further millisecond for each [`RESEND_BYTES_PER_MS`].
+const RESEND_MS: u64 = 500;
+const RESEND_BYTES_PER_MS: u64 = 2 << 10;
+
+pub(crate) struct Sender<D: Disk> {
+    bytes_per_second: u64,
+    current: Option<Sending<D>>,
+}
+
+struct Sending<D: Disk> {
+    to: NodeId,
+    id: u64,
+    /// The log is kept after this entry, which the snapshot is not older than.
+    retained: u64,
+    stable_from: u64,
+    source: Source<D>,
+    /// The number of parts read, and the number that the receiver has asked for.
+    read: u64,
+    wanted: u64,
+    fetched_at: Millis,
+    read_at: Millis,
+    /// The newest part, with the time from which a request for it means that it was lost.
+    sent: Option<(PartHead, Vec<Bytes>, Millis)>,
+}
+
+enum Source<D: Disk> {
+    /// The store is taking the snapshot.
+    Awaited,
+    Idle(Box<BackupSource<D>>),
+    /// A background job has the source.
+    Reading,
+    Finished,
+}
+
+impl<D: Disk> Sender<D> {
+    pub(crate) const fn new(bytes_per_second: u64) -> Self {
+        Self {
+            bytes_per_second,
+            current: None,
+        }
+    }
+
+    /// Whether a transfer uses the store's backup.
+    pub(crate) fn uses_backup(&self) -> bool {
+        self.current
+            .as_ref()
+            .is_some_and(|it| !matches!(it.source, Source::Finished))
+    }
+
+    /// The receiver, and the entry after which it needs the log.
+    pub(crate) fn retained(&self) -> Option<(NodeId, u64)> {
+        self.current.as_ref().map(|it| (it.to, it.retained))
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        let is_due = |it: &&Sending<D>| matches!(it.source, Source::Idle(_)) && it.wanted > it.read;
+        self.current.as_ref().filter(is_due).map(|it| it.read_at)
+    }
+
+    /// Handles a request for a part. A new transfer starts only if `may_begin`.
+    pub(crate) fn on_fetch(
+        &mut self,
+        now: Millis,
+        io: &mut Io<'_, D>,
+        from: NodeId,
+        (id, number): (u64, u64),
+        may_begin: bool,
+    ) {
+        if let Some(it) = self
+            .current
+            .as_mut()
+            .filter(|it| (it.to, it.id) == (from, id))
+        {
+            it.fetched_at = now;
+            if number == it.read {
+                it.wanted = number + 1;
+            } else if number == it.read.wrapping_sub(1)
+                && it.sent.as_ref().is_some_and(|sent| sent.2 <= now)
+            {
+                it.send(now, io);
+            }
+            return;
+        }
+        if number > 0 {
+            return io
+                .peers
+                .send(io.out, from, Body::Transfer(Transfer::Failed { id }), &[]);
+        }
+        // A receiver that starts again has given up its earlier transfer.
+        self.current.take_if(|it| match it.source {
+            Source::Idle(_) => it.to == from,
+            Source::Finished => true,
+            Source::Awaited | Source::Reading => false,
+        });
+        if self.current.is_some() || !may_begin {
+            return;
+        }
+        match io.store.begin_backup() {
+            Ok(()) => {
+                self.current = Some(Sending::new(
+                    now,
+                    from,
+                    id,
+                    io.store.entries().map_or(0, tanda_node::Entries::applied),
+                ))
+            }
+            Err(BackupRefused::Busy) => {}
+            Err(refused) => io
+                .out
+                .note(format!("cannot send a snapshot to node {from}: {refused}")),
+        }
+    }
+
+    /// `commit` is the commit index.
+    pub(crate) fn run(&mut self, now: Millis, io: &mut Io<'_, D>, commit: u64) {
+        let Some(it) = &mut self.current else {
+            return;
+        };
+        if let Err(problem) = it.advance(now, io, commit, self.bytes_per_second) {
+            io.out.note(format!(
+                "cannot send a snapshot to node {}: {problem}",
+                it.to
+            ));
+            io.peers.send(
+                io.out,
+                it.to,
+                Body::Transfer(Transfer::Failed { id: it.id }),
+                &[],
+            );
+            self.current = None;
+        }
+        self.current.take_if(|it| {
+            let is_ours = matches!(it.source, Source::Idle(_) | Source::Finished);
+            is_ours && it.fetched_at.after_ms(SILENCE_MS) <= now
+        });
+    }
+}
+
+impl<D: Disk> Sending<D> {
+    const fn new(now: Millis, to: NodeId, id: u64, retained: u64) -> Self {
+        Self {
+            to,
+            id,
+            retained,
+            stable_from: 0,
+            source: Source::Awaited,
+            read: 0,
+            wanted: 1,
+            fetched_at: now,
+            read_at: now,
+            sent: None,
+        }
+    }
+
+    fn advance(
+        &mut self,
+        now: Millis,
+        io: &mut Io<'_, D>,
+        commit: u64,
+        rate: u64,
+    ) -> Result<(), String> {
+        if matches!(self.source, Source::Awaited)
+            && let Some(source) = io.store.take_backup()
+        {
+            self.source = Source::Idle(Box::new(source.map_err(|error| error.to_string())?));
+            self.stable_from = commit;
+        }
+        if let Some((source, part)) = io.store.take_exported() {
+            let SnapshotPart {
+                base,
+                records,
+                is_last,
+            } = part.map_err(|error| error.to_string())?;
+            self.source = if is_last {
+                Source::Finished
+            } else {
+                Source::Idle(source)
+            };
+            let head = PartHead {
+                position: Position {
+                    term: base.term,
+                    index: base.index,
+                },
+                stable_from: self.stable_from,
+                roster: base.roster,
+                lens: records
+                    .iter()
+                    .map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX))
+                    .collect(),
+                is_last,
+            };
+            self.read += 1;
+            self.sent = Some((head, records.into_iter().map(Bytes::from).collect(), now));
+            let bytes = self.send(now, io);
+            self.read_at = self.read_at.after_ms(bytes * 1000 / rate.max(1));
+        }
+        if self.wanted > self.read && self.read_at <= now {
+            match core::mem::replace(&mut self.source, Source::Reading) {
+                Source::Idle(source) => {
+                    self.read_at = now;
+                    io.store.begin_export(source);
+                }
+                other @ (Source::Awaited | Source::Reading | Source::Finished) => {
+                    self.source = other
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the newest part, and returns its size.
+    fn send(&mut self, now: Millis, io: &mut Io<'_, D>) -> u64 {
+        let Some((head, records, resend_at)) = &mut self.sent else {
+            return 0;
+        };
+        let bytes: u64 = head.lens.iter().map(|len| u64::from(*len)).sum();
+        *resend_at = now.after_ms(RESEND_MS + bytes / RESEND_BYTES_PER_MS);
+        let part = Transfer::Part {
+            id: self.id,
+            number: self.read - 1,
+            head: head.clone(),
+        };
+        io.peers
+            .send(io.out, self.to, Body::Transfer(part), records);
+        bytes
+    }
+}

@@ -1,0 +1,78 @@
+//! Describes the cluster for a member's clients and operators.
+
+use tanda_engine::{ClusterView, Millis, NodeId, NodeRole, NodeView, OwnState};
+use tanda_node::Entries;
+use tanda_wal::Disk;
+
+use crate::MemberConfig;
+use crate::membership::Membership;
+use crate::role::Role;
+
+pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership, role: &Role<D>) -> OwnState {
+    match role.entries().is_some_and(Entries::is_stable) {
+        true if it.lease.is_valid(now) => OwnState::Current,
+        true => OwnState::Stale,
+        false => OwnState::CatchingUp,
+    }
+}
+
+/// The leader, once its engine runs.
+pub(crate) fn leader<D: Disk>(it: &Membership, role: &Role<D>) -> Option<NodeId> {
+    let (id, term) = (NodeId(it.group().leader()?), it.group().term());
+    let status = it.peers.status(id);
+    let serves = status.is_some_and(|it| (it.role, it.term) == (NodeRole::Leader, term));
+    (serves || role.leadership().is_some()).then_some(id)
+}
+
+pub(crate) fn describe<D: Disk>(
+    now: Millis,
+    it: &Membership,
+    role: &Role<D>,
+    config: &MemberConfig,
+) -> ClusterView {
+    let (own, group, leader) = (it.status(now, role, config), it.group(), leader(it, role));
+    let commits = it
+        .peers
+        .ids()
+        .filter_map(|id| Some(it.peers.status(id)?.commit));
+    let newest_commit = commits.fold(own.commit, u64::max);
+    let nodes = it.roster.nodes.iter().map(|(id, node)| {
+        let status = if *id == it.id {
+            Some(&own)
+        } else {
+            it.peers.status(*id)
+        };
+        let role = match status.map(|status| status.role) {
+            _ if leader == Some(*id) => NodeRole::Leader,
+            Some(NodeRole::CatchingUp) => NodeRole::CatchingUp,
+            Some(NodeRole::Leader | NodeRole::Follower) | None => NodeRole::Follower,
+        };
+        NodeView {
+            id: *id,
+            info: status.map_or(&node.info, |status| &status.info).clone(),
+            membership: node.membership,
+            is_draining: node.is_draining,
+            is_reachable: *id == it.id || it.peers.is_reachable(now, *id),
+            role,
+            lag_entries: match status {
+                Some(status) if role != NodeRole::Leader => {
+                    newest_commit.saturating_sub(status.applied)
+                }
+                Some(_) | None => 0,
+            },
+            clock_skew_ms: it.peers.get(*id).map_or(0, |peer| peer.clock_skew_ms),
+        }
+    });
+    ClusterView {
+        cluster_id: it.roster.cluster_id,
+        own_id: Some(it.id),
+        own_state: own_state(now, it, role),
+        leader,
+        term: group.term().into(),
+        leader_changes: it.reporter.leader_changes,
+        elections: it.reporter.earlier_elections + group.elections(),
+        commit_index: group.commit(),
+        snapshots_received: it.reporter.snapshots_received,
+        nodes: nodes.collect(),
+    }
+}
