@@ -82,7 +82,10 @@ impl Host {
         match core::mem::take(&mut self.backup) {
             Backup::None => BackupStep::Nothing,
             Backup::Asked => {
-                let taken = self.node.as_mut().and_then(tanda_node::|node| node.store_mut().take_backup());
+                let taken = self
+                    .node
+                    .as_mut()
+                    .and_then(|node| node.store_mut().take_backup());
                 match taken {
                     None => {
                         self.backup = Backup::Asked;
@@ -93,7 +96,10 @@ impl Host {
                 }
             }
             Backup::Abandoned => {
-                let taken = self.node.as_mut().and_then(tanda_node::|node| node.store_mut().take_backup());
+                let taken = self
+                    .node
+                    .as_mut()
+                    .and_then(|node| node.store_mut().take_backup());
                 match taken {
                     None => {
                         self.backup = Backup::Abandoned;

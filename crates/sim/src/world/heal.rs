@@ -230,7 +230,7 @@ impl World {
     fn renew_snapshot(&mut self) -> Check {
         let sequence = |world: &Self| {
             let node = world.hosts.operated().node.as_ref();
-            node.and_then(tanda_node::|node| node.store().published_snapshot())
+            node.and_then(|node| node.store().published_snapshot())
                 .map_or(0, |published| published.sequence)
         };
         let before = sequence(self);
