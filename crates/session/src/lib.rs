@@ -35,6 +35,8 @@ mod session;
 mod shortage;
 pub mod status;
 #[cfg(test)]
+mod test_cluster;
+#[cfg(test)]
 mod test_keys;
 #[cfg(test)]
 mod test_random;

@@ -109,6 +109,10 @@ pub enum LoginError {
     Overloaded,
 }
 
+/// The error text of a cluster node that does not check credentials at present.
+pub const STALE_NODE: &str =
+    "this node cannot confirm that its users and keys are current: try another node";
+
 /// A permission on an exchange or queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Permission {

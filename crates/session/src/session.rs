@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
@@ -121,6 +121,10 @@ pub trait Session {
 
     /// Updates the API key table. Protocols without API keys ignore it.
     fn on_keys(&mut self, _now: Millis, _keys: &Arc<ApiKeyTable>) {}
+
+    /// Updates the node's view of its cluster. Call it before the first input, and when the leader
+    /// or the node's own state changes. A single node never calls it.
+    fn on_cluster(&mut self, _now: Millis, _view: &Arc<ClusterView>) {}
 
     /// Takes the pending audit events, oldest first.
     fn take_audit(&mut self) -> Vec<AuditEvent> {

@@ -16,7 +16,7 @@ use super::fields::Fields;
 use super::link::Link;
 use super::outbound::Asked;
 use crate::audit::{AuditEvent, AuditOutcome};
-use crate::login::Authentication;
+use crate::login::{Authentication, STALE_NODE};
 
 /// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
@@ -26,6 +26,8 @@ const DENIALS_MAX: usize = 16;
 pub(super) struct Authority {
     /// The latest API key table.
     pub(super) keys: Arc<ApiKeyTable>,
+    /// The cluster node cannot confirm that `keys` is current.
+    pub(super) is_stale: bool,
     /// `None` until authenticated.
     pub(super) caller: Option<Caller>,
     /// Pending audit events.
@@ -40,6 +42,7 @@ impl Authority {
         };
         Self {
             keys: Arc::default(),
+            is_stale: false,
             caller,
             audit: Vec::new(),
         }
@@ -67,7 +70,8 @@ impl Link {
     /// Handles AUTH.
     ///
     /// # Errors
-    /// The payload is malformed, the API key is invalid, or a connection limit is reached.
+    /// The payload is malformed, the API key is invalid or cannot be checked, or a connection
+    /// limit is reached.
     pub(super) fn on_auth(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let secret = Fields::read(payload)?.text("api_key")?;
         if self.config.authentication == Authentication::Off {
@@ -79,6 +83,9 @@ impl Link {
                 });
             });
             return Ok(());
+        }
+        if self.authority.is_stale {
+            return Err(self.overloaded(STALE_NODE));
         }
         let authority = &mut self.authority;
         let found = authority

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, OwnState, Request, VhostId};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{ErrorCode, Sender, Split, split_frame};
@@ -200,6 +200,10 @@ impl Session for AmaquetSession {
         self.link.check_key();
     }
 
+    fn on_cluster(&mut self, _now: Millis, view: &Arc<ClusterView>) {
+        self.link.authority.is_stale = view.own_state != OwnState::Current;
+    }
+
     fn take_audit(&mut self) -> Vec<AuditEvent> {
         core::mem::take(&mut self.link.authority.audit)
     }
@@ -234,7 +238,7 @@ impl Session for AmaquetSession {
     fn vhost(&self) -> Option<(VhostId, &str)> {
         match self.link.vhost {
             Vhost::Known(vhost) => Some((vhost, &self.link.config.vhost)),
-            Vhost::Asked | Vhost::Missing => None,
+            Vhost::Asked | Vhost::Missing | Vhost::Unavailable => None,
         }
     }
 }

@@ -3,13 +3,13 @@
 //! Replies can be large and arrive in bursts. While the peer is not reading, they are kept as
 //! events, which share their bytes with the store, and are encoded once the output has capacity.
 
-use tanda_engine::{Event, KvReply, QueueEvent, WatchEvent};
+use tanda_engine::{Event, KvReply, Outcome, QueueEvent, WatchEvent};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Entry;
 use super::command::Call;
-use super::link::{Link, VHOST_TOKEN};
+use super::link::{Link, VHOST_TOKEN, Vhost};
 use super::outbound::Asked;
 use super::undelivered::{Lot, is_peek};
 use crate::convert::Oversized;
@@ -45,9 +45,8 @@ impl Link {
             Event::Watch(token, WatchEvent::Started(result)) => self.on_watching(token, result),
             Event::Watch(token, WatchEvent::Ended) => self.on_watch_ended(token),
             Event::Admin { token, reply } if token == VHOST_TOKEN => self.on_vhost(&reply),
-            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-                self.reply_storage_failed(token)
-            }
+            Event::StorageFailed { token } => self.reply_storage_failed(token),
+            Event::Unavailable { token, outcome } => self.on_unavailable(token, outcome),
             Event::Kv { token, .. }
             | Event::Queue(
                 token,
@@ -135,6 +134,30 @@ impl Link {
             let failure = Failure::new(ErrorCode::Internal, text.to_owned());
             let asked = Asked::command(entry.request_id);
             self.outbound.failure(asked, &failure);
+        }
+    }
+
+    /// Reports that the cluster could not answer a request.
+    fn on_unavailable(&mut self, token: u32, outcome: Outcome) {
+        if token == VHOST_TOKEN {
+            self.vhost = Vhost::Unavailable;
+        } else if let Some(entry) = self.active.remove(token) {
+            let failure = match (&entry.call, outcome) {
+                // The first step of the command has taken effect.
+                (Call::Left { redriven }, _) => {
+                    let text = format!(
+                        "{redriven} messages were redriven, but this node lost its leader before \
+                         it counted the rest"
+                    );
+                    Failure::new(ErrorCode::Internal, text)
+                }
+                (_, Outcome::NotExecuted) => self.overloaded(outcome.to_string()),
+                (_, Outcome::Unknown) => Failure::new(ErrorCode::Internal, outcome.to_string()),
+            };
+            let asked = Asked::command(entry.request_id);
+            self.outbound.failure(asked, &failure);
+        } else {
+            self.on_watch_unavailable(token);
         }
     }
 

@@ -6,6 +6,7 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::{FrameError, Header, Sender, Split, split_frame};
 
 use super::claims::{Declarer, Reserved};
+use super::link::Vhost;
 use super::outbound::Asked;
 use super::{AmaquetSession, State};
 use crate::Session;
@@ -75,6 +76,9 @@ impl AmaquetSession {
         }
         if let Err(failure) = self.link.serve(asked, payload, reserved) {
             self.link.outbound.failure(asked, &failure);
+        }
+        if self.link.vhost == Vhost::Unavailable {
+            self.link.ask_vhost();
         }
     }
 

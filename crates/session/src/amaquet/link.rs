@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, PublishItem, ReplyTo,
-    Request, Subject, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, Outcome, PublishItem,
+    ReplyTo, Request, Subject, VhostId,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
@@ -67,6 +67,8 @@ pub(super) enum Vhost {
     Asked,
     /// No virtual host has the configured name.
     Missing,
+    /// The cluster could not answer the lookup. It is repeated after the next frame.
+    Unavailable,
 }
 
 impl Link {
@@ -126,12 +128,16 @@ impl Link {
         if self.config.vhost == DEFAULT_VHOST {
             self.vhost = Vhost::Known(VhostId::DEFAULT);
         } else {
-            self.vhost = Vhost::Asked;
-            let name = self.config.vhost.clone();
-            let reply = self.reply_to(VHOST_TOKEN);
-            let request = AdminRequest::OpenVhost { name };
-            self.requests.push(Request::Admin { reply, request });
+            self.ask_vhost();
         }
+    }
+
+    pub(super) fn ask_vhost(&mut self) {
+        self.vhost = Vhost::Asked;
+        let name = self.config.vhost.clone();
+        let reply = self.reply_to(VHOST_TOKEN);
+        let request = AdminRequest::OpenVhost { name };
+        self.requests.push(Request::Admin { reply, request });
     }
 
     /// Handles the result of the virtual host lookup.
@@ -146,10 +152,11 @@ impl Link {
     /// The virtual host that commands apply to.
     ///
     /// # Errors
-    /// It does not exist.
+    /// It does not exist, or the cluster could not look it up.
     pub(super) fn vhost(&self) -> Result<VhostId, Failure> {
         match self.vhost {
             Vhost::Known(vhost) => Ok(vhost),
+            Vhost::Unavailable => Err(self.overloaded(Outcome::NotExecuted.to_string())),
             Vhost::Asked | Vhost::Missing => {
                 let name = &self.config.vhost;
                 let text = format!("the virtual host {name:?} of this listener does not exist");

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    Millis, Permission, Request, SubId, TopologyError, WatchRequest, WatchSpec, WatchedMessage,
+    Millis, Outcome, Permission, Request, SubId, TopologyError, WatchRequest, WatchSpec,
+    WatchedMessage,
 };
 use tanda_wire::amaquet::command::{NAME_BYTES_MAX, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
@@ -196,6 +197,14 @@ impl Link {
                 let failure = self.topology_failure(error);
                 self.outbound.failure(asked, &failure);
             }
+        }
+    }
+
+    /// Ends a subscription that the cluster could not start, so that it has no effect.
+    pub(super) fn on_watch_unavailable(&mut self, token: u32) {
+        if let Some(sub) = self.unwatch(token) {
+            let failure = self.overloaded(Outcome::NotExecuted.to_string());
+            self.outbound.failure(asked_by(&sub), &failure);
         }
     }
 

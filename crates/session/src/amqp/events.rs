@@ -59,9 +59,8 @@ impl Open {
                     self.on_committed(link, number, &sent, held, results);
                 }
             }
-            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-                return self.on_storage_failed(link, token);
-            }
+            Event::StorageFailed { token } => return self.on_storage_failed(link, token),
+            Event::Unavailable { token, outcome } => self.on_unavailable(link, token, outcome),
             // The lifecycle handles this.
             Event::Blocked(_) => {}
             // These belong to Amaquet.
@@ -72,7 +71,12 @@ impl Open {
 
     /// Looks up the call that a reply belongs to and unblocks its channel.
     pub(super) fn answered(&mut self, link: &mut Link, token: u32) -> Option<(u16, Answered)> {
-        match link.pending.remove(token)? {
+        self.unblock(link.pending.remove(token)?)
+    }
+
+    /// Unblocks the channel of a call that has ended.
+    pub(super) fn unblock(&mut self, waiting: Waiting) -> Option<(u16, Answered)> {
+        match waiting {
             Waiting::Call {
                 channel: number,
                 method,
@@ -129,19 +133,22 @@ impl Open {
         token: u32,
         error: SubscribeError,
     ) -> Result<(), Fault> {
-        let Some(consumer) = self.consumers.by_token.remove(&token) else {
+        let Some((number, queue)) = self.forget_starting(token) else {
             return Ok(());
         };
-        let number = consumer.channel;
-        if let Some(channel) = self.channels.find(number) {
+        let fault = subscribe_fault(link, &queue, error).by(basic::Consume::ID);
+        self.fail(link, number, fault)
+    }
+
+    /// Removes a consumer that did not start. Returns its channel and queue unless the channel has
+    /// closed meanwhile.
+    pub(super) fn forget_starting(&mut self, token: u32) -> Option<(u16, Box<str>)> {
+        let consumer = self.consumers.by_token.remove(&token)?;
+        if let Some(channel) = self.channels.find(consumer.channel) {
             channel.is_busy = false;
             channel.consumers.remove(&consumer.tag);
         }
-        if consumer.stage == Stage::Dropped {
-            return Ok(());
-        }
-        let fault = subscribe_fault(link, &consumer.queue, error).by(basic::Consume::ID);
-        self.fail(link, number, fault)
+        (consumer.stage != Stage::Dropped).then_some((consumer.channel, consumer.queue))
     }
 
     /// Closes the channel, or returns the fault if it is a connection error.

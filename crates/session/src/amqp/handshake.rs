@@ -228,7 +228,7 @@ impl HandshakeState<Amqp> for Handshake {
                 (token, vhost)
             }
             Event::Unavailable { outcome, .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::InternalError, outcome.to_string()));
+                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, outcome.to_string()));
             }
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));

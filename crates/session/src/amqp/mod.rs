@@ -45,6 +45,7 @@ mod settle;
 mod single;
 mod topology;
 mod tx;
+mod unavailable;
 
 #[cfg(test)]
 mod tests;

@@ -87,12 +87,7 @@ impl Open {
         result: &Result<Answer, TopologyError>,
     ) -> Option<Call> {
         if let Call::Cancel { token, tag } = &call {
-            self.on_cancelled(link, number, *token);
-            if !no_wait {
-                let consumer_tag = ShortStr::clip(tag);
-                link.outbound
-                    .method(number, basic::CancelOk { consumer_tag });
-            }
+            self.finish_cancel(link, number, no_wait, *token, tag);
             return None;
         }
         if let Call::FindReplyQueue { name } = &call {
@@ -107,6 +102,22 @@ impl Open {
             }
         }
         Some(call)
+    }
+
+    pub(super) fn finish_cancel(
+        &mut self,
+        link: &mut Link,
+        number: u16,
+        no_wait: bool,
+        token: u32,
+        tag: &str,
+    ) {
+        self.on_cancelled(link, number, token);
+        if !no_wait {
+            let consumer_tag = ShortStr::clip(tag);
+            link.outbound
+                .method(number, basic::CancelOk { consumer_tag });
+        }
     }
 
     fn on_declared(

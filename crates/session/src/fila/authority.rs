@@ -12,6 +12,7 @@ use tanda_engine::{
 };
 use tanda_wire::fila::ErrorCode;
 
+use super::cluster::Cluster;
 use super::config::Authentication;
 use super::link::{Call, Link};
 use super::unsent::Lot;
@@ -89,6 +90,9 @@ impl Link {
     pub(super) fn authenticate(&mut self, secret: Option<&str>) -> bool {
         if self.config.authentication == Authentication::Off {
             return true;
+        }
+        if self.refuses(0, Cluster::key_refusal) {
+            return false;
         }
         let authority = &mut self.authority;
         let secret = secret.map(str::as_bytes);

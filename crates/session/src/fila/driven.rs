@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, Event, Millis, Request};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
+use super::cluster::Cluster;
 use super::keepalive::Due;
 use super::slots::Slots;
 use super::{FilaSession, LONE_LENGTH_MS, State, events};
@@ -291,6 +292,17 @@ impl Session for FilaSession {
         self.set_now(now);
         self.link.authority.keys = Arc::clone(keys);
         self.check_key();
+        self.after_output();
+        self.after_input();
+    }
+
+    fn on_cluster(&mut self, now: Millis, view: &Arc<ClusterView>) {
+        self.set_now(now);
+        self.link.cluster = Some(Cluster {
+            view: Arc::clone(view),
+            listener: self.listener,
+        });
+        self.link.check_leadership();
         self.after_output();
         self.after_input();
     }

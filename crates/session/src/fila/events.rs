@@ -1,16 +1,18 @@
 //! Converts engine events to frames.
 
 use tanda_engine::{
-    Content, DeliveryBatch, DeliveryItem as Item, Event, Form, Limit, MessageId, PublishError,
-    PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
+    Content, DeliveryBatch, DeliveryItem as Item, Event, Form, Limit, MessageId, Outcome,
+    PublishError, PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
-use tanda_wire::fila::enqueue::EnqueueResultWriter;
+use tanda_wire::fila::enqueue::{EnqueueResultWriter, RouteHint};
 use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
+use super::cluster::{Cluster, Refusal};
+use super::cluster_replies;
 use super::errors;
 use super::link::Link;
 use super::replies;
@@ -44,9 +46,8 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
             }
         }
         Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
-        Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-            storage_failed(link, token)
-        }
+        Event::StorageFailed { token } => storage_failed(link, token),
+        Event::Unavailable { token, outcome } => unavailable(link, token, outcome),
         // Fila never sends the requests that cause these.
         Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
         | Event::Kv { .. }
@@ -70,6 +71,10 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
         // Only an `Error` has a text, and it refuses the whole batch.
         return link.retry_later(entry.request_id, reasons.of_limit(limit), None);
     }
+    let hints = link
+        .cluster
+        .as_ref()
+        .map(|it| route_hints(it, &entry.forwarded));
     link.outbound
         .frame(Opcode::EnqueueResult, entry.request_id, |out| {
             out.reserve(4 + results.len() * 18 + 2);
@@ -88,9 +93,22 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
                 };
                 writer.push(code, &id.to_bytes(), duplicate)?;
             }
-            writer.finish();
-            Ok(())
+            writer.finish_with_hints(hints.as_deref().unwrap_or_default())
         });
+}
+
+/// Names the leader for each forwarded queue, unless that is of no use to the client now.
+fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [Box<str>]) -> Vec<RouteHint<'a>> {
+    let (leader_node_id, leader_addr) = cluster.leader();
+    if leader_addr.is_empty() || cluster.view.is_leader() {
+        return Vec::new();
+    }
+    let hint = |queue| RouteHint {
+        queue,
+        leader_node_id,
+        leader_addr,
+    };
+    queues.iter().map(|queue| hint(queue)).collect()
 }
 
 /// The quota or queue setting that refused a message.
@@ -118,7 +136,8 @@ fn settled(link: &mut Link, token: u32, results: &[SettleResult]) {
         | Kind::Subscribed
         | Kind::Admin
         | Kind::Routes(_)
-        | Kind::MoveLeader
+        | Kind::MoveLeader(_)
+        | Kind::ClusterStatus
         | Kind::Keys(_) => Opcode::AckResult,
     };
     link.outbound.frame(opcode, entry.request_id, |out| {
@@ -165,6 +184,7 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
                 consumer_id: &consumer_id,
             },
         );
+        link.check_leadership();
     }
 }
 
@@ -195,6 +215,24 @@ fn storage_failed(link: &mut Link, token: u32) {
         let text = "the log failed: the outcome of this request is unknown";
         link.outbound
             .error(entry.request_id, ErrorCode::StorageError, text, &[]);
+    }
+}
+
+/// Reports that the cluster could not answer, unless the node's own view is an answer.
+fn unavailable(link: &mut Link, token: u32, mut outcome: Outcome) {
+    let Some(entry) = link.slots.entry(token) else {
+        return;
+    };
+    let id = entry.request_id;
+    if link.slots.subscription(id) == Some(token) {
+        // Once it is cancelled, the subscription has no effect either way.
+        link.cancel(id);
+        outcome = Outcome::NotExecuted;
+    }
+    match link.slots.remove(token).map(|entry| entry.kind) {
+        Some(Kind::Routes(body)) => cluster_replies::routes(link, id, &body, None),
+        Some(Kind::ClusterStatus) => cluster_replies::status(link, id, None),
+        Some(_) | None => Refusal::Unavailable(outcome).send(&mut link.outbound, id),
     }
 }
 

@@ -68,9 +68,10 @@ impl AwaitHandshake {
             outbound_bytes_max: config.outbound_bytes_max,
             subscriptions_max: config.subscriptions_max,
         };
+        let node_id = link.cluster.as_ref().and_then(|it| it.view.own_id);
         let answer = HandshakeOk {
             negotiated_version,
-            node_id: 0,
+            node_id: node_id.map_or(0, |id| id.0),
             max_frame_size: u32::try_from(link.outbound.frame_bytes_max()).unwrap_or(u32::MAX),
             server_capabilities: SERVER_CAPABILITIES,
         };

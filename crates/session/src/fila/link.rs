@@ -10,6 +10,7 @@ use tanda_wire::fila::{Body, ErrorCode, Opcode};
 
 use super::SessionConfig;
 use super::authority::Authority;
+use super::cluster::{Cluster, Refusal};
 use super::outbound::Outbound;
 use super::requests::Requests;
 use super::slots::{Kind, Slots};
@@ -34,6 +35,8 @@ pub(super) struct Link {
     pub(super) requests: Requests,
     pub(super) outbound: Outbound,
     pub(super) authority: Authority,
+    /// `None` on a single node.
+    pub(super) cluster: Option<Cluster>,
     pub(super) quota: Admission,
     pub(super) reasons: PendingReasons,
     /// The handshake is done, so the connection is or will be registered with the engine.
@@ -66,6 +69,45 @@ impl Link {
         let metadata = [(META_RETRY_AFTER_MS, after_ms.as_str())];
         self.outbound
             .error(request_id, ErrorCode::ChannelFull, text, &metadata);
+    }
+
+    /// In a cluster, sends the refusal that `check` finds. Returns true if it did.
+    pub(super) fn refuses(
+        &mut self,
+        request_id: u32,
+        check: fn(&Cluster) -> Option<Refusal>,
+    ) -> bool {
+        let refusal = self.cluster.as_ref().and_then(check);
+        refusal
+            .map(|it| it.send(&mut self.outbound, request_id))
+            .is_some()
+    }
+
+    /// The ID and address of the node that leads every queue; 0 on a single node.
+    pub(super) fn leader(&self) -> (u64, String) {
+        let single = (0, self.config.advertised_addr.as_str());
+        let (id, address) = self.cluster.as_ref().map_or(single, Cluster::leader);
+        (id, address.to_owned())
+    }
+
+    /// The number of nodes, each of which holds every queue; 0 on a single node.
+    pub(super) fn node_count(&self) -> u32 {
+        let count = self.cluster.as_ref().map_or(0, |it| it.view.nodes.len());
+        u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    /// Ends the live subscriptions if this node no longer leads. Their leases continue.
+    pub(super) fn check_leadership(&mut self) {
+        let Some(refusal) = self.cluster.as_ref().and_then(Cluster::subscription_end) else {
+            return;
+        };
+        for request_id in self.slots.subscribed_ids() {
+            // A pending subscription is checked when the engine answers it.
+            if self.slots.is_live(request_id) {
+                self.cancel(request_id);
+                refusal.send(&mut self.outbound, request_id);
+            }
+        }
     }
 
     /// Decodes a call's body, or replies with the error.

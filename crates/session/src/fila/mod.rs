@@ -21,6 +21,8 @@
 //!   socket and call [`FilaSession::close`].
 
 mod authority;
+mod cluster;
+mod cluster_replies;
 mod config;
 mod driven;
 mod errors;
@@ -84,6 +86,8 @@ const HANDSHAKE_BYTES_MAX: u32 = 128 << 10;
 pub struct FilaSession {
     link: Link,
     state: State,
+    /// See [`FilaSession::at_listener`].
+    listener: &'static str,
     /// Input bytes left over from the previous call.
     seen_bytes: usize,
     /// See [`Session::pause_reading`].
@@ -122,6 +126,7 @@ impl FilaSession {
             requests: Requests::default(),
             outbound,
             authority: Authority::new(),
+            cluster: None,
             quota: Admission::default(),
             reasons: PendingReasons::default(),
             is_connected: false,
@@ -130,11 +135,19 @@ impl FilaSession {
         Self {
             link,
             state,
+            listener: "fila",
             seen_bytes: 0,
             lacks_memory: false,
             lone_length: None,
             drained_due: None,
         }
+    }
+
+    /// Names the connection's listener, as in [`tanda_engine::NodeInfo`]; `fila` by default.
+    #[must_use]
+    pub const fn at_listener(mut self, name: &'static str) -> Self {
+        self.listener = name;
+        self
     }
 
     fn set_now(&mut self, now: Millis) {

@@ -1,6 +1,6 @@
-//! Cluster requests, as a single node answers them.
+//! Cluster requests.
 
-use tanda_engine::{AdminRequest, Rebalancing};
+use tanda_engine::{AdminRequest, ClusterChange, NodeId, Rebalancing};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::{
@@ -8,6 +8,7 @@ use tanda_wire::fila::cluster::{
     SetRebalancingResult,
 };
 
+use super::cluster_replies;
 use super::link::{Call, Link};
 use super::slots::Kind;
 
@@ -18,6 +19,9 @@ pub(super) fn on_routes(link: &mut Link, call: Call) {
         if let Err(error) = name {
             return link.bad_body(&call, error);
         }
+    }
+    if lacks_leader(link) {
+        return cluster_replies::routes(link, call.request_id, &call.body, None);
     }
     link.ask(
         call.request_id,
@@ -66,13 +70,27 @@ impl<'a> Iterator for RouteNames<'a> {
     }
 }
 
-/// A single node has the ID 0, which names no member.
 pub(super) fn on_drain_node(link: &mut Link, call: &Call) {
-    if link.decode::<DrainNode>(call).is_some() {
+    let Some(frame) = link.decode::<DrainNode>(call) else {
+        return;
+    };
+    if link.cluster.is_none() {
+        // A single node has no ID.
         let error_code = ErrorCode::NodeNotFound;
-        link.outbound
+        return link
+            .outbound
             .body(call.request_id, &DrainNodeResult { error_code });
     }
+    let change = if frame.drain {
+        ClusterChange::Drain(NodeId(frame.node_id))
+    } else {
+        ClusterChange::CancelDrain(NodeId(frame.node_id))
+    };
+    link.ask(
+        call.request_id,
+        Kind::Admin,
+        AdminRequest::ChangeCluster(change),
+    );
 }
 
 /// Looks up the queue first, because a missing queue is the more useful error.
@@ -83,7 +101,7 @@ pub(super) fn on_move_leader(link: &mut Link, call: &Call) {
     let name = frame.queue.to_owned();
     link.ask(
         call.request_id,
-        Kind::MoveLeader,
+        Kind::MoveLeader(NodeId(frame.target_node_id)),
         AdminRequest::InspectQueue {
             vhost: link.config.vhost,
             name,
@@ -116,7 +134,19 @@ pub(super) fn on_set_rebalancing(link: &mut Link, call: &Call) {
 }
 
 pub(super) fn on_cluster_status(link: &mut Link, call: &Call) {
-    if link.decode::<GetClusterStatus>(call).is_some() {
-        link.ask(call.request_id, Kind::Admin, AdminRequest::ClusterStatus);
+    if link.decode::<GetClusterStatus>(call).is_none() {
+        return;
     }
+    if lacks_leader(link) {
+        return cluster_replies::status(link, call.request_id, None);
+    }
+    link.ask(
+        call.request_id,
+        Kind::ClusterStatus,
+        AdminRequest::ClusterStatus,
+    );
+}
+
+fn lacks_leader(link: &Link) -> bool {
+    link.cluster.as_ref().is_some_and(|it| !it.reaches_leader())
 }

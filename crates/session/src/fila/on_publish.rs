@@ -2,6 +2,8 @@
 //!
 //! The frame is decoded in place: the engine gets spans into the received bytes.
 
+use std::collections::BTreeSet;
+
 use tanda_engine::{
     PublishBatch, PublishError, PublishItem, PublishTarget, QueueRequest, Request, Span,
 };
@@ -31,6 +33,10 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         return;
     };
     link.slots.note_published(token, call.body.len());
+    if link.cluster.as_ref().is_some_and(|it| !it.view.is_leader()) {
+        link.slots
+            .set_forwarded(token, queues_of(&items, &call.body));
+    }
     let reply = link.reply_to(token);
     let batch = PublishBatch {
         vhost: link.config.vhost,
@@ -40,6 +46,19 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     };
     link.requests
         .push(Request::Queue(reply, QueueRequest::Publish(batch)));
+}
+
+/// The distinct queues of a batch, as many as a reply has room for.
+fn queues_of(items: &[PublishItem], body: &[u8]) -> Box<[Box<str>]> {
+    let mut queues = BTreeSet::new();
+    for item in items {
+        if let PublishTarget::Name(queue) = item.target
+            && queues.len() < usize::from(u16::MAX)
+        {
+            queues.insert(queue.text(body));
+        }
+    }
+    queues.into_iter().map(Box::from).collect()
 }
 
 /// Rejects a batch over the item limit. Returns true if it did.

@@ -4,6 +4,7 @@ use tanda_engine::{LeaseMode, Request, SubRequest, SubscribeSpec};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 
+use super::cluster::Cluster;
 use super::link::{Call, Link};
 use super::slots::Kind;
 use super::throttles;
@@ -13,6 +14,9 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
     let Some(consume) = link.decode::<Consume<'_>>(call) else {
         return;
     };
+    if link.refuses(call.request_id, Cluster::consume_refusal) {
+        return;
+    }
     let throttles = match throttles::specs(&consume.throttles) {
         Ok(throttles) => throttles,
         Err(throttles::InvalidThrottle { name, problem }) => {

@@ -7,6 +7,7 @@ use tanda_wire::fila::frame::{FrameHeader, RequestIdClass, request_id_class};
 use tanda_wire::fila::{Direction, Opcode};
 
 use super::authority::Lost;
+use super::cluster::Cluster;
 use super::keepalive::Keepalive;
 use super::link::{Call, Link};
 use super::{
@@ -93,6 +94,13 @@ impl Open {
         reason = "on_admin_call handles the rest"
     )]
     fn on_call(&mut self, link: &mut Link, call: Call) -> Next {
+        if link.cluster.is_some()
+            && link.authority.caller.key().is_some()
+            && needs_current_keys(call.opcode)
+            && link.refuses(call.request_id, Cluster::key_refusal)
+        {
+            return Next::Stay;
+        }
         match call.opcode {
             Opcode::Ping => {
                 if link.decode::<Ping>(&call).is_some() {
@@ -200,6 +208,16 @@ fn problem_of(link: &Link, header: FrameHeader) -> Option<String> {
         )),
         RequestIdClass::Client => None,
     }
+}
+
+/// Whether a node that may have missed a revocation must refuse the frame. It still describes the
+/// cluster, so that the client can find another node.
+fn needs_current_keys(opcode: Opcode) -> bool {
+    let is_local = matches!(
+        opcode,
+        Opcode::Ping | Opcode::GetRoutes | Opcode::GetClusterStatus
+    );
+    !is_local && !has_own_id_rules(opcode)
 }
 
 /// Whether the frame does not start a new request.

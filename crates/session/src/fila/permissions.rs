@@ -36,6 +36,10 @@ pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
     let queue = first_string(&call.body).unwrap_or_default();
     let (is_allowed, object) = match need_of(call.opcode) {
         Need::Nothing => (true, ""),
+        // All queues share one leader, so moving it affects every tenant.
+        Need::Queue(_) if call.opcode == Opcode::MoveQueueLeader && link.cluster.is_some() => {
+            (caller.may_administer_all(), queue)
+        }
         Need::Queue(permission) => (caller.may(permission, queue), queue),
         Need::WholeBroker => (caller.may_administer_all(), ""),
         Need::Superadmin => (caller.is_superadmin(), ""),

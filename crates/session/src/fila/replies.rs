@@ -1,15 +1,8 @@
 //! Converts admin replies to result frames.
 
-use bytes::Bytes;
-use tanda_engine::{
-    AdminReply, ClusterStatus, QueueNotFound, QueueStats, QueueSummary, Rebalancing, RedriveError,
-    Redriven,
-};
+use tanda_engine::{AdminReply, QueueNotFound, QueueStats, QueueSummary, RedriveError, Redriven};
 use tanda_wire::fila::ErrorCode;
-use tanda_wire::fila::cluster::{
-    GetClusterStatusResult, GetRoutesResult, MoveQueueLeaderResult, NodeInfo, NodeState,
-    QueueRoute, RebalancingMode, SetRebalancingResult,
-};
+use tanda_wire::fila::cluster::SetRebalancingResult;
 use tanda_wire::fila::config::{ConfigEntry, GetConfigResult, ListConfigResult, SetConfigResult};
 use tanda_wire::fila::queue_admin::{
     CreateQueueResult, DeleteQueueResult, ListQueuesResult, QueueInfo, UpdateQueueResult,
@@ -17,10 +10,10 @@ use tanda_wire::fila::queue_admin::{
 use tanda_wire::fila::redrive::RedriveResult;
 use tanda_wire::fila::stats::{FairnessKeyStats, GetStatsResult};
 
+use super::cluster_replies;
 use super::errors::{self, code_of};
 use super::key_replies;
 use super::link::Link;
-use super::on_cluster::RouteNames;
 use super::slots::{Entry, Kind};
 use super::throttles;
 
@@ -41,7 +34,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         AdminReply::Throttle(result) => throttles::stats(link, id, result),
         AdminReply::ThrottleBucket(result) => throttles::bucket(link, id, result),
         AdminReply::Queues(queues) => match &entry.kind {
-            Kind::Routes(body) => routes(link, id, body, queues),
+            Kind::Routes(body) => cluster_replies::routes(link, id, body, Some(queues)),
             Kind::Publish
             | Kind::Ack
             | Kind::Nack
@@ -52,7 +45,8 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
             | Kind::Subscribed
             | Kind::Admin
             | Kind::Keys(_)
-            | Kind::MoveLeader => list_queues(link, id, queues),
+            | Kind::MoveLeader(_)
+            | Kind::ClusterStatus => list_queues(link, id, queues),
         },
         AdminReply::Redriven(result) => redriven(link, id, *result),
         AdminReply::ConfigSet(result) => {
@@ -69,16 +63,9 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
                 },
             );
         }
-        AdminReply::ClusterStatus(status) => cluster_status(link, id, *status),
-        AdminReply::Inspected(result) => {
-            let error_code = match result {
-                // This node is the only member of the queue's group, and it has no ID.
-                Ok(_) => ErrorCode::NodeNotFound,
-                Err(QueueNotFound) => ErrorCode::QueueNotFound,
-            };
-            link.outbound
-                .body(id, &MoveQueueLeaderResult { error_code });
-        }
+        AdminReply::ClusterStatus(status) => cluster_replies::status(link, id, Some(*status)),
+        AdminReply::Inspected(result) => cluster_replies::move_leader(link, entry, result.is_ok()),
+        AdminReply::ClusterChanged(result) => cluster_replies::changed(link, entry, result),
         AdminReply::ApiKeyCreated(_)
         | AdminReply::ApiKeyRevoked(_)
         | AdminReply::ApiKeys(_)
@@ -105,7 +92,6 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         | AdminReply::User(_)
         | AdminReply::ScriptsChecked(_)
         | AdminReply::Explained(_)
-        | AdminReply::ClusterChanged(_)
         | AdminReply::Bootstrapped(_) => {
             let problem = "internal error: unexpected reply from the engine";
             link.outbound
@@ -179,8 +165,8 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
         active_fairness_keys: counts.active_fairness_keys,
         active_consumers: counts.active_consumers,
         quantum: stats.quantum,
-        leader_node_id: 0,
-        replication_count: 0,
+        leader_node_id: link.leader().0,
+        replication_count: link.node_count(),
         per_key_stats,
         active_throttles: stats.throttles.iter().map(throttles::summary).collect(),
     };
@@ -188,6 +174,7 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
 }
 
 fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
+    let (leader_node_id, cluster_node_count) = (link.leader().0, link.node_count());
     let caller = &link.authority.caller;
     let queues = queues
         .iter()
@@ -197,7 +184,7 @@ fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
             depth: queue.counts.depth,
             in_flight: queue.counts.in_flight,
             active_consumers: queue.counts.active_consumers,
-            leader_node_id: 0,
+            leader_node_id,
         })
         .collect();
     let error_code = ErrorCode::Ok;
@@ -205,47 +192,10 @@ fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
         id,
         &ListQueuesResult {
             error_code,
-            cluster_node_count: 0,
+            cluster_node_count,
             queues,
         },
     );
-}
-
-/// `body` is the validated request body. Omits missing queues and those the peer has no permission
-/// on.
-fn routes(link: &mut Link, id: u32, body: &Bytes, queues: &[QueueSummary]) {
-    let addr = link.config.advertised_addr.clone();
-    let route = |queue| QueueRoute {
-        queue,
-        leader_node_id: 0,
-        leader_addr: &addr,
-        shards: Vec::new(),
-    };
-    let names = RouteNames::new(body);
-    let caller = &link.authority.caller;
-    let routes = if names.is_all() {
-        let names = queues.iter().map(|queue| &*queue.name);
-        names
-            .filter(|name| caller.may_touch(name))
-            .map(route)
-            .collect()
-    } else {
-        names
-            .filter_map(Result::ok)
-            .filter(|name| {
-                queues
-                    .binary_search_by(|queue| (*queue.name).cmp(name))
-                    .is_ok()
-            })
-            .filter(|name| caller.may_touch(name))
-            .map(route)
-            .collect()
-    };
-    let result = GetRoutesResult {
-        error_code: ErrorCode::Ok,
-        routes,
-    };
-    link.outbound.body(id, &result);
 }
 
 fn config(link: &mut Link, id: u32, value: Option<&str>) {
@@ -270,27 +220,4 @@ fn list_config(link: &mut Link, id: u32, entries: &[(String, String)]) {
             entries,
         },
     );
-}
-
-fn cluster_status(link: &mut Link, id: u32, status: ClusterStatus) {
-    let rebalancing = match status.rebalancing {
-        Rebalancing::Enabled => RebalancingMode::Enabled,
-        Rebalancing::Paused { .. } => RebalancingMode::Paused,
-        Rebalancing::Disabled => RebalancingMode::Disabled,
-    };
-    let addr = link.config.advertised_addr.clone();
-    let node = NodeInfo {
-        node_id: 0,
-        addr: &addr,
-        state: NodeState::Up.to_wire(),
-        queue_leaderships: status.queue_leaderships,
-    };
-    let result = GetClusterStatusResult {
-        error_code: ErrorCode::Ok,
-        meta_leader_node_id: 0,
-        rebalancing: rebalancing.to_wire(),
-        rebalancing_pause_ends_at_ms: status.pause_ends_at.0,
-        nodes: vec![node],
-    };
-    link.outbound.body(id, &result);
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use tanda_engine::NodeId;
 use tanda_wire::fila::ErrorCode;
 
 use super::on_keys::KeysCall;
@@ -19,6 +20,8 @@ pub(super) struct Entry {
     queue: Option<Box<str>>,
     /// The size of an `Enqueue`.
     published_bytes: usize,
+    /// The queues of an `Enqueue` that this node forwards.
+    pub(super) forwarded: Box<[Box<str>]>,
 }
 
 #[derive(Debug)]
@@ -43,8 +46,10 @@ pub(super) enum Kind {
     Admin,
     /// `GetRoutes` with its frame body. The engine replies with its queue list.
     Routes(Bytes),
-    /// `MoveQueueLeader`, which checks that the queue exists.
-    MoveLeader,
+    /// `MoveQueueLeader` with its target, which first checks that the queue exists.
+    MoveLeader(NodeId),
+    /// `GetClusterStatus`.
+    ClusterStatus,
     /// An API key request that needs extra state for its reply.
     Keys(KeysCall),
 }
@@ -57,7 +62,11 @@ impl Kind {
     const fn is_admin(&self) -> bool {
         matches!(
             self,
-            Self::Admin | Self::Routes(_) | Self::MoveLeader | Self::Keys(_)
+            Self::Admin
+                | Self::Routes(_)
+                | Self::MoveLeader(_)
+                | Self::ClusterStatus
+                | Self::Keys(_)
         )
     }
 }
@@ -128,6 +137,7 @@ impl Slots {
             kind,
             queue: None,
             published_bytes: 0,
+            forwarded: Box::default(),
         });
         let token = u32::from(slot.generation) << 16 | u32::from(index);
         if subscribing {
@@ -182,6 +192,12 @@ impl Slots {
         self.subscriptions.get(&request_id).copied()
     }
 
+    /// Whether the engine has accepted the subscription of this request ID.
+    pub(super) fn is_live(&self, request_id: u32) -> bool {
+        let entry = self.subscription(request_id).and_then(|it| self.entry(it));
+        entry.is_some_and(|entry| !entry.kind.is_waiting())
+    }
+
     /// Cancels a subscription and returns its token.
     pub(super) fn cancel(&mut self, request_id: u32) -> Option<u32> {
         let token = self.subscriptions.remove(&request_id)?;
@@ -197,6 +213,12 @@ impl Slots {
     pub(super) fn set_queue(&mut self, token: u32, queue: &str) {
         if let Some(entry) = self.entry_mut(token) {
             entry.queue = Some(queue.into());
+        }
+    }
+
+    pub(super) fn set_forwarded(&mut self, token: u32, queues: Box<[Box<str>]>) {
+        if let Some(entry) = self.entry_mut(token) {
+            entry.forwarded = queues;
         }
     }
 

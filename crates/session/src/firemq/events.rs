@@ -41,9 +41,8 @@ impl Open {
             Event::Queue(token, QueueEvent::Got(result)) => self.on_got(link, token, result),
             // FireMQ has no transactions.
             Event::Queue(_, QueueEvent::Committed(..)) => {}
-            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-                return self.on_storage_failed(link, token);
-            }
+            Event::StorageFailed { token } => return self.on_storage_failed(link, token),
+            Event::Unavailable { token, outcome } => self.on_unavailable(link, token, outcome),
             // The lifecycle handles this.
             Event::Blocked(_) => {}
             // These belong to Amaquet.

@@ -147,7 +147,7 @@ impl HandshakeState<Fire> for Handshake {
         let (token, reply) = match event {
             Event::Admin { token, reply } => (token, reply),
             Event::Unavailable { outcome, .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::InternalError, outcome.to_string()));
+                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, outcome.to_string()));
             }
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));

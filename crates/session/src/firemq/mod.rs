@@ -51,6 +51,7 @@ mod replies;
 mod settle;
 mod subscribe;
 mod topology;
+mod unavailable;
 
 #[cfg(test)]
 mod tests;

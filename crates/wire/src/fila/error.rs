@@ -7,6 +7,11 @@ use super::wire_struct::wire_struct;
 pub const META_LEADER_ADDR: &str = "leader_addr";
 /// Metadata key of `ChannelFull`: milliseconds to wait, in decimal.
 pub const META_RETRY_AFTER_MS: &str = "retry_after_ms";
+/// Metadata key of `NodeNotReady`, an extension of Tanda: [`OUTCOME_UNKNOWN`] if the request may
+/// have taken effect.
+pub const META_OUTCOME: &str = "outcome";
+/// The value of [`META_OUTCOME`].
+pub const OUTCOME_UNKNOWN: &str = "unknown";
 /// Metadata key of `UnsupportedVersion`: the highest supported version, in decimal.
 pub const META_MAX_VERSION: &str = "max_version";
 /// Metadata key of `CreditExhausted`: the server's balance, in decimal.

@@ -7,6 +7,7 @@ mod keys;
 mod permissions;
 mod queues;
 mod subscriptions;
+mod unavailable;
 
 use std::sync::Arc;
 

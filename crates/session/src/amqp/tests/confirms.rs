@@ -15,7 +15,7 @@ fn ack(delivery_tag: u64, multiple: bool) -> String {
     )
 }
 
-fn nack(delivery_tag: u64) -> String {
+pub(super) fn nack(delivery_tag: u64) -> String {
     line(
         1,
         basic::Nack {

@@ -304,6 +304,10 @@ fn any_event(random: &mut Random, token: u32) -> Event {
         11 => reply(AdminReply::QueueDeclared(error())),
         12 => reply(AdminReply::Bound(Ok(()))),
         _ if random.below(4) == 0 => Event::StorageFailed { token },
+        _ if random.below(2) == 0 => Event::Unavailable {
+            token,
+            outcome: tanda_engine::Outcome::Unknown,
+        },
         _ => reply(AdminReply::QueuePurged(Ok(1))),
     }
 }

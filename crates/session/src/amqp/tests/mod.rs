@@ -17,6 +17,7 @@ mod settlements;
 mod status;
 mod topology;
 mod transactions;
+mod unavailable;
 
 use std::sync::Arc;
 

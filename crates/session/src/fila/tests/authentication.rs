@@ -31,7 +31,7 @@ pub(super) fn closed_config() -> SessionConfig {
     }
 }
 
-fn handshake_with(api_key: Option<&str>) -> Vec<u8> {
+pub(super) fn handshake_with(api_key: Option<&str>) -> Vec<u8> {
     let handshake = Handshake {
         protocol_version: 1,
         api_key,

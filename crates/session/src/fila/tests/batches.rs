@@ -19,7 +19,7 @@ use tanda_wire::fila::{Capabilities, ErrorCode, Opcode};
 use super::{Peer, config, content, id, raw_frame, token};
 use crate::fila::SessionConfig;
 
-fn enqueue(request_id: u32, items: &[(EnqueueItem<'_>, &[(&str, &str)])]) -> Vec<u8> {
+pub(super) fn enqueue(request_id: u32, items: &[(EnqueueItem<'_>, &[(&str, &str)])]) -> Vec<u8> {
     let mut out = Vec::new();
     write_frame(&mut out, Opcode::Enqueue, request_id, |out| {
         let mut writer = EnqueueWriter::new(out);

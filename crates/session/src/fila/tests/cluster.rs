@@ -14,7 +14,7 @@ use tanda_wire::fila::cluster::{
 use super::Peer;
 use super::admin::{answer, asked, at_once};
 
-fn queues(names: &[&str]) -> AdminReply {
+pub(super) fn queues(names: &[&str]) -> AdminReply {
     let summary = |name: &&str| QueueSummary {
         name: (*name).to_owned(),
         counts: QueueCounts::default(),
@@ -84,7 +84,16 @@ fn no_node_can_be_drained_or_moved_to() {
         seen.decode::<MoveQueueLeaderResult>(),
         MoveQueueLeaderResult { error_code }
     );
-    let details = tanda_engine::QueueDetails {
+    let seen = answer(&frame, inspected());
+    let error_code = ErrorCode::NodeNotFound;
+    assert_eq!(
+        seen.decode::<MoveQueueLeaderResult>(),
+        MoveQueueLeaderResult { error_code }
+    );
+}
+
+pub(super) fn inspected() -> AdminReply {
+    AdminReply::Inspected(Ok(tanda_engine::QueueDetails {
         id: "q1".to_owned(),
         name: "q".to_owned(),
         dead_letter_queue: None,
@@ -92,13 +101,7 @@ fn no_node_can_be_drained_or_moved_to() {
         config: tanda_engine::QueueSpec::default().resolve(&tanda_engine::Defaults::default()),
         own_config: None,
         counts: QueueCounts::default(),
-    };
-    let seen = answer(&frame, AdminReply::Inspected(Ok(details)));
-    let error_code = ErrorCode::NodeNotFound;
-    assert_eq!(
-        seen.decode::<MoveQueueLeaderResult>(),
-        MoveQueueLeaderResult { error_code }
-    );
+    }))
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod handshake;
 mod hostile;
 mod key_admin;
 mod lifecycle;
+mod member;
 mod outbound;
 mod permissions;
 mod refusals;

@@ -15,6 +15,7 @@ mod reserved;
 mod settlements;
 mod subscriptions;
 mod topology;
+mod unavailable;
 
 use std::sync::Arc;
 

@@ -1,0 +1,102 @@
+//! What a Fila connection knows about its node's cluster, and the errors that send a client to
+//! another node.
+
+use std::sync::Arc;
+
+use tanda_engine::{ClusterView, NodeId, NodeView, Outcome, OwnState};
+use tanda_wire::fila::ErrorCode;
+use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
+
+use super::outbound::Outbound;
+use crate::login::STALE_NODE;
+
+/// The cluster as seen from one listener.
+#[derive(Debug)]
+pub(super) struct Cluster {
+    pub(super) view: Arc<ClusterView>,
+    /// The listener's name. A client is sent only to listeners of the same name, so that it keeps
+    /// using TLS or plaintext.
+    pub(super) listener: &'static str,
+}
+
+/// Why this node does not serve a request.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    /// Another node leads. The address is empty if it lacks the listener.
+    NotLeader(NodeId, String),
+    Unavailable(Outcome),
+    AuthStateStale,
+}
+
+impl Cluster {
+    /// The `host:port` at which this connection's client reaches a node; empty if there is none.
+    pub(super) fn address<'a>(&self, node: &'a NodeView) -> &'a str {
+        node.info.listener(self.listener).unwrap_or_default()
+    }
+
+    /// The leader's ID and address; 0 and empty if unknown.
+    pub(super) fn leader(&self) -> (u64, &str) {
+        let id = self.view.leader.unwrap_or_default();
+        let address = self.view.node(id).map(|node| self.address(node));
+        (id.0, address.unwrap_or_default())
+    }
+
+    /// Whether a request would reach a leader without waiting.
+    pub(super) fn reaches_leader(&self) -> bool {
+        self.view.own_state == OwnState::Current && self.view.leader.is_some()
+    }
+
+    /// Why API keys cannot be checked now.
+    pub(super) fn key_refusal(&self) -> Option<Refusal> {
+        match self.view.own_state {
+            OwnState::Current => None,
+            OwnState::Stale if self.view.leader.is_none() => {
+                Some(Refusal::Unavailable(Outcome::NotExecuted))
+            }
+            OwnState::Stale
+            | OwnState::Joining(_)
+            | OwnState::CatchingUp
+            | OwnState::Stopped(_) => Some(Refusal::AuthStateStale),
+        }
+    }
+
+    /// Why no subscription can start on this node.
+    pub(super) fn consume_refusal(&self) -> Option<Refusal> {
+        match self.view.leader {
+            None => Some(Refusal::Unavailable(Outcome::NotExecuted)),
+            Some(_) if self.view.is_leader() => None,
+            Some(id) => Some(Refusal::NotLeader(id, self.leader().1.to_owned())),
+        }
+    }
+
+    /// Why live subscriptions must end. They outlast a short election, which this node may win, but
+    /// not its lease: by then the other nodes may have a leader that this one cannot name.
+    pub(super) fn subscription_end(&self) -> Option<Refusal> {
+        let is_electing = self.view.leader.is_none() && self.view.own_state == OwnState::Current;
+        self.consume_refusal().filter(|_| !is_electing)
+    }
+}
+
+impl Refusal {
+    /// Answers a request with an `Error`.
+    pub(super) fn send(&self, outbound: &mut Outbound, request_id: u32) {
+        let (code, text, metadata) = match self {
+            Self::NotLeader(id, address) if address.is_empty() => {
+                let text = format!("node {id} leads the queue, but has no listener of this kind");
+                (ErrorCode::NotLeader, text, None)
+            }
+            Self::NotLeader(id, address) => {
+                let text = format!("node {id} leads the queue: consume at {address}");
+                let metadata = (META_LEADER_ADDR, address.as_str());
+                (ErrorCode::NotLeader, text, Some(metadata))
+            }
+            Self::Unavailable(outcome) => {
+                let unknown = (META_OUTCOME, OUTCOME_UNKNOWN);
+                let metadata = (*outcome == Outcome::Unknown).then_some(unknown);
+                (ErrorCode::NodeNotReady, outcome.to_string(), metadata)
+            }
+            Self::AuthStateStale => (ErrorCode::AuthStateStale, STALE_NODE.to_owned(), None),
+        };
+        outbound.error(request_id, code, &text, metadata.as_slice());
+    }
+}

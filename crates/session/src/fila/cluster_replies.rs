@@ -1,0 +1,126 @@
+//! The results of cluster requests. Routes and the status need no leader.
+
+use tanda_engine::{
+    AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, NodeView, Outcome,
+    QueueSummary, Rebalancing,
+};
+use tanda_wire::fila::ErrorCode;
+use tanda_wire::fila::cluster::{
+    DrainNodeResult, GetClusterStatusResult, GetRoutesResult, MoveQueueLeaderResult, NodeInfo,
+    NodeState, QueueRoute, RebalancingMode,
+};
+
+use super::cluster::{Cluster, Refusal};
+use super::link::Link;
+use super::on_cluster::RouteNames;
+use super::slots::{Entry, Kind};
+
+/// Answers `GetRoutes`, whose validated body is `body`. Omits the queues that the peer has no
+/// permission on, and missing ones if the engine has listed its `queues`.
+pub(super) fn routes(link: &mut Link, id: u32, body: &[u8], queues: Option<&[QueueSummary]>) {
+    let names = RouteNames::new(body);
+    let mut names: Vec<&str> = match (names.is_all(), queues) {
+        (true, Some(queues)) => queues.iter().map(|queue| &*queue.name).collect(),
+        (true, None) => {
+            return Refusal::Unavailable(Outcome::NotExecuted).send(&mut link.outbound, id);
+        }
+        (false, _) => {
+            let exists = |name: &&str| {
+                queues.is_none_or(|all| all.binary_search_by(|it| (*it.name).cmp(name)).is_ok())
+            };
+            names.filter_map(Result::ok).filter(exists).collect()
+        }
+    };
+    names.retain(|name| link.authority.caller.may_touch(name));
+    let (leader_node_id, address) = link.leader();
+    let route = |queue| QueueRoute {
+        queue,
+        leader_node_id,
+        leader_addr: &address,
+        shards: Vec::new(),
+    };
+    let result = GetRoutesResult {
+        error_code: ErrorCode::Ok,
+        routes: names.into_iter().map(route).collect(),
+    };
+    link.outbound.body(id, &result);
+}
+
+/// Answers `GetClusterStatus`. Without the engine's `status`, the rebalancing mode and the numbers
+/// of queues have their defaults, because the frame cannot say that they are unknown.
+pub(super) fn status(link: &mut Link, id: u32, status: Option<ClusterStatus>) {
+    let rebalancing = match status.map(|it| it.rebalancing).unwrap_or_default() {
+        Rebalancing::Enabled => RebalancingMode::Enabled,
+        Rebalancing::Paused { .. } => RebalancingMode::Paused,
+        Rebalancing::Disabled => RebalancingMode::Disabled,
+    };
+    let queues = status.map_or(0, |it| it.queue_leaderships);
+    let nodes = match &link.cluster {
+        Some(cluster) => {
+            let nodes = cluster.view.nodes.iter();
+            nodes.map(|node| member(cluster, node, queues)).collect()
+        }
+        None => vec![NodeInfo {
+            node_id: 0,
+            addr: &link.config.advertised_addr,
+            state: NodeState::Up.to_wire(),
+            queue_leaderships: queues,
+        }],
+    };
+    let result = GetClusterStatusResult {
+        error_code: ErrorCode::Ok,
+        meta_leader_node_id: link.leader().0,
+        rebalancing: rebalancing.to_wire(),
+        rebalancing_pause_ends_at_ms: status.map_or(0, |it| it.pause_ends_at.0),
+        nodes,
+    };
+    link.outbound.body(id, &result);
+}
+
+fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: u32) -> NodeInfo<'a> {
+    let state = match (node.is_reachable, node.is_draining) {
+        (false, _) => NodeState::Unreachable,
+        (true, true) => NodeState::Draining,
+        (true, false) => NodeState::Up,
+    };
+    let leads = cluster.view.leader == Some(node.id);
+    NodeInfo {
+        node_id: node.id.0,
+        addr: cluster.address(node),
+        state: state.to_wire(),
+        queue_leaderships: if leads { queues } else { 0 },
+    }
+}
+
+/// Continues `MoveQueueLeader` once its queue has been looked up.
+pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue_exists: bool) {
+    let error_code = if !queue_exists {
+        ErrorCode::QueueNotFound
+    } else if let (Kind::MoveLeader(target), Some(_)) = (&entry.kind, &link.cluster) {
+        let request = AdminRequest::ChangeCluster(ClusterChange::MoveLeader(*target));
+        return link.ask(entry.request_id, Kind::MoveLeader(*target), request);
+    } else {
+        // A single node has no ID.
+        ErrorCode::NodeNotFound
+    };
+    let result = MoveQueueLeaderResult { error_code };
+    link.outbound.body(entry.request_id, &result);
+}
+
+/// Answers `DrainNode` or `MoveQueueLeader`.
+pub(super) fn changed(link: &mut Link, entry: &Entry, result: &Result<(), ClusterChangeError>) {
+    let (id, out) = (entry.request_id, &mut link.outbound);
+    let error_code = match result {
+        Ok(()) => ErrorCode::Ok,
+        Err(ClusterChangeError::NodeNotFound) => ErrorCode::NodeNotFound,
+        // The results have no field for a text.
+        Err(ClusterChangeError::Refused(text)) => {
+            return out.error(id, ErrorCode::InvalidConfigValue, text, &[]);
+        }
+    };
+    if matches!(entry.kind, Kind::MoveLeader(_)) {
+        out.body(id, &MoveQueueLeaderResult { error_code });
+    } else {
+        out.body(id, &DrainNodeResult { error_code });
+    }
+}

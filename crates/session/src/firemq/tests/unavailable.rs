@@ -1,0 +1,38 @@
+//! Requests that the cluster could not answer.
+
+use tanda_engine::{Event, Outcome};
+use tanda_wire::firemq::consume::Unsubscribe;
+use tanda_wire::firemq::topology::PurgeQueue;
+
+use super::{Peer, message, to_q};
+use crate::Session;
+
+#[test]
+fn each_request_fails_alone_with_the_code_of_its_outcome() {
+    for (outcome, code) in [(Outcome::NotExecuted, 506), (Outcome::Unknown, 541)] {
+        let mut peer = Peer::open();
+        let fail = |peer: &mut Peer| {
+            let reply = peer.requests().iter().rev().find_map(|it| it.reply_to());
+            let token = reply.unwrap().token;
+            peer.event(Event::Unavailable { token, outcome });
+            assert!(!peer.session.is_closing());
+            peer.requests();
+            peer.lines().join("\n")
+        };
+        let error = format!("code={code} msg={outcome}");
+        peer.send(&message(1, "q", b"x"));
+        assert_eq!(fail(&mut peer), format!("confirm seq=1 nack=true {error}"));
+        peer.send(&message(0, "q", b"x"));
+        assert_eq!(fail(&mut peer), format!("error {error}"));
+        peer.say(&PurgeQueue { rid: 8, name: "q" });
+        assert_eq!(fail(&mut peer), format!("error rid=8 {error}"));
+        peer.say(&to_q(1));
+        assert_eq!(
+            fail(&mut peer),
+            format!("error rid={} {error}", to_q(1).rid)
+        );
+        peer.subscribe_q();
+        peer.say(&Unsubscribe { rid: 9, sub: 1 });
+        assert_eq!(fail(&mut peer), "ok rid=9");
+    }
+}
