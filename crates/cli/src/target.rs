@@ -25,8 +25,8 @@ const HTTP_DEFAULT: &str = "http://127.0.0.1:15672";
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Broker")]
 pub(crate) struct TargetArgs {
-    /// Address of the broker's Fila listener [env: TANDA_ADDR, else TANDA_FILA] [default:
-    /// 127.0.0.1:5555; with TLS port 5556]
+    /// Address of the broker's Fila listener, or of several nodes, separated by commas [env:
+    /// TANDA_ADDR, else TANDA_FILA] [default: 127.0.0.1:5555; with TLS port 5556]
     #[arg(long, value_name = "HOST:PORT")]
     addr: Option<String>,
     /// URL of the broker's HTTP API; use https:// for TLS [env: TANDA_HTTP] [default:
@@ -176,7 +176,11 @@ impl Target {
             WhenLost::Fail => ReconnectPolicy::never(),
             WhenLost::Reconnect => ReconnectPolicy::default(),
         };
-        let addr = self.address_for("Fila", &self.addr)?;
+        let nodes = self
+            .addr
+            .split(',')
+            .map(|it| self.address_for("Fila", it.trim()));
+        let addr = nodes.collect::<Result<Vec<_>, _>>()?.join(",");
         let mut builder = Client::builder().address(&addr).reconnect(policy);
         let key = self.key.load()?;
         let has_key = key.is_some();

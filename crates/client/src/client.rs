@@ -14,14 +14,19 @@ use crate::error::ConnectError;
 use crate::message::whole_ms;
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
+use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::driver::Driver;
 use crate::shell::handle::Command;
+use crate::shell::nodes::Nodes;
+use crate::shell::retry::Failover;
 use crate::shell::{Handle, TaskConfig, start};
 use crate::tls::Tls;
 
 /// Default connect timeout.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
+/// Default time for which a request is retried while a cluster has no leader.
+const FAILOVER_WAIT_MS: u64 = 10_000;
 
 /// A connection to a broker, shared by all handles created from it.
 ///
@@ -85,6 +90,7 @@ pub struct ClientBuilder {
     tls: Option<Tls>,
     config: TaskConfig<ConnectionConfig>,
     overload: OverloadRetry,
+    failover_wait_ms: u64,
 }
 
 impl Default for ClientBuilder {
@@ -99,12 +105,14 @@ impl Default for ClientBuilder {
             tls: None,
             config,
             overload: OverloadRetry::default(),
+            failover_wait_ms: FAILOVER_WAIT_MS,
         }
     }
 }
 
 impl ClientBuilder {
-    /// Sets the server's `host:port`; `127.0.0.1:5555` by default.
+    /// Sets the server's `host:port`; `127.0.0.1:5555` by default. For a cluster, list several
+    /// nodes with commas between them; the client uses the first that accepts it.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = address.into();
         self
@@ -140,6 +148,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets how long a request is retried after a cluster has rejected it for lack of a leader, or
+    /// has named another node; 10 s by default. Zero returns such rejections to the caller.
+    pub fn failover_wait(mut self, wait: Duration) -> Self {
+        self.failover_wait_ms = whole_ms(wait);
+        self
+    }
+
     /// Sets the idle time before the client pings the server (15 s by default) and the timeout for
     /// the pong (30 s).
     pub fn keepalive(mut self, idle: Duration, answer_timeout: Duration) -> Self {
@@ -163,23 +178,42 @@ impl ClientBuilder {
     /// Fails if the server is unreachable, rejects the connection or fails certificate
     /// verification.
     pub async fn connect(mut self) -> Result<Client, ConnectError> {
-        let tcp = TcpDial {
-            address: self.address.clone(),
+        let tcp = |address: &str| TcpDial {
+            address: address.to_owned(),
         };
-        match self.tls.take() {
-            None => self.connect_through(tcp).await,
-            Some(tls) => self.connect_through(TlsDial { tcp, tls }).await,
-        }
+        let Some(tls) = self.tls.take() else {
+            let nodes = Nodes::new(&self.address, tcp);
+            return self.connect_to(Servers::Cluster(nodes)).await;
+        };
+        let nodes = Nodes::new(&self.address, move |address| TlsDial {
+            tcp: tcp(address),
+            tls: tls.clone(),
+        });
+        self.connect_to(Servers::Cluster(nodes)).await
     }
 
-    /// Connects over a custom transport, ignoring the address and TLS settings.
+    /// Connects over a custom transport, ignoring the address and TLS settings. Such a client
+    /// cannot follow redirects.
     ///
     /// # Errors
     /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<Client, ConnectError> {
+        self.connect_to(Servers::One(dial)).await
+    }
+
+    pub(crate) async fn connect_to<D: Dial>(
+        self,
+        servers: Servers<D>,
+    ) -> Result<Client, ConnectError> {
         let (sender, commands) = mpsc::unbounded_channel();
-        let driver = Driver::new(self.overload);
-        start(dial, self.config, driver, commands).await?;
+        let reconnect = self.config.reconnect;
+        let failover = Failover {
+            wait_ms: self.failover_wait_ms,
+            follows_redirects: matches!(servers, Servers::Cluster(_)),
+            keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none(),
+        };
+        let driver = Driver::new(self.overload, failover);
+        start(servers, self.config, driver, commands).await?;
         let handle = Handle::new(sender, self.overload);
         Ok(Client {
             handle,

@@ -11,7 +11,8 @@ use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::settle::{Settled, encode_acks, release_settled};
 use crate::shell::Handle;
-use crate::shell::job::{Job, Overload, SubscribeJob};
+use crate::shell::job::{Job, SubscribeJob};
+use crate::shell::retry::Retry;
 use crate::shell::subscriptions::{Flow, NewSubscription, SlotId};
 use crate::subscription::{Source, Subscription};
 use crate::throttle::{Throttle, check_all};
@@ -159,7 +160,8 @@ impl Subscribe {
     ///
     /// # Errors
     /// Fails if there is no connection or the server rejects the request (`QueueNotFound`,
-    /// `Forbidden`, `InvalidThrottle`, `ThrottleConflict`, `NotLeader`).
+    /// `Forbidden`, `InvalidThrottle`, `ThrottleConflict`), or if the client cannot reach the
+    /// queue's leader (`NotLeader`, `NodeNotReady`).
     pub async fn open(self) -> Result<Subscription, RequestError> {
         let Self {
             consumer,
@@ -195,12 +197,8 @@ impl Subscribe {
             flow,
             incoming: sender,
         };
-        let overload = Overload::new(handle.overload());
-        handle.send_job(Job::Subscribe(Box::new(SubscribeJob {
-            new,
-            reply,
-            overload,
-        })));
+        let retry = Retry::new(handle.overload());
+        handle.send_job(Job::Subscribe(Box::new(SubscribeJob { new, reply, retry })));
         answer
             .await
             .unwrap_or_else(|_dropped| Err(RequestError::closed(false)))?;

@@ -6,7 +6,7 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use tanda_wire::fila::error::META_RETRY_AFTER_MS;
+use tanda_wire::fila::error::{META_OUTCOME, META_RETRY_AFTER_MS, OUTCOME_UNKNOWN};
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
 use crate::shared_error;
@@ -41,6 +41,13 @@ impl Rejection {
     #[must_use]
     pub const fn retryable(&self) -> bool {
         code_is_retryable(self.code)
+    }
+
+    /// Whether the server says that the request may have taken effect.
+    pub(crate) fn outcome_unknown(&self) -> bool {
+        self.metadata
+            .get(META_OUTCOME)
+            .is_some_and(|it| it == OUTCOME_UNKNOWN)
     }
 
     /// The retry delay requested by the server, in milliseconds.
@@ -124,6 +131,9 @@ pub enum RequestError {
     /// A throttle of the subscription is invalid; nothing was sent.
     #[error("{0}")]
     InvalidThrottle(InvalidThrottle),
+    /// The cluster lost its leader while it handled the request, which may have taken effect.
+    #[error("the request may have taken effect: {0}")]
+    OutcomeUnknown(Rejection),
 }
 
 impl RequestError {
@@ -131,7 +141,7 @@ impl RequestError {
     #[must_use]
     pub const fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Rejected(rejection) => Some(rejection.code),
+            Self::Rejected(rejection) | Self::OutcomeUnknown(rejection) => Some(rejection.code),
             Self::InvalidReply { .. } => Some(ErrorCode::InvalidFrame),
             Self::InvalidThrottle(_) => Some(ErrorCode::InvalidThrottle),
             Self::ConnectionLost { .. } | Self::Unencodable(_) => None,
@@ -142,7 +152,9 @@ impl RequestError {
     #[must_use]
     pub const fn metadata(&self) -> Option<&BTreeMap<String, String>> {
         match self {
-            Self::Rejected(rejection) => Some(&rejection.metadata),
+            Self::Rejected(rejection) | Self::OutcomeUnknown(rejection) => {
+                Some(&rejection.metadata)
+            }
             Self::ConnectionLost { .. }
             | Self::InvalidReply { .. }
             | Self::Unencodable(_)
@@ -155,7 +167,7 @@ impl RequestError {
     #[must_use]
     pub const fn retryable(&self) -> bool {
         match self {
-            Self::Rejected(rejection) => rejection.retryable(),
+            Self::Rejected(rejection) | Self::OutcomeUnknown(rejection) => rejection.retryable(),
             Self::ConnectionLost { .. } => true,
             Self::InvalidReply { .. } | Self::Unencodable(_) | Self::InvalidThrottle(_) => false,
         }
@@ -168,8 +180,32 @@ impl RequestError {
             Self::ConnectionLost {
                 outcome_unknown, ..
             } => *outcome_unknown,
-            Self::InvalidReply { .. } => true,
+            Self::InvalidReply { .. } | Self::OutcomeUnknown(_) => true,
             Self::Rejected(_) | Self::Unencodable(_) | Self::InvalidThrottle(_) => false,
+        }
+    }
+
+    /// `unreachable` is why the client could not follow its last redirect.
+    pub(crate) fn rejected(mut rejection: Rejection, unreachable: Option<&str>) -> Self {
+        if let (ErrorCode::NotLeader, Some(reason)) = (rejection.code, unreachable) {
+            rejection.message = format!("{}; {reason}", rejection.message);
+        }
+        if rejection.outcome_unknown() {
+            Self::OutcomeUnknown(rejection)
+        } else {
+            Self::Rejected(rejection)
+        }
+    }
+
+    /// The error for a request whose earlier attempt may have taken effect.
+    pub(crate) fn with_unknown_outcome(self) -> Self {
+        match self {
+            Self::Rejected(rejection) => Self::OutcomeUnknown(rejection),
+            Self::ConnectionLost { reason, .. } => Self::lost(true, &reason),
+            Self::InvalidReply { .. }
+            | Self::Unencodable(_)
+            | Self::InvalidThrottle(_)
+            | Self::OutcomeUnknown(_) => self,
         }
     }
 

@@ -50,6 +50,13 @@
 //! outcome. A producer can also resend messages that have an idempotency key
 //! ([`resend_after_loss`](Producer::resend_after_loss)).
 //!
+//! # Clusters
+//! [`ClientBuilder::address`] takes several nodes. The client moves its connection to the leader
+//! when a node names it, with the same API key and TLS verification, and restores its
+//! subscriptions there. It retries a request that the cluster has not executed for
+//! [`failover_wait`](ClientBuilder::failover_wait). A request that may have taken effect fails with
+//! [`RequestError::OutcomeUnknown`], unless it would be resent after a disconnect.
+//!
 //! # Authentication and TLS
 //! [`ClientBuilder::api_key`] sets the API key. If the key is revoked, requests fail and
 //! subscriptions end with `Unauthorized`. [`ClientBuilder::tls`] encrypts the connection and

@@ -14,7 +14,8 @@ use crate::message::Message;
 use crate::message_id::MessageId;
 use crate::policy::OverloadRetry;
 use crate::shell::Handle;
-use crate::shell::job::{EnqueueJob, Job, Overload, Reply, SendResult};
+use crate::shell::job::{EnqueueJob, Job, Reply, SendResult};
+use crate::shell::retry::Retry;
 
 /// The broker's confirmation: the message is on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,8 +79,9 @@ impl Producer {
         self
     }
 
-    /// Resends unconfirmed messages that have an idempotency key after a disconnect; the queue
-    /// discards duplicates. Off by default. A batch is resent only if all its messages have a key.
+    /// Resends unconfirmed messages that have an idempotency key after a disconnect or the loss of
+    /// a cluster's leader; the queue discards duplicates. Off by default. A batch is resent only if
+    /// all its messages have a key.
     #[must_use]
     pub const fn resend_after_loss(mut self, resend: bool) -> Self {
         self.resends_after_loss = resend;
@@ -178,7 +180,7 @@ impl Producer {
             body: encoded.body,
             count: encoded.count,
             reply,
-            overload: Overload::new(self.overload),
+            retry: Retry::new(self.overload),
             is_repeatable: self.resends_after_loss && is_repeatable,
             gathers,
             _permit: permit,

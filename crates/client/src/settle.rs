@@ -19,7 +19,8 @@ use crate::error::RequestError;
 use crate::message::whole_ms;
 use crate::message_id::MessageId;
 use crate::shell::Handle;
-use crate::shell::job::{Job, Overload, Reply, SettleJob, SettleKind, SettleResult};
+use crate::shell::job::{Job, Reply, SettleJob, SettleKind, SettleResult};
+use crate::shell::retry::Retry;
 use crate::subscription::Source;
 
 /// A future for a batch of settlements, with one result per message, in order.
@@ -191,7 +192,7 @@ async fn settle(
         body: items.body,
         count: items.count,
         reply,
-        overload: Overload::new(handle.overload()),
+        retry: Retry::new(handle.overload()),
         _permit: permit,
     }));
     Ok(())

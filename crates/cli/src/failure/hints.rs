@@ -62,7 +62,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (ErrorCode::NotLeader, "another node leads this queue"),
     (
         ErrorCode::NodeNotReady,
-        "the broker is not ready yet; try again in a moment",
+        "the cluster has no leader; `tanda cluster status` shows which nodes are missing",
     ),
     (ErrorCode::NodeNotFound, "there is no such node"),
     (

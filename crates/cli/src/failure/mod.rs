@@ -114,9 +114,9 @@ pub(crate) fn explain(error: &RequestError) -> String {
     let Some(hint) = error.code().and_then(hints::of) else {
         return error.to_string();
     };
-    // This error is more specific than the hint for its code.
-    if let RequestError::InvalidThrottle(problem) = error {
-        return problem.to_string();
+    // These errors are more specific than the hints for their codes.
+    if let RequestError::InvalidThrottle(_) | RequestError::OutcomeUnknown(_) = error {
+        return error.to_string();
     }
     match error
         .metadata()

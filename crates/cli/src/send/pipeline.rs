@@ -133,8 +133,13 @@ impl Pipeline {
         self.refused += 1;
         let number = self.stored + self.refused;
         if self.refused <= REFUSALS_SHOWN && self.first_refusal.is_some() {
+            let verdict = if error.outcome_unknown() {
+                "confirmed"
+            } else {
+                "stored"
+            };
             note(format_args!(
-                "message {number} was not stored: {}",
+                "message {number} was not {verdict}: {}",
                 explain(&error)
             ));
         }

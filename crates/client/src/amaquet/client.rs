@@ -20,6 +20,7 @@ use super::shell::subscriptions::NewSubscription;
 use super::subscription::{Receiving, Subscription};
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
+use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
 use crate::tls::Tls;
@@ -306,7 +307,7 @@ impl AmaquetClientBuilder {
         let (ids, shared) = (RequestIds::new(), Arc::new(Shared::default()));
         let (sender, commands) = mpsc::unbounded_channel();
         let driver = Driver::new(ids.clone(), Arc::clone(&shared));
-        start(dial, config, driver, commands).await?;
+        start(Servers::One(dial), config, driver, commands).await?;
         let handle = Handle::new(sender, ids, shared, self.commands_max);
         Ok(AmaquetClient { handle })
     }

@@ -22,6 +22,7 @@ use super::shell::web_socket::WebDial;
 use super::topology::{Binding, DeclaredQueue, Exchange, Queue};
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
+use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
 use crate::tls::Tls;
@@ -469,7 +470,13 @@ impl FireClientBuilder {
         };
         let shared = Arc::new(Shared::default());
         let (sender, commands) = mpsc::unbounded_channel();
-        start(dial, config, Driver::new(Arc::clone(&shared)), commands).await?;
+        start(
+            Servers::One(dial),
+            config,
+            Driver::new(Arc::clone(&shared)),
+            commands,
+        )
+        .await?;
         Ok(FireClient {
             handle: Handle::new(sender, shared, self.publishes_max),
             newest_slot: Arc::new(AtomicU64::new(0)),

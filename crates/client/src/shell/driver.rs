@@ -1,4 +1,4 @@
-//! The I/O-free logic of the connection task: request order, batching, overload retries, and the
+//! The I/O-free logic of the connection task: request order, batching, retries, and the
 //! state that survives a reconnect.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -11,8 +11,10 @@ use tokio::sync::oneshot;
 use super::endpoint::Drive;
 use super::gather::{Gathering, write_body};
 use super::handle::Command;
-use super::job::{EnqueueJob, Group, Job, Loss, Overload, SettleJob, SettleKind};
+use super::job::{EnqueueJob, Group, Job, Loss, SettleJob, SettleKind};
+use super::nodes::Redirect;
 use super::results::{answer_enqueue, answer_settle};
+use super::retry::{Failover, Retry};
 use super::subscriptions::{Delivered, SlotId, Subscriptions};
 use crate::core::{Connection, Event, Failure};
 use crate::error::{Rejection, RequestError, SubscriptionError};
@@ -27,11 +29,15 @@ pub(crate) struct Driver {
     connection: Option<Connection<Group>>,
     /// Requests not yet encoded, in submission order.
     ready: VecDeque<Job>,
-    /// Requests awaiting an overload retry, by (due time in ms, sequence number).
+    /// Requests awaiting a retry, by (due time in ms, sequence number).
     delayed: BTreeMap<(u64, u64), Job>,
     delayed_count: u64,
     subscriptions: Subscriptions,
     overload: OverloadRetry,
+    failover: Failover,
+    redirect: Option<Redirect>,
+    /// Why the last redirect failed.
+    unreachable: Option<String>,
     /// While set, new requests fail immediately.
     refusing: Option<Loss>,
     /// The most recent error not tied to a request.
@@ -42,7 +48,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(overload: OverloadRetry) -> Self {
+    pub(crate) fn new(overload: OverloadRetry, failover: Failover) -> Self {
         Self {
             connection: None,
             ready: VecDeque::new(),
@@ -50,6 +56,9 @@ impl Driver {
             delayed_count: 0,
             subscriptions: Subscriptions::default(),
             overload,
+            failover,
+            redirect: None,
+            unreachable: None,
             refusing: None,
             complaint: None,
             is_closing: false,
@@ -67,9 +76,9 @@ impl Drive for Driver {
         self.connection = Some(connection);
         self.complaint = None;
         self.refusing = None;
-        let overload = Overload::new(self.overload);
+        let retry = Retry::new(self.overload);
         for slot in self.subscriptions.slots() {
-            self.ready.push_back(Job::Resubscribe(slot, overload));
+            self.ready.push_back(Job::Resubscribe(slot, retry));
         }
     }
 
@@ -82,7 +91,7 @@ impl Drive for Driver {
     }
 
     fn is_finished(&self) -> bool {
-        self.is_closing && self.connection.as_ref().is_none_or(Connection::is_finished)
+        self.is_closing && self.has_left()
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
@@ -151,7 +160,7 @@ impl Drive for Driver {
                 }
                 Job::Call(job) => self.request(job.opcode, Group::Call(job)),
                 Job::Subscribe(job) => self.request(Opcode::Consume, Group::Subscribe(job)),
-                Job::Resubscribe(slot, overload) => self.resubscribe(slot, overload),
+                Job::Resubscribe(slot, retry) => self.resubscribe(slot, retry),
             }
         }
         if let Some(jobs) = sends.take() {
@@ -193,8 +202,7 @@ impl Drive for Driver {
                     request_id,
                     failure,
                 } => {
-                    self.subscriptions
-                        .end_request(request_id, subscription_error(failure));
+                    self.on_subscription_ended(now_ms, request_id, failure);
                 }
                 Event::Complaint(rejection) | Event::Refused(rejection) => {
                     self.complaint = Some(rejection);
@@ -203,6 +211,21 @@ impl Drive for Driver {
                 Event::Ready(_) | Event::Closing => {}
             }
         }
+    }
+
+    fn take_redirect(&mut self) -> Option<Redirect> {
+        self.redirect.take()
+    }
+
+    fn on_redirected(&mut self, result: Result<(), String>) {
+        self.unreachable = result.err();
+        if let (None, Some(connection)) = (&self.unreachable, &mut self.connection) {
+            connection.disconnect();
+        }
+    }
+
+    fn has_left(&self) -> bool {
+        self.connection.as_ref().is_none_or(Connection::is_finished)
     }
 
     /// Requeues retryable jobs for the next connection and fails the rest.
@@ -215,8 +238,8 @@ impl Drive for Driver {
         let unanswered = self.connection.take().map(Connection::into_unanswered);
         let jobs = unanswered.into_iter().flatten().flat_map(Group::into_jobs);
         let mut repeated = VecDeque::new();
-        for job in jobs.collect::<Vec<Job>>() {
-            if job.is_repeatable() {
+        for mut job in jobs.collect::<Vec<Job>>() {
+            if job.repeats_after_unknown_outcome() {
                 repeated.push_back(job);
             } else if !matches!(job, Job::Resubscribe(..)) {
                 self.fail(job, &loss.error(true));
@@ -298,10 +321,10 @@ impl Driver {
         }
     }
 
-    fn resubscribe(&mut self, slot: SlotId, overload: Overload) {
+    fn resubscribe(&mut self, slot: SlotId, retry: Retry) {
         // It may have been cancelled while queued.
         if self.subscriptions.contains(slot) {
-            self.request(Opcode::Consume, Group::Resubscribe(slot, overload));
+            self.request(Opcode::Consume, Group::Resubscribe(slot, retry));
         }
     }
 
@@ -321,7 +344,11 @@ impl Driver {
 
     fn on_answer(&mut self, request_id: u32, group: Group, body: Bytes) {
         match group {
-            Group::Enqueue(jobs) => answer_enqueue(jobs, &body),
+            Group::Enqueue(jobs) => {
+                if let Some(leader) = answer_enqueue(jobs, &body) {
+                    self.redirect = Some(Redirect::To(leader.into()));
+                }
+            }
             Group::Settle(jobs) => answer_settle(jobs, &body),
             // The caller may have dropped its future.
             Group::Call(job) => drop(job.reply.send(Ok(body))),
@@ -348,16 +375,31 @@ impl Driver {
         for mut job in group.into_jobs() {
             let error = match failure {
                 Failure::Rejected(rejection) => {
-                    if let Some(delay_ms) = job.retry_delay_ms(rejection) {
+                    if let Some(redirect) = self.failover.redirect(rejection) {
+                        self.redirect = Some(redirect);
+                    }
+                    if let Some(delay_ms) = self.failover.delay_ms(&mut job, rejection, now_ms) {
                         self.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
                     }
-                    RequestError::Rejected(rejection.clone())
+                    RequestError::rejected(rejection.clone(), self.unreachable.as_deref())
                 }
                 Failure::InvalidFrame(reason) => RequestError::invalid_reply(reason),
             };
             self.fail(job, &error);
         }
+    }
+
+    /// Ends a subscription, unless another node or a later attempt can continue it.
+    fn on_subscription_ended(&mut self, now_ms: u64, request_id: u32, failure: Failure) {
+        if matches!(&failure, Failure::Rejected(it) if self.failover.covers(it))
+            && let Some(slot) = self.subscriptions.detach_request(request_id)
+        {
+            let group = Group::Resubscribe(slot, Retry::new(self.overload));
+            return self.on_failed(now_ms, group, &failure);
+        }
+        self.subscriptions
+            .end_request(request_id, subscription_error(failure));
     }
 
     fn delay(&mut self, due_ms: u64, job: Job) {
@@ -368,13 +410,13 @@ impl Driver {
     /// Reports a failure to the job's caller, if it is still waiting.
     fn fail(&mut self, job: Job, error: &RequestError) {
         match job {
-            Job::Enqueue(job) => job.reply.fail(error.clone()),
+            Job::Enqueue(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Settle(job) => job.reply.fail(error.clone()),
             Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
             Job::Subscribe(job) => drop(job.reply.send(Err(error.clone()))),
             Job::Resubscribe(slot, _) => {
                 let error = match error {
-                    RequestError::Rejected(rejection) => {
+                    RequestError::Rejected(rejection) | RequestError::OutcomeUnknown(rejection) => {
                         SubscriptionError::Rejected(rejection.clone())
                     }
                     RequestError::ConnectionLost { .. }

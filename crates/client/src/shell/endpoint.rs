@@ -6,6 +6,7 @@ use std::io;
 use bytes::BytesMut;
 
 use super::job::Loss;
+use super::nodes::Redirect;
 
 /// A sans-I/O connection.
 pub(crate) trait Endpoint: Sized + Send + 'static {
@@ -79,6 +80,19 @@ pub(crate) trait Drive: Send + 'static {
 
     /// Drains the connection's events.
     fn on_events(&mut self, now_ms: u64);
+
+    /// Takes the node that the server has named since the last call. Only Fila has redirects.
+    fn take_redirect(&mut self) -> Option<Redirect> {
+        None
+    }
+
+    /// Starts to leave the present connection, or learns why the other node cannot be reached.
+    fn on_redirected(&mut self, _result: Result<(), String>) {}
+
+    /// Whether the connection that is being left has answered all its requests.
+    fn has_left(&self) -> bool {
+        false
+    }
 
     /// Handles a disconnect and returns the reason to report to callers.
     fn on_lost(&mut self, loss: &Loss) -> Loss;

@@ -6,7 +6,8 @@ use tanda_wire::fila::Body;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::budget::Budget;
-use super::job::{CallJob, Job, Overload};
+use super::job::{CallJob, Job};
+use super::retry::Retry;
 use super::subscriptions::SlotId;
 use crate::error::RequestError;
 use crate::policy::OverloadRetry;
@@ -74,7 +75,7 @@ impl Handle {
             opcode: B::OPCODE,
             body: Bytes::from(body),
             reply,
-            overload: Overload::new(self.overload),
+            retry: Retry::new(self.overload),
             is_repeatable: repeat == Repeat::Harmless,
             _permit: permit,
         }));

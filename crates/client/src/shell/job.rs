@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_wire::fila::{ErrorCode, Opcode};
+use tanda_wire::fila::Opcode;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use super::retry::Retry;
 use super::subscriptions::{NewSubscription, SlotId};
-use crate::error::{Rejection, RequestError};
-use crate::policy::OverloadRetry;
+use crate::error::RequestError;
 use crate::producer::Receipt;
 
 /// The result of one message.
@@ -37,31 +37,6 @@ impl<T> Reply<T> {
     }
 }
 
-/// The overload retry state of a request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Overload {
-    policy: OverloadRetry,
-    tries: u32,
-}
-
-impl Overload {
-    pub(crate) const fn new(policy: OverloadRetry) -> Self {
-        Self { policy, tries: 0 }
-    }
-
-    /// The delay before the next retry; `None` if the request must fail.
-    fn next_delay_ms(&mut self, rejection: &Rejection) -> Option<u64> {
-        if rejection.code != ErrorCode::ChannelFull {
-            return None;
-        }
-        let delay_ms = self
-            .policy
-            .delay_ms(self.tries, rejection.retry_after_ms())?;
-        self.tries += 1;
-        Some(delay_ms)
-    }
-}
-
 /// Messages for one `Enqueue`, possibly batched with other jobs.
 #[derive(Debug)]
 pub(crate) struct EnqueueJob {
@@ -69,7 +44,7 @@ pub(crate) struct EnqueueJob {
     pub(crate) body: Bytes,
     pub(crate) count: usize,
     pub(crate) reply: Reply<Receipt>,
-    pub(crate) overload: Overload,
+    pub(crate) retry: Retry,
     /// Safe to retry.
     pub(crate) is_repeatable: bool,
     /// Whether it may share a frame.
@@ -104,7 +79,7 @@ pub(crate) struct SettleJob {
     pub(crate) body: Bytes,
     pub(crate) count: usize,
     pub(crate) reply: Reply<u64>,
-    pub(crate) overload: Overload,
+    pub(crate) retry: Retry,
     /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
@@ -115,7 +90,7 @@ pub(crate) struct CallJob {
     pub(crate) opcode: Opcode,
     pub(crate) body: Bytes,
     pub(crate) reply: oneshot::Sender<CallResult>,
-    pub(crate) overload: Overload,
+    pub(crate) retry: Retry,
     /// Read-only, and so safe to retry.
     pub(crate) is_repeatable: bool,
     /// Released on completion.
@@ -127,7 +102,7 @@ pub(crate) struct CallJob {
 pub(crate) struct SubscribeJob {
     pub(crate) new: NewSubscription,
     pub(crate) reply: oneshot::Sender<Result<(), RequestError>>,
-    pub(crate) overload: Overload,
+    pub(crate) retry: Retry,
 }
 
 /// Work waiting to be sent.
@@ -138,7 +113,7 @@ pub(crate) enum Job {
     Call(CallJob),
     Subscribe(Box<SubscribeJob>),
     /// Opens a subscription of an earlier connection again.
-    Resubscribe(SlotId, Overload),
+    Resubscribe(SlotId, Retry),
 }
 
 /// The jobs sent in one frame; the context of its request.
@@ -148,7 +123,7 @@ pub(crate) enum Group {
     Settle(Vec<SettleJob>),
     Call(CallJob),
     Subscribe(Box<SubscribeJob>),
-    Resubscribe(SlotId, Overload),
+    Resubscribe(SlotId, Retry),
 }
 
 impl Group {
@@ -158,26 +133,32 @@ impl Group {
             Self::Settle(jobs) => jobs.into_iter().map(Job::Settle).collect(),
             Self::Call(job) => vec![Job::Call(job)],
             Self::Subscribe(job) => vec![Job::Subscribe(job)],
-            Self::Resubscribe(slot, overload) => vec![Job::Resubscribe(slot, overload)],
+            Self::Resubscribe(slot, retry) => vec![Job::Resubscribe(slot, retry)],
         }
     }
 }
 
 impl Job {
-    /// The delay before retrying after this rejection; `None` if the job must fail.
-    pub(crate) fn retry_delay_ms(&mut self, rejection: &Rejection) -> Option<u64> {
-        let overload = match self {
-            Self::Enqueue(job) => &mut job.overload,
-            Self::Settle(job) => &mut job.overload,
-            Self::Call(job) => &mut job.overload,
-            Self::Subscribe(job) => &mut job.overload,
-            Self::Resubscribe(_, overload) => overload,
-        };
-        overload.next_delay_ms(rejection)
+    pub(crate) fn retry(&mut self) -> &mut Retry {
+        match self {
+            Self::Enqueue(job) => &mut job.retry,
+            Self::Settle(job) => &mut job.retry,
+            Self::Call(job) => &mut job.retry,
+            Self::Subscribe(job) => &mut job.retry,
+            Self::Resubscribe(_, retry) => retry,
+        }
     }
 
-    /// Whether to resend the job if its response was lost in a disconnect.
-    pub(crate) const fn is_repeatable(&self) -> bool {
+    /// Notes that an attempt may have taken effect, and returns whether to send the job again.
+    pub(crate) const fn repeats_after_unknown_outcome(&mut self) -> bool {
+        if let Self::Enqueue(job) = self {
+            job.retry.may_have_run = true;
+        }
+        self.is_repeatable()
+    }
+
+    /// Whether to resend the job if its response was lost.
+    const fn is_repeatable(&self) -> bool {
         match self {
             Self::Enqueue(job) => job.is_repeatable,
             // A repeated ack would fail with MessageNotFound if the first one succeeded.

@@ -13,6 +13,7 @@
 
 pub(crate) mod budget;
 mod connection;
+pub(crate) mod connector;
 pub(crate) mod dial;
 pub(crate) mod driver;
 pub(crate) mod endpoint;
@@ -20,9 +21,11 @@ mod gather;
 pub(crate) mod handle;
 pub(crate) mod job;
 pub(crate) mod link;
+pub(crate) mod nodes;
 #[cfg(test)]
 pub(crate) mod pipe;
 mod results;
+pub(crate) mod retry;
 pub(crate) mod subscriptions;
 mod task;
 

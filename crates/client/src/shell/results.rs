@@ -10,14 +10,16 @@ use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::producer::Receipt;
 
-/// Completes all jobs of one `Enqueue`.
-pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) {
-    let results =
-        EnqueueResult::decode(body).map(|answer| answer.results.iter().map(send_result).collect());
+/// Completes all jobs of one `Enqueue`, and returns the address in its first route hint.
+pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) -> Option<&str> {
+    let answer = EnqueueResult::decode(body);
+    let hint = answer.as_ref().ok().and_then(|it| it.route_hints.first());
+    let leader = hint.map(|it| it.leader_addr).filter(|it| !it.is_empty());
     answer_all(
         jobs.into_iter().map(|job| (job.count, job.reply)).collect(),
-        results,
+        answer.map(|it| it.results.iter().map(send_result).collect()),
     );
+    leader
 }
 
 /// Completes all jobs of one `Ack`, `Nack` or `ExtendLease`.

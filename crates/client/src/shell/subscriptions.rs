@@ -112,6 +112,13 @@ impl Subscriptions {
             .for_each(|slot| slot.request_id = None);
     }
 
+    /// Marks the subscription of a request as not open.
+    pub(crate) fn detach_request(&mut self, request_id: u32) -> Option<SlotId> {
+        let slot = self.by_request.remove(&request_id)?;
+        self.slots.get_mut(&slot)?.request_id = None;
+        Some(slot)
+    }
+
     pub(crate) fn slots(&self) -> impl Iterator<Item = SlotId> {
         self.slots.keys().copied()
     }

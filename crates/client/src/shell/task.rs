@@ -8,8 +8,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::connector::{Connector, Servers};
 use super::dial::Dial;
 use super::endpoint::{Drive, Endpoint, OpenError};
 use super::job::Loss;
@@ -35,7 +36,7 @@ type Error<V> = <<V as Drive>::Endpoint as Endpoint>::OpenError;
 /// Opens the first connection, then spawns the task on the current runtime. The task ends when all
 /// senders of `commands` are dropped.
 pub(crate) async fn start<D: Dial, V: Drive>(
-    mut dial: D,
+    servers: Servers<D>,
     config: Config<V>,
     mut driver: V,
     commands: mpsc::UnboundedReceiver<V::Command>,
@@ -43,8 +44,9 @@ pub(crate) async fn start<D: Dial, V: Drive>(
     let clock = Clock {
         epoch: Instant::now(),
     };
+    let mut connector = Connector::new(servers, config, clock);
     // `?` would try to convert the error from `io::Error`.
-    let (link, connection) = match open::<D, V::Endpoint>(&mut dial, &config, clock).await {
+    let (link, connection) = match connector.open().await {
         Ok(opened) => opened,
         Err(error) => return Err(error),
     };
@@ -55,8 +57,7 @@ pub(crate) async fn start<D: Dial, V: Drive>(
         is_ended: false,
     };
     let task = Task {
-        dial,
-        config,
+        connector,
         clock,
         driver,
         inbox,
@@ -65,28 +66,14 @@ pub(crate) async fn start<D: Dial, V: Drive>(
     Ok(())
 }
 
-async fn open<D: Dial, E: Endpoint>(
-    dial: &mut D,
-    config: &TaskConfig<E::Config>,
-    clock: Clock,
-) -> Result<(Link<D::Stream>, E), E::OpenError> {
-    let timeout_ms = config.connect_timeout_ms;
-    let opening = async {
-        let stream = dial.dial().await?;
-        Link::open(stream, &config.connection, clock.now_ms()).await
-    };
-    let opened = timeout(Duration::from_millis(timeout_ms), opening).await;
-    opened.unwrap_or_else(|_elapsed| Err(E::OpenError::timed_out(timeout_ms)))
-}
-
 /// Milliseconds since the client was created.
 #[derive(Debug, Clone, Copy)]
-struct Clock {
+pub(super) struct Clock {
     epoch: Instant,
 }
 
 impl Clock {
-    fn now_ms(self) -> u64 {
+    pub(super) fn now_ms(self) -> u64 {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -160,9 +147,8 @@ impl Timer {
     }
 }
 
-struct Task<D, V: Drive> {
-    dial: D,
-    config: Config<V>,
+struct Task<D: Dial, V: Drive> {
+    connector: Connector<D, V::Endpoint>,
     clock: Clock,
     driver: V,
     inbox: Inbox<V::Command>,
@@ -179,7 +165,13 @@ impl<D: Dial, V: Drive> Task<D, V> {
             // Close the socket now instead of after reconnecting.
             drop(link);
             let loss = self.driver.on_lost(&loss);
-            let next = self.reconnect(loss).await;
+            let next = match self.connector.take_redirected().await {
+                Some((link, connection)) => {
+                    self.driver.attach(connection);
+                    Some(link)
+                }
+                None => self.reconnect(loss).await,
+            };
             let Some(next) = next else {
                 break;
             };
@@ -202,6 +194,10 @@ impl<D: Dial, V: Drive> Task<D, V> {
             loop {
                 match self.turn(cx, link, &mut timer, &mut close_by_ms) {
                     Ok(true) => {}
+                    Ok(false) if self.connector.is_moving() && self.driver.has_left() => {
+                        return Poll::Ready(Some(Loss::new("the client moved to another node")));
+                    }
+                    Err(loss) if self.connector.is_moving() => return Poll::Ready(Some(loss)),
                     Ok(false) if self.driver.is_finished() => return Poll::Ready(None),
                     Ok(false) => return Poll::Pending,
                     // The server may close first.
@@ -231,7 +227,14 @@ impl<D: Dial, V: Drive> Task<D, V> {
         let received = link.poll_receive(cx, connection, now_ms);
         // Handle the events received before any error.
         self.driver.on_events(now_ms);
+        if let Some(redirect) = self.driver.take_redirect() {
+            self.connector.follow(redirect);
+        }
         is_busy |= received?;
+        if let Poll::Ready(result) = self.connector.poll_redirect(cx) {
+            self.driver.on_redirected(result);
+            is_busy = true;
+        }
         if self.driver.is_closing() {
             close_by_ms.get_or_insert(now_ms + CLOSE_WAIT_MS);
         }
@@ -264,7 +267,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
 
     /// Reconnects according to the policy. Returns `None` if the client must stop.
     async fn reconnect(&mut self, mut loss: Loss) -> Option<Link<D::Stream>> {
-        let policy = self.config.reconnect;
+        let policy = self.connector.config.reconnect;
         let refuse_at_ms = self.clock.now_ms().saturating_add(policy.request_wait_ms);
         let mut attempt = 0;
         loop {
@@ -287,9 +290,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
             waiting
                 .until(sleep_until(self.clock.instant(wake_at_ms)))
                 .await?;
-            let opened = waiting
-                .until(open(&mut self.dial, &self.config, self.clock))
-                .await?;
+            let opened = waiting.until(self.connector.open()).await?;
             match opened {
                 Ok((link, connection)) => {
                     self.driver.attach(connection);

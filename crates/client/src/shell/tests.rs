@@ -14,6 +14,7 @@ use crate::shell::pipe::Network;
 use crate::{Client, ClientBuilder};
 
 mod admin;
+mod cluster;
 mod consume;
 mod overload;
 mod produce;

@@ -210,3 +210,28 @@ fn secrets_are_not_shown() {
         "{shown}"
     );
 }
+
+#[tokio::test]
+async fn the_target_of_a_redirect_is_verified_too() {
+    let authority = Authority::new();
+    let follower = Server::start(&authority, "127.0.0.1", None).await;
+    let impostor = Server::start(&Authority::new(), "127.0.0.1", None).await;
+    let leader = Server::start(&authority, "127.0.0.1", None).await;
+    let tls = Tls::builder().ca_pem(authority.pem()).build().unwrap();
+    let builder = Client::builder().address(follower.address()).tls(tls);
+    let (client, peer) = tokio::join!(builder.connect(), follower.accept());
+    let (client, mut peer) = (client.unwrap(), peer.unwrap());
+    let subscribe = client.consumer().subscribe("q").open();
+    let (subscription, _peer) = tokio::join!(subscribe, async {
+        peer.redirect(&impostor.address()).await;
+        assert!(impostor.accept().await.is_none());
+        tokio::spawn({
+            let address = leader.address();
+            async move { while peer.redirect(&address).await {} }
+        });
+        let mut peer = leader.accept().await.unwrap();
+        peer.start_subscription().await;
+        peer
+    });
+    subscription.unwrap();
+}

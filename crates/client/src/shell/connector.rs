@@ -1,0 +1,128 @@
+//! Opens a client's connections: the first, those after a loss, and those that follow a redirect.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::dial::Dial;
+use super::endpoint::{Endpoint, OpenError};
+use super::link::Link;
+use super::nodes::{Nodes, Redirect};
+use super::task::{Clock, TaskConfig};
+
+/// A connection after its handshake.
+pub(super) type Opened<D, E> = (Link<<D as Dial>::Stream>, E);
+type OpenResult<D, E> = Result<Opened<D, E>, <E as Endpoint>::OpenError>;
+
+/// Where a client connects.
+pub(crate) enum Servers<D> {
+    /// The one server of a transport.
+    One(D),
+    /// Any node of a cluster.
+    Cluster(Nodes<D>),
+}
+
+pub(super) struct Connector<D: Dial, E: Endpoint> {
+    servers: Servers<D>,
+    pub(super) config: Arc<TaskConfig<E::Config>>,
+    clock: Clock,
+    /// A redirect's connection. It is opened while the present one still serves, because the
+    /// client may be unable to reach the address that a node advertises.
+    opening: Option<Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>>,
+    opened: Option<Opened<D, E>>,
+}
+
+impl<D: Dial, E: Endpoint> Connector<D, E> {
+    pub(super) fn new(servers: Servers<D>, config: TaskConfig<E::Config>, clock: Clock) -> Self {
+        Self {
+            servers,
+            config: Arc::new(config),
+            clock,
+            opening: None,
+            opened: None,
+        }
+    }
+
+    /// Tries each server once. Prefers an error that permits another attempt.
+    pub(super) async fn open(&mut self) -> OpenResult<D, E> {
+        let nodes = match &mut self.servers {
+            Servers::One(dial) => return open(dial, &self.config, self.clock).await,
+            Servers::Cluster(nodes) => nodes,
+        };
+        let mut dial = nodes.first();
+        let mut result = open::<D, E>(&mut dial, &self.config, self.clock).await;
+        for _ in 1..nodes.len() {
+            let Err(before) = result else {
+                break;
+            };
+            nodes.skip();
+            let mut dial = nodes.first();
+            let next = open(&mut dial, &self.config, self.clock).await;
+            result = next.map_err(|error| if before.is_retryable() { before } else { error });
+        }
+        result
+    }
+
+    /// Starts to connect to another node, unless a redirect is in progress.
+    pub(super) fn follow(&mut self, redirect: Redirect) {
+        if let Servers::Cluster(nodes) = &mut self.servers
+            && self.opening.is_none()
+            && self.opened.is_none()
+            && let Some(mut dial) = nodes.prepare(redirect, self.clock.now_ms())
+        {
+            let (config, clock) = (Arc::clone(&self.config), self.clock);
+            self.opening = Some(Box::pin(
+                async move { open(&mut dial, &config, clock).await },
+            ));
+        }
+    }
+
+    /// Completes when a redirect's connection has opened, or with the reason why it has not.
+    pub(super) fn poll_redirect(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), String>> {
+        let (Some(opening), Servers::Cluster(nodes)) = (&mut self.opening, &mut self.servers)
+        else {
+            return Poll::Pending;
+        };
+        let result = std::task::ready!(opening.as_mut().poll(cx));
+        self.opening = None;
+        let result = result.map(|opened| self.opened = Some(opened));
+        Poll::Ready(result.map_err(|error| {
+            let address = nodes.on_unreachable(self.clock.now_ms());
+            format!("{}: {error}", address.unwrap_or_default())
+        }))
+    }
+
+    /// Whether a redirect's connection waits for the present one to end.
+    pub(super) const fn is_moving(&self) -> bool {
+        self.opened.is_some()
+    }
+
+    /// Notes that the present connection has ended, and completes a redirect that is in progress.
+    pub(super) async fn take_redirected(&mut self) -> Option<Opened<D, E>> {
+        if let Servers::Cluster(nodes) = &mut self.servers {
+            nodes.skip();
+        }
+        match self.opening.take() {
+            Some(opening) => opening.await.ok(),
+            None => self.opened.take(),
+        }
+    }
+}
+
+async fn open<D: Dial, E: Endpoint>(
+    dial: &mut D,
+    config: &TaskConfig<E::Config>,
+    clock: Clock,
+) -> OpenResult<D, E> {
+    let timeout_ms = config.connect_timeout_ms;
+    let opening = async {
+        let stream = dial.dial().await?;
+        Link::open(stream, &config.connection, clock.now_ms()).await
+    };
+    let opened = timeout(Duration::from_millis(timeout_ms), opening).await;
+    opened.unwrap_or_else(|_elapsed| Err(E::OpenError::timed_out(timeout_ms)))
+}
