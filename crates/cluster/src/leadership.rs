@@ -10,7 +10,6 @@ use tanda_wal::Disk;
 use crate::changes::Changes;
 use crate::lease::LEASE_MS;
 use crate::peers::Peers;
-use crate::transfer::Sender;
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
@@ -26,7 +25,6 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) term: u32,
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
-    pub(crate) sender: Sender<D>,
     since: Millis,
     handover: Option<Handover>,
     /// The newest change of the tables that another node may lack: its commit index and time.
@@ -45,13 +43,12 @@ struct Handover {
 }
 
 impl<D: Disk> Leadership<D> {
-    pub(crate) fn new(now: Millis, node: Node<D>, term: u32, sender: Sender<D>) -> Self {
+    pub(crate) fn new(now: Millis, node: Node<D>, term: u32) -> Self {
         Self {
             node,
             term,
             gateway: Gateway::new(term.into()),
             changes: Changes::default(),
-            sender,
             since: now,
             handover: None,
             table_change: None,
@@ -179,14 +176,10 @@ impl<D: Disk> Leadership<D> {
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let node = self.node.next_deadline().filter(|_| self.is_running());
-        [
-            node,
-            self.gateway.next_deadline(),
-            self.sender.next_deadline(),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        [node, self.gateway.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 

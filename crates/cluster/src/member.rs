@@ -47,7 +47,7 @@ pub struct Member<D: Disk> {
     disk: Arc<D>,
     config: MemberConfig,
     role: Role<D>,
-    stage: Stage,
+    stage: Stage<D>,
     router: Router,
     out: Outbox,
     published: Published,
@@ -116,7 +116,7 @@ impl<D: Disk> Member<D> {
         Ok(member)
     }
 
-    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage, &mut Router) {
+    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage<D>, &mut Router) {
         self.now = self.now.max(now);
         let cx = Cx {
             now: self.now,
@@ -374,8 +374,8 @@ impl<D: Disk> Member<D> {
     pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
         if self.backup != Backup::None
             || self
-                .role
-                .leadership()
+                .stage
+                .membership()
                 .is_some_and(|it| it.sender.uses_backup())
         {
             return Err(BackupRefused::Busy);
@@ -519,10 +519,10 @@ impl<D: Disk> Member<D> {
 
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and delete its data directory, so that it copies the state again";
 
-fn send_downstream(
+fn send_downstream<D: Disk>(
     now: Millis,
     gateway: &mut Gateway,
-    it: &Membership,
+    it: &Membership<D>,
     router: &mut Router,
     out: &mut Outbox,
 ) {

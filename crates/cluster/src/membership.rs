@@ -43,7 +43,7 @@ pub(crate) struct Cx<'a, D: Disk> {
 }
 
 /// An error is the reason for which the member stops.
-pub(crate) struct Membership {
+pub(crate) struct Membership<D: Disk> {
     pub(crate) id: NodeId,
     pub(crate) roster: Roster,
     roster_index: u64,
@@ -54,6 +54,7 @@ pub(crate) struct Membership {
     engine_clock: EngineClock,
     needs_snapshot: bool,
     receiver: Option<Receiver>,
+    pub(crate) sender: Sender<D>,
     tick_at: Millis,
     /// This node starts no election before this time.
     quiet_until: Millis,
@@ -67,7 +68,7 @@ pub(crate) struct Membership {
     pub(crate) ended_gateway: Option<Gateway>,
 }
 
-impl Membership {
+impl<D: Disk> Membership<D> {
     pub(crate) fn new(
         now: Millis,
         config: &MemberConfig,
@@ -88,6 +89,7 @@ impl Membership {
             engine_clock: EngineClock::default(),
             needs_snapshot: false,
             receiver: None,
+            sender: Sender::new(config.transfer_bytes_per_second),
             tick_at: now,
             quiet_until: now,
             led_at: now,
@@ -103,9 +105,10 @@ impl Membership {
     }
 
     /// Rebuilds the group from a log that was reopened or replaced.
-    pub(crate) fn restart<D: Disk>(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
+    pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
         let entries = cx.role.entries().ok_or("the log has lost its entries")?;
         self.set_roster(entries)?;
+        self.sender = Sender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
         let seed = cx.config.seed ^ cx.now.0;
         self.replication = Replication::new(self.id, seed, &self.roster, entries)?;
@@ -123,7 +126,7 @@ impl Membership {
             .ok_or_else(|| REMOVED.to_owned())
     }
 
-    fn with_group<D: Disk>(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
+    fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
         if let Some(store) = cx.role.store_mut() {
             self.replication.with(
                 &mut Io {
@@ -136,7 +139,7 @@ impl Membership {
         }
     }
 
-    pub(crate) fn on_raft<D: Disk>(
+    pub(crate) fn on_raft(
         &mut self,
         cx: &mut Cx<'_, D>,
         from: NodeId,
@@ -187,7 +190,7 @@ impl Membership {
     }
 
     /// `may_send` is false while an operator's backup is in progress.
-    pub(crate) fn on_transfer<D: Disk>(
+    pub(crate) fn on_transfer(
         &mut self,
         cx: &mut Cx<'_, D>,
         from: NodeId,
@@ -195,29 +198,33 @@ impl Membership {
         rest: Bytes,
         may_send: bool,
     ) -> Result<(), String> {
-        if let (Role::Leader(it), Transfer::Fetch { id, number }) = (&mut *cx.role, &transfer) {
+        let is_deposed = cx.role.is_deposed();
+        // A new leader may need the receiver for its first commit, so it sends without an engine.
+        if let (Some(store), Transfer::Fetch { id, number }) = (cx.role.store_mut(), &transfer) {
             let io = &mut Io {
-                store: it.node.store_mut(),
+                store,
                 peers: &self.peers,
                 out: cx.out,
             };
-            it.sender
-                .on_fetch(cx.now, io, from, (*id, *number), may_send);
+            let may_begin = may_send && !is_deposed && self.replication.group.can_propose();
+            self.sender
+                .on_fetch(cx.now, io, from, (*id, *number), may_begin);
         }
         let (source, last) = ((from, self.group().term()), self.group().last());
         let receiver = self.receiver.as_mut().filter(|it| it.source == source);
         let (Some(receiver), Some(follower)) = (receiver, cx.role.follower_mut()) else {
             return Ok(());
         };
-        let Received { began, ended } = receiver.on_packet(transfer, rest, last, follower);
+        let Received {
+            began,
+            ended,
+            is_complete,
+        } = receiver.on_packet(transfer, rest, last, follower);
         if ended {
             self.receiver = None;
             self.reporter.report_soon();
         }
-        let is_complete = cx.role.entries().is_some_and(Entries::is_complete);
-        if ended && is_complete && (began || !self.needs_snapshot) {
-            self.reporter.snapshots_received += 1;
-        }
+        self.reporter.snapshots_received += u64::from(is_complete);
         if began {
             self.needs_snapshot = false;
             self.restart(cx)?;
@@ -225,7 +232,7 @@ impl Membership {
         Ok(())
     }
 
-    pub(crate) fn on_applicant<D: Disk>(&self, cx: &mut Cx<'_, D>, applicant: Applicant) {
+    pub(crate) fn on_applicant(&self, cx: &mut Cx<'_, D>, applicant: Applicant) {
         let address = applicant.info.address.clone();
         if self.roster.id_of(applicant.instance).is_some() {
             return cx
@@ -246,7 +253,7 @@ impl Membership {
     }
 
     /// Passes the group's progress to the node. Call it after each change of either.
-    pub(crate) fn synchronize<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+    pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
         self.with_group(cx, |_| ());
         let group = &self.replication.group;
         match cx.role {
@@ -282,7 +289,7 @@ impl Membership {
         changed
     }
 
-    fn depose<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    fn depose(&mut self, cx: &mut Cx<'_, D>) {
         if let Role::Leader(it) = cx.role.take() {
             *cx.role = Role::Follower(Box::new(Follower::deposed(it.node)));
             self.ended_gateway = Some(it.gateway);
@@ -292,7 +299,7 @@ impl Membership {
     }
 
     /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
-    pub(crate) fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(bool, bool), String> {
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>) -> Result<(bool, bool), String> {
         let is_tick = self.tick_at <= cx.now;
         if is_tick {
             self.tick(cx);
@@ -306,6 +313,14 @@ impl Membership {
         self.synchronize(cx)?;
         has_work |= self.follow(cx)?;
         self.lead(cx);
+        if let Some(store) = cx.role.store_mut() {
+            let io = &mut Io {
+                store,
+                peers: &self.peers,
+                out: cx.out,
+            };
+            self.sender.run(cx.now, io, self.replication.group.commit());
+        }
         if self.reporter.on_leader(&self.replication.group) {
             self.lease.ask_soon();
         }
@@ -319,7 +334,7 @@ impl Membership {
         Ok((has_work, is_tick))
     }
 
-    fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    fn tick(&mut self, cx: &mut Cx<'_, D>) {
         self.tick_at = cx.now.after_ms(TICK_MS);
         if self.group().leader().is_some() {
             self.led_at = cx.now;
@@ -332,7 +347,7 @@ impl Membership {
             group.set_may_campaign(may_campaign);
             group.tick();
         });
-        let pinned = cx.role.leadership().and_then(|it| it.sender.retained());
+        let pinned = self.sender.retained();
         if let Some(store) = cx.role.store_mut() {
             let limit = cx.config.log_retention_bytes;
             let base = retention::compact(cx.now, store, &self.peers, limit, pinned);
@@ -341,12 +356,15 @@ impl Membership {
     }
 
     /// Does a follower's work. Returns whether there is more.
-    fn follow<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, String> {
+    fn follow(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, String> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
         };
         let (group, is_complete) = (&self.replication.group, follower.replica().is_some());
+        // The group forgets its leader when the first part replaces the log.
+        let current = self.receiver.as_ref().map(|it| it.source);
         let source = group.leader().map(|id| (NodeId(id), group.term()));
+        let source = source.or_else(|| current.filter(|it| it.1 == group.term()));
         let source = source.filter(|it| it.0 != self.id && (self.needs_snapshot || !is_complete));
         self.receiver.take_if(|it| Some(it.source) != source);
         if let Some(source) = source {
@@ -374,33 +392,26 @@ impl Membership {
         Ok(true)
     }
 
-    fn promote<D: Disk>(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+    fn promote(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
         let term = self.group().term();
         if let Role::Follower(follower) = cx.role.take() {
             let started = follower.promote(cx.now, term, self.engine_clock.offset_ms());
             let node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
             self.engine_clock.set(term, node.store().engine_offset_ms());
-            let sender = Sender::new(cx.config.transfer_bytes_per_second);
-            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term, sender)));
+            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term)));
             self.reporter.report_soon();
         }
         Ok(())
     }
 
     /// Does a leader's work besides the engine's.
-    fn lead<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    fn lead(&mut self, cx: &mut Cx<'_, D>) {
         let (now, group) = (cx.now, &self.replication.group);
         let Some(it) = cx.role.leadership_mut() else {
             return;
         };
         it.gateway.run(now);
-        let io = &mut Io {
-            store: it.node.store_mut(),
-            peers: &self.peers,
-            out: cx.out,
-        };
-        it.sender.run(now, io, group.commit());
         let is_full = |id: &NodeId| {
             self.peers
                 .live_status(now, *id)
@@ -439,7 +450,9 @@ impl Membership {
             let leave = must_leave
                 .then(|| cluster.successor().map(Action::HandOver))
                 .flatten();
-            let may_change = group.can_change_members() && it.changes.is_due(now);
+            let may_change = group.can_change_members()
+                && entries.is_roster_recoverable()
+                && it.changes.is_due(now);
             match may_change
                 .then(|| it.changes.next(cluster, cx.config, cx.out))
                 .flatten()
@@ -460,7 +473,7 @@ impl Membership {
         }
     }
 
-    fn report<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    fn report(&mut self, cx: &mut Cx<'_, D>) {
         let wants_reply = cx.role.leadership().is_some_and(Leadership::awaits_peers);
         if !self.reporter.take_due(cx.now, wants_reply) {
             return;
@@ -490,12 +503,7 @@ impl Membership {
         }
     }
 
-    pub(crate) fn status<D: Disk>(
-        &self,
-        now: Millis,
-        role: &Role<D>,
-        config: &MemberConfig,
-    ) -> Status {
+    pub(crate) fn status(&self, now: Millis, role: &Role<D>, config: &MemberConfig) -> Status {
         let is_stable = role.entries().is_some_and(Entries::is_stable);
         Status {
             incarnation: config.seed,
@@ -528,7 +536,8 @@ impl Membership {
     }
 
     pub(crate) fn next_deadline(&self) -> Millis {
-        self.tick_at.min(self.reporter.next_deadline())
+        let next = self.tick_at.min(self.reporter.next_deadline());
+        self.sender.next_deadline().map_or(next, |at| at.min(next))
     }
 }
 

@@ -10,7 +10,7 @@ use crate::stage::Stage;
 /// A look at a [`Member`](crate::Member)'s internals.
 pub struct Probe<'a, D: Disk> {
     pub(crate) role: &'a mut Role<D>,
-    pub(crate) stage: &'a Stage,
+    pub(crate) stage: &'a Stage<D>,
 }
 
 impl<D: Disk> Probe<'_, D> {

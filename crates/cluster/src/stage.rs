@@ -17,9 +17,9 @@ use crate::roster::is_valid_info;
 /// A member that hears only another cluster for this long after its start stops.
 const OTHER_CLUSTER_MS: u64 = 3_000;
 
-pub(crate) enum Stage {
+pub(crate) enum Stage<D: Disk> {
     Joining(Joining),
-    Member(Box<Membership>),
+    Member(Box<Membership<D>>),
     /// With the reason.
     Stopped(String),
 }
@@ -31,8 +31,8 @@ pub(crate) struct Receipt<'a> {
     pub(crate) has_backup: bool,
 }
 
-impl Stage {
-    pub(crate) fn of<D: Disk>(cx: &mut Cx<'_, D>) -> Self {
+impl<D: Disk> Stage<D> {
+    pub(crate) fn of(cx: &mut Cx<'_, D>) -> Self {
         let Some(entries) = cx.role.entries() else {
             let has_data = cx
                 .role
@@ -49,7 +49,7 @@ impl Stage {
         }
     }
 
-    pub(crate) fn membership(&self) -> Option<&Membership> {
+    pub(crate) fn membership(&self) -> Option<&Membership<D>> {
         if let Self::Member(it) = self {
             Some(it)
         } else {
@@ -57,7 +57,7 @@ impl Stage {
         }
     }
 
-    pub(crate) fn membership_mut(&mut self) -> Option<&mut Membership> {
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut Membership<D>> {
         if let Self::Member(it) = self {
             Some(it)
         } else {
@@ -66,7 +66,7 @@ impl Stage {
     }
 
     /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
-    pub(crate) fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> (bool, bool) {
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> (bool, bool) {
         let result = match self {
             Self::Joining(it) => {
                 let has_work = cx.role.follower_mut().is_some_and(|it| it.run(cx.now, 0));
@@ -80,19 +80,14 @@ impl Stage {
     }
 
     /// Passes the group's progress to the node, after a flush.
-    pub(crate) fn synchronize<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) {
         let result = self
             .membership_mut()
             .map_or(Ok(()), |it| it.synchronize(cx));
         self.stop_on(cx, result);
     }
 
-    pub(crate) fn on_packet<D: Disk>(
-        &mut self,
-        cx: &mut Cx<'_, D>,
-        bytes: &Bytes,
-        receipt: Receipt<'_>,
-    ) {
+    pub(crate) fn on_packet(&mut self, cx: &mut Cx<'_, D>, bytes: &Bytes, receipt: Receipt<'_>) {
         let Some((envelope, rest)) = Envelope::decode(bytes) else {
             return cx.out.note(
                 "another node sent an invalid packet; run one release on all nodes".to_owned(),
@@ -113,7 +108,7 @@ impl Stage {
     }
 
     /// Returns whether the stage changed.
-    fn on_joined<D: Disk>(&mut self, cx: &mut Cx<'_, D>, joined: Option<Joined>) -> bool {
+    fn on_joined(&mut self, cx: &mut Cx<'_, D>, joined: Option<Joined>) -> bool {
         let (Some(joined), Some(follower)) = (joined, cx.role.follower_mut()) else {
             return false;
         };
@@ -132,7 +127,7 @@ impl Stage {
         true
     }
 
-    fn stop_on<D: Disk, T>(&mut self, cx: &mut Cx<'_, D>, result: Result<T, String>) -> Option<T> {
+    fn stop_on<T>(&mut self, cx: &mut Cx<'_, D>, result: Result<T, String>) -> Option<T> {
         let problem = match result {
             Ok(value) => return Some(value),
             Err(problem) => problem,
@@ -147,7 +142,11 @@ impl Stage {
 }
 
 /// Recovers a deposed leader as a follower, once its successor needs nothing more from it.
-fn reopen<D: Disk>(it: &mut Membership, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> Result<(), String> {
+fn reopen<D: Disk>(
+    it: &mut Membership<D>,
+    cx: &mut Cx<'_, D>,
+    disk: &Arc<D>,
+) -> Result<(), String> {
     let Some(follower) = cx
         .role
         .follower()
@@ -172,7 +171,7 @@ fn reopen<D: Disk>(it: &mut Membership, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> Re
 }
 
 fn receive<D: Disk>(
-    it: &mut Membership,
+    it: &mut Membership<D>,
     cx: &mut Cx<'_, D>,
     envelope: Envelope,
     rest: Bytes,
@@ -241,7 +240,7 @@ fn receive<D: Disk>(
     Ok(())
 }
 
-fn other_cluster(address: &str, cluster_id: u128, it: &Membership) -> String {
+fn other_cluster<D: Disk>(address: &str, cluster_id: u128, it: &Membership<D>) -> String {
     format!(
         "the node at {address} belongs to cluster {cluster_id:032x}, and this node to cluster {:032x}; \
          correct --cluster-join, or delete the data directory of the node that should join the other",

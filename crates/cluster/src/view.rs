@@ -8,7 +8,7 @@ use crate::MemberConfig;
 use crate::membership::Membership;
 use crate::role::Role;
 
-pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership, role: &Role<D>) -> OwnState {
+pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership<D>, role: &Role<D>) -> OwnState {
     match role.entries().is_some_and(Entries::is_stable) {
         true if it.lease.is_valid(now) => OwnState::Current,
         true => OwnState::Stale,
@@ -17,7 +17,7 @@ pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership, role: &Role<D>) -
 }
 
 /// The leader, once its engine runs.
-pub(crate) fn leader<D: Disk>(it: &Membership, role: &Role<D>) -> Option<NodeId> {
+pub(crate) fn leader<D: Disk>(it: &Membership<D>, role: &Role<D>) -> Option<NodeId> {
     let (id, term) = (NodeId(it.group().leader()?), it.group().term());
     let status = it.peers.status(id);
     let serves = status.is_some_and(|it| (it.role, it.term) == (NodeRole::Leader, term));
@@ -26,7 +26,7 @@ pub(crate) fn leader<D: Disk>(it: &Membership, role: &Role<D>) -> Option<NodeId>
 
 pub(crate) fn describe<D: Disk>(
     now: Millis,
-    it: &Membership,
+    it: &Membership<D>,
     role: &Role<D>,
     config: &MemberConfig,
 ) -> ClusterView {

@@ -227,10 +227,11 @@ impl Group {
                 heads = entries;
                 step = if has(previous) { Step::Matched } else { step };
             }
-            Body::Compacted(base) if !has(base) => {
-                (stepped.msg_type, stepped.commit) = (MessageType::MsgHeartbeat, 0);
-                step = Step::NeedsSnapshot;
+            // Any response would make the leader repeat the message at once.
+            Body::Compacted(base) if !has(base) && message.term == self.vote.term => {
+                return Step::NeedsSnapshot;
             }
+            Body::Compacted(base) if !has(base) => return Step::Done,
             // This member has lost entries that it had confirmed.
             Body::Heartbeat { commit, .. } if *commit > log.last_index() => {
                 stepped.commit = 0;

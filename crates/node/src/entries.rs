@@ -96,6 +96,13 @@ impl Entries {
             .map_or((0, &[]), |(index, roster)| (*index, roster))
     }
 
+    /// Whether recovery would apply the applied roster. Otherwise a restart could need the vote
+    /// of a node that it removes.
+    #[must_use]
+    pub fn is_roster_recoverable(&self) -> bool {
+        self.roster().0 <= self.durable_commit
+    }
+
     /// False while the node waits for a snapshot, or for the rest of one.
     #[must_use]
     pub const fn is_complete(&self) -> bool {

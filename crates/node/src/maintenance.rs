@@ -16,14 +16,20 @@ impl<D: Disk> Store<D> {
     /// Runs the log's timers, and the next snapshot and reclaim steps.
     pub(crate) fn maintain_log(&mut self, state: &mut impl Machine) {
         self.collect_emptied(state);
-        if self.upkeep.take_idle(self.now) && !self.log.on_idle() {
+        let is_idle = self.upkeep.take_idle(self.now);
+        if is_idle && !self.log.on_idle() {
             // A slow flush is in flight and may be the last one, so try again later.
             self.upkeep.want_marker(self.now);
         }
         self.advance_snapshot(state);
         self.advance_reclaim(state);
-        if self.sweep_once_durable.is_some() || self.snapshots.is_taking() {
-            // Both wait until recovery would apply the present state.
+        // A sweep and a snapshot wait until recovery would apply the present state.
+        if let Some(entries) = &self.entries
+            && (is_idle
+                || self.sweep_once_durable.is_some()
+                || self.snapshots.is_taking()
+                || !entries.is_roster_recoverable())
+        {
             self.replicated_log().append_commit();
         }
     }

@@ -27,8 +27,10 @@ pub(crate) struct Receiver {
 pub(crate) struct Received {
     /// The old state and log are gone.
     pub(crate) began: bool,
-    /// The transfer is over, with or without a complete state.
+    /// The transfer is over.
     pub(crate) ended: bool,
+    /// The transfer has succeeded.
+    pub(crate) is_complete: bool,
 }
 
 impl Receiver {
@@ -67,8 +69,8 @@ impl Receiver {
         follower: &mut Follower<D>,
     ) -> Received {
         let failed = Received {
-            began: false,
             ended: true,
+            ..Received::default()
         };
         let head = match transfer {
             Transfer::Failed { id } if id == self.id => return failed,
@@ -87,11 +89,10 @@ impl Receiver {
         let is_valid = Roster::decode(&roster).is_some()
             && (1..=self.source.1).contains(&position.term)
             && (1..1 << 62).contains(&position.index);
-        // An older snapshot would take away entries that this member has confirmed.
-        let is_current = if self.next == 0 {
-            position >= last
-        } else {
-            position == last
+        // A newer entry was committed without this member, so none that it discards depends on it.
+        let is_current = match self.next {
+            0 => position > last || follower.replica().is_none(),
+            _ => position == last,
         };
         let Some(records) = split(rest, lens.into_iter()).filter(|_| is_valid && is_current) else {
             return failed;
@@ -116,6 +117,7 @@ impl Receiver {
         Received {
             began,
             ended: is_last,
+            is_complete: is_last,
         }
     }
 }

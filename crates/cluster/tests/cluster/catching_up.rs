@@ -1,0 +1,113 @@
+//! Followers' own snapshots and disk space, and the snapshots that they receive.
+
+use std::sync::Arc;
+
+use tanda_engine::{NodeRole, OwnState};
+use tanda_node::Restore;
+use tanda_wal::mem_disk::MemDisk;
+
+use crate::net::{Net, node_config};
+
+const DELAY_MS: u64 = 40_000;
+
+/// The third host is down and has missed more than the leader keeps: pages of both kinds.
+fn with_lagging_host(messages: u32) -> Net {
+    let mut net = Net::formed();
+    net.create(0);
+    net.publish(0, 0..100);
+    net.crash(2);
+    net.pass(2_500);
+    net.publish(0, 100..messages - 500);
+    net.publish_delayed(0, messages - 500..messages, DELAY_MS);
+    net.pass(500);
+    net
+}
+
+#[test]
+fn a_lagging_node_receives_the_pages_of_the_leader_and_can_lead() {
+    let mut net = with_lagging_host(2_000);
+    net.start(2);
+    net.assert_converges();
+    assert_eq!(net.view(2).snapshots_received, 1);
+    assert!(
+        net.member(2).stats().pages >= 100,
+        "the backlog is not in memory"
+    );
+    net.move_leader(2);
+    net.pass(DELAY_MS);
+    net.assert_holds(1, 0..2_000);
+    net.assert_converges();
+}
+
+#[test]
+fn a_transfer_survives_the_crash_of_either_side() {
+    for crashing in [2, 0] {
+        let mut net = with_lagging_host(12_000);
+        net.start(2);
+        net.until(|net| net.view(2).own_state == OwnState::CatchingUp);
+        assert_eq!(
+            net.view(2).node(net.id(2)).unwrap().role,
+            NodeRole::CatchingUp
+        );
+        net.crash(crashing);
+        // Without the leader, the incomplete node must vote, or the cluster stays down.
+        if crashing == 2 {
+            net.start(2);
+        }
+        net.move_leader(2);
+        net.pass(DELAY_MS);
+        net.assert_holds(2, 0..12_000);
+    }
+}
+
+#[test]
+fn followers_free_their_disk_space_and_recover_from_their_own_snapshots() {
+    let mut net = Net::formed();
+    net.create(0);
+    // These stay, so their segments must be copied to be freed.
+    for round in 0..30 {
+        net.publish_delayed(0, round..round + 1, DELAY_MS);
+        net.publish(0, 100..1_100);
+        net.assert_holds(0, 100..1_100);
+    }
+    net.pass(10_000);
+    for host in 0..3 {
+        let (stats, used) = (net.member(host).stats(), net.hosts[host].disk.used_bytes());
+        assert!(
+            stats.snapshot.is_some() && stats.copied.messages > 0,
+            "{stats:?}"
+        );
+        assert!(used < 3 << 20, "host {host} keeps {used} bytes of 6 MB");
+        net.crash(host);
+    }
+    net.start_all();
+    net.move_leader(1);
+    net.pass(DELAY_MS);
+    net.assert_holds(0, 0..30);
+}
+
+#[test]
+fn a_followers_backup_has_everything_confirmed_and_founds_a_new_cluster() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.cut.insert(2);
+    net.publish(0, 0..100);
+    net.cut.clear();
+    net.member(2).begin_backup().unwrap();
+    let mut taken = None;
+    net.until(|net| {
+        taken = net.member(2).take_backup();
+        taken.is_some()
+    });
+    let (mut source, disk) = (taken.unwrap().unwrap(), MemDisk::new(5));
+    let mut restore = Restore::begin(Arc::new(disk.clone()), node_config(1).log).unwrap();
+    while let Some(record) = source.next_record().unwrap() {
+        restore.push(&record).unwrap();
+    }
+    restore.finish().unwrap();
+    let mut net = Net::new(3);
+    net.hosts[0].disk = disk;
+    net.start_all();
+    net.move_leader(1);
+    net.assert_holds(2, 0..100);
+}

@@ -1,0 +1,15 @@
+//! Members on in-memory disks, with a network and a clock that the test controls.
+#![expect(
+    clippy::unwrap_used,
+    clippy::wildcard_enum_match_arm,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+mod catching_up;
+mod client;
+mod failover;
+mod fixture;
+mod membership;
+mod net;

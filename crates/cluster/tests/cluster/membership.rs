@@ -1,0 +1,174 @@
+//! Founding, joining, replacing and removing.
+
+use std::sync::Arc;
+
+use tanda_engine::{
+    ClusterChange, ClusterChangeError, ConnId, Membership, NodeId, OwnState, QueueRequest, ReplyTo,
+    Request,
+};
+use tanda_node::Node;
+
+use crate::client::{batch, create_request};
+use crate::net::{Net, START};
+
+fn stop_reason(net: &mut Net, host: usize) -> String {
+    net.until(|net| net.member(host).failed().is_some());
+    net.member(host).failed().unwrap().to_owned()
+}
+
+fn fill_as_single_node(net: &Net, host: usize) {
+    let it = &net.hosts[host];
+    let mut node = Node::open(Arc::new(it.disk.clone()), it.config.node.clone(), START).unwrap();
+    let reply = ReplyTo {
+        conn: ConnId(1),
+        token: 1,
+    };
+    node.handle(
+        START,
+        Request::Admin {
+            reply,
+            request: create_request(),
+        },
+    );
+    node.handle(
+        START,
+        Request::Queue(reply, QueueRequest::Publish(batch(0..300, 0))),
+    );
+    while let Some(job) = node.take_flush() {
+        node.on_flushed(START, job.run());
+    }
+}
+
+#[test]
+fn nodes_that_may_all_found_form_one_cluster_around_the_one_with_data() {
+    let mut net = Net::new(3);
+    net.hosts.iter_mut().for_each(|it| it.config.init = true);
+    fill_as_single_node(&net, 1);
+    net.start(0);
+    net.start(1);
+    net.pass(3_000);
+    assert!(matches!(&net.view(1).own_state, OwnState::Joining(why) if why.contains("host-2")));
+    net.start(2);
+    net.until_healthy();
+    assert_eq!(net.id(1), NodeId(1));
+    net.crash(1);
+    net.until_healthy();
+    net.assert_holds(0, 0..300);
+    let it = &net.hosts[1];
+    let single = Node::open(Arc::new(it.disk.clone()), it.config.node.clone(), START);
+    assert!(
+        single
+            .err()
+            .unwrap()
+            .to_string()
+            .contains("--cluster-listen")
+    );
+}
+
+#[test]
+fn a_node_with_data_does_not_join() {
+    let mut net = Net::formed();
+    net.wipe(2);
+    fill_as_single_node(&net, 2);
+    assert!(
+        net.try_start(2)
+            .unwrap_err()
+            .to_string()
+            .contains("single node's data")
+    );
+    net.hosts[2].config.init = true;
+    net.start(2);
+    assert!(stop_reason(&mut net, 2).contains("single node's data"));
+}
+
+#[test]
+fn a_wiped_founder_replaces_itself_and_founds_nothing() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.publish(0, 0..100);
+    net.wipe(0);
+    net.start(0);
+    net.move_leader(0);
+    let ids: Vec<u64> = net.view(0).voters().map(|it| it.id.0).collect();
+    assert_eq!((ids, net.view(0).nodes.len()), (vec![2, 3, 4], 3));
+    net.assert_holds(0, 0..100);
+}
+
+#[test]
+fn a_removed_leader_hands_over_and_stops_and_a_learner_takes_its_vote() {
+    let mut net = Net::new(4);
+    net.start_all();
+    net.pass(1_000);
+    let learners = net
+        .view(0)
+        .nodes
+        .iter()
+        .filter(|it| it.membership == Membership::Learner);
+    assert_eq!(learners.count(), 1);
+    assert_eq!(net.change(1, ClusterChange::Remove(net.id(0))), Ok(()));
+    assert!(stop_reason(&mut net, 0).contains("removed"));
+    net.until_healthy();
+    assert_eq!(net.view(3).voters().count(), 3);
+    net.crash(0);
+    if net.try_start(0).is_ok() {
+        assert!(stop_reason(&mut net, 0).contains("removed"));
+    }
+}
+
+#[test]
+fn changes_that_would_stop_the_cluster_are_refused() {
+    let mut net = Net::formed();
+    let (down, other) = (net.id(2), net.id(1));
+    net.crash(2);
+    net.pass(2_500);
+    assert_eq!(net.change(0, ClusterChange::Drain(other)), Ok(()));
+    for change in [
+        ClusterChange::Remove(other),
+        ClusterChange::MoveLeader(down),
+        ClusterChange::Drain(net.id(0)),
+    ] {
+        assert!(
+            matches!(net.change(1, change), Err(ClusterChangeError::Refused(_))),
+            "{change:?}"
+        );
+    }
+    assert_eq!(
+        net.change(1, ClusterChange::Drain(NodeId(9))),
+        Err(ClusterChangeError::NodeNotFound)
+    );
+    assert_eq!(net.change(1, ClusterChange::Remove(down)), Ok(()));
+}
+
+#[test]
+fn a_node_of_another_cluster_stops_and_disturbs_nothing() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.wipe(2);
+    let join = core::mem::take(&mut net.hosts[2].config.join);
+    net.hosts[2].config.init = true;
+    net.start(2);
+    net.pass(1_000);
+    net.crash(2);
+    net.hosts[2].config.join = join;
+    net.start(2);
+    assert!(stop_reason(&mut net, 2).contains("belongs to cluster"));
+    assert!(
+        net.hosts[0]
+            .notices
+            .iter()
+            .any(|it| it.contains("host-2 belongs to cluster"))
+    );
+    net.publish(1, 0..1);
+}
+
+#[test]
+fn members_find_each_other_at_new_addresses() {
+    let mut net = Net::formed();
+    for host in 0..3 {
+        net.crash(host);
+        net.hosts[host].config.info.address = format!("new-{host}");
+        net.hosts[host].config.join = (0..3).map(|it| format!("new-{it}")).collect();
+    }
+    net.start_all();
+    net.create(2);
+}
