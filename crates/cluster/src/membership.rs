@@ -489,14 +489,9 @@ impl<D: Disk> Membership<D> {
             self.peers
                 .send(cx.out, id, Body::Status(Box::new(status.clone())), &[]);
         }
-        // The others may have new addresses too, or belong to another cluster.
-        if !self.peers.has_heard_any() {
-            for address in cx
-                .config
-                .join
-                .iter()
-                .filter(|it| **it != cx.config.info.address)
-            {
+        // A missing node may have a new address, or the listed ones may belong to another cluster.
+        for address in self.peers.unexplained(cx.now, &cx.config.join) {
+            if *address != cx.config.info.address {
                 cx.out
                     .send_to_address(address, Body::Status(Box::new(status.clone())));
             }

@@ -123,6 +123,21 @@ impl Peers {
         self.0.values().any(|peer| peer.heard_at.is_some())
     }
 
+    /// Those of `addresses` that no reachable node has, unless all nodes are known to be reachable.
+    pub(crate) fn unexplained<'a>(&self, now: Millis, addresses: &'a [String]) -> Vec<&'a String> {
+        if !self.0.is_empty() && self.ids().all(|id| self.is_reachable(now, id)) {
+            return Vec::new();
+        }
+        let has = |id, address: &str| {
+            self.live_status(now, id)
+                .is_some_and(|it| it.info.address == address)
+        };
+        addresses
+            .iter()
+            .filter(|address| !self.ids().any(|id| has(id, address)))
+            .collect()
+    }
+
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().copied()
     }
