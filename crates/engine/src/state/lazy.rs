@@ -81,6 +81,12 @@ impl<T: Part> Lazy<T> {
         self.value.as_deref_mut()
     }
 
+    /// Whether the part may be in use. Cheaper than asking the empty value.
+    #[inline]
+    pub(crate) const fn is_allocated(&self) -> bool {
+        self.value.is_some()
+    }
+
     /// Frees the part if it behaves like a new one.
     pub(crate) fn free_if(&mut self, is_unused: impl FnOnce(&T) -> bool) {
         self.value.take_if(|it| is_unused(it));

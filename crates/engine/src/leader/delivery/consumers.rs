@@ -223,7 +223,7 @@ impl Consumers {
     }
 
     /// Notes that one of a consumer's leases has ended.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn on_lease_ended(&mut self, number: u64) -> Option<(u32, &mut Consumer)> {
         let consumer = self.index_of(number)?;
         let it = self.slots.get_mut(consumer as usize)?.as_mut()?;

@@ -49,7 +49,7 @@ impl Monitor {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count(&mut self, queue: &mut Queue, counter: Counter, count: usize) {
         self.queues.add(self.now, counter, count);
         let meters = &mut Activity::of(queue, self.now).meters;

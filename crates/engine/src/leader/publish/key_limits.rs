@@ -23,16 +23,24 @@ pub(crate) struct PlannedKeys(BTreeMap<(QueueId, String), u64>);
 impl KeyLimits {
     /// Fails if the message's key, with its `planned` messages, is at the limit. Otherwise adds
     /// the message to `planned`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check(
         &mut self,
         queue: &Queue,
         new: &Incoming<'_>,
         planned: Option<&mut PlannedKeys>,
     ) -> Result<(), PublishError> {
-        let Some(max) = queue.max_key_messages() else {
-            return Ok(());
-        };
+        let max = queue.max_key_messages();
+        max.map_or(Ok(()), |max| self.check_key(queue, new, planned, max))
+    }
+
+    fn check_key(
+        &mut self,
+        queue: &Queue,
+        new: &Incoming<'_>,
+        planned: Option<&mut PlannedKeys>,
+        max: u64,
+    ) -> Result<(), PublishError> {
         let (id, key) = (queue.identity().id, queue.fairness_key(new));
         let (held, lane) = queue.keys.held_by(&key);
         let mut none = 0;

@@ -49,7 +49,7 @@ impl Engine {
     }
 
     /// Fails unless the queue's limits and quotas leave room for a message that is stored next.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check_room(
         &mut self,
         index: QueueIndex,

@@ -111,12 +111,7 @@ impl Engine {
         }
         self.finish_store(cx);
         self.monitor.on_publish(batch, &results);
-        if results.iter().any(|result| {
-            matches!(
-                result,
-                PublishResult::Stored(_) | PublishResult::Sent { .. }
-            )
-        }) {
+        if results.iter().any(is_taken) {
             // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };
@@ -383,6 +378,14 @@ impl LastTarget {
     fn is(&self, name: Span, data: &[u8]) -> bool {
         self.name.is_some_and(|last| last.of(data) == name.of(data))
     }
+}
+
+/// Whether a queue or a watch got the message.
+const fn is_taken(result: &PublishResult) -> bool {
+    matches!(
+        result,
+        PublishResult::Stored(_) | PublishResult::Sent { .. }
+    )
 }
 
 impl Queue {

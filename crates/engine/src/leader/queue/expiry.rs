@@ -236,7 +236,14 @@ impl Queue {
         }
     }
 
+    #[inline(always)]
     pub(super) fn unlist_expiry(&mut self, slot: Slot) {
+        if self.expiry.is_allocated() {
+            self.unlist_listed(slot);
+        }
+    }
+
+    fn unlist_listed(&mut self, slot: Slot) {
         if !(self.expiry.index.is_empty() && self.expiry.by_age.is_empty())
             && let Some((at, is_own)) = self.listed_at(slot)
         {

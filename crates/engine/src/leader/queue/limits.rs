@@ -176,7 +176,11 @@ impl Queue {
     /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.
     /// Dropping the head cannot free them, so a drop-head queue rejects messages once its dead
     /// letters alone reach a limit.
+    #[inline(always)]
     pub(crate) fn is_full_of_dead_letters(&self, new: &Incoming<'_>, before: u64) -> bool {
+        if !self.pending_dead_letters.is_allocated() {
+            return false;
+        }
         let waiting = &self.pending_dead_letters.waiting;
         if waiting.len() == 0 || !self.keeps_dead_letters() {
             return false;

@@ -58,7 +58,7 @@ impl Budgets {
     }
 
     /// The budget that does not allow the queue's next message for this consumer, if any.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn shortage(&self, queue: &Queue, it: &Consumer, conn: &Conn) -> Option<Shortage> {
         // A client can open any number of one-shot consumers, so they have no share of their own.
         let own = it.options.once.is_none().then(|| it.unacked());
@@ -75,11 +75,13 @@ impl Budgets {
 
     /// Whether the outbound budget has room for the queue's next message. A paged message is
     /// checked once its page is loaded.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn admits_next(&self, queue: &Queue, limit: FrameLimit) -> bool {
-        if !self.outbound.is_tight() {
-            return true;
-        }
+        !self.outbound.is_tight() || self.admits_head(queue, limit)
+    }
+
+    #[cold]
+    fn admits_head(&self, queue: &Queue, limit: FrameLimit) -> bool {
         let lane = queue.lanes.turn_lane(&queue.state, limit);
         match lane.map(|lane| queue.lanes.head_of(&queue.entries, lane)) {
             Some(Taken::Message(slot)) => self.outbound.admits(Body::of(queue, slot)),
