@@ -99,6 +99,7 @@ impl World {
                 segment_shift: 12,
                 page_messages: 3,
                 lane_hot: 2,
+                is_replicated: seed % 4 == 3,
                 ..EngineConfig::default()
             },
         ));

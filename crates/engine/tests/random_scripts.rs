@@ -96,6 +96,7 @@ impl World {
                 segment_shift: 12,
                 has_script_host: true,
                 lane_hot: 4,
+                is_replicated: seed % 4 == 3,
                 page_messages: 2,
                 ..tanda_engine::EngineConfig::default()
             },

@@ -8,7 +8,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use tanda_base::{Millis, VhostId};
 
 use crate::body::{Body, Key};
-use crate::change::Change;
+use crate::change::{Change, Counters};
 use crate::keyspace::Keyspace;
 use crate::keyspaces::{Keyspaces, begin_kv_record};
 
@@ -97,10 +97,13 @@ impl Keyspaces {
             end: counters.id,
             part: Part::Start,
         };
-        let mut record = Vec::new();
-        begin_kv_record(&mut record, now, *vhost);
-        Change::Counters(counters).encode(0, &mut record);
-        out.push(record);
+        // A read creates a keyspace without a record, so a replica does not have it.
+        if counters != Counters::default() {
+            let mut record = Vec::new();
+            begin_kv_record(&mut record, now, *vhost);
+            Change::Counters(counters).encode(0, &mut record);
+            out.push(record);
+        }
         Some(*vhost)
     }
 }

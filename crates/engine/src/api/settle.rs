@@ -48,6 +48,16 @@ pub enum SettleQueue {
         /// [`crate::DeliveryBatch::holder`]
         holder: u32,
     },
+    /// Like `Held`, but only for this delivery. A cluster node repeats a settlement in this form,
+    /// because the first attempt may have requeued the message for the same consumer.
+    Delivered {
+        /// The queue.
+        queue: QueueId,
+        /// [`crate::DeliveryBatch::holder`]
+        holder: u32,
+        /// [`crate::DeliveryItem::deliveries`]
+        deliveries: u32,
+    },
 }
 
 impl SettleQueue {
@@ -55,15 +65,20 @@ impl SettleQueue {
     pub(crate) const fn id(self) -> Option<QueueId> {
         match self {
             Self::Name(_) => None,
-            Self::Id(queue) | Self::Held { queue, .. } => Some(queue),
+            Self::Id(queue) | Self::Held { queue, .. } | Self::Delivered { queue, .. } => {
+                Some(queue)
+            }
         }
     }
 
-    /// Whether a lease of `consumer` matches.
-    pub(crate) fn matches_consumer(self, consumer: u64) -> bool {
+    /// Whether a lease of `consumer` matches. `count` gives the message's delivery count.
+    pub(crate) fn matches_lease(self, consumer: u64, count: impl FnOnce() -> u32) -> bool {
         match self {
             Self::Name(_) | Self::Id(_) => true,
             Self::Held { holder, .. } => holder == holder_of(consumer),
+            Self::Delivered {
+                holder, deliveries, ..
+            } => holder == holder_of(consumer) && deliveries == count(),
         }
     }
 }

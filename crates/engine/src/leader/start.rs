@@ -49,6 +49,7 @@ impl Engine {
         ids.start_after(replica.newest_time());
         // The log has grown by more than one byte for each page id of earlier runs.
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
+        let numbers_used = numbers_used(&replica.config, now, journal);
         let mut engine = Self {
             policies: Policies::compile(&replica.state.parameters),
             quotas: Quotas::new(replica.state.quotas()),
@@ -56,7 +57,7 @@ impl Engine {
             state: replica.state.into_role(),
             storage: replica.storage,
             agenda: Agenda::new(&replica.config),
-            consumers: Consumers::new(&replica.config, now),
+            consumers: Consumers::new(&replica.config, numbers_used),
             grace: Grace::default(),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
@@ -76,7 +77,7 @@ impl Engine {
             monitor,
             catalog_lsn: end,
             queue_bytes: 0,
-            names_generated: 0,
+            names_generated: numbers_used,
             is_preparing: false,
             record: Vec::new(),
             store: StoreScratch::default(),
@@ -161,6 +162,14 @@ impl Engine {
             self.touch(index);
         }
     }
+}
+
+/// A bound for the consumer numbers and generated names of earlier leaders, whose clients are still
+/// connected. The factor is odd, so that the low 32 bits of two leaders' numbers differ too.
+fn numbers_used(config: &EngineConfig, now: Millis, journal: &dyn Journal) -> u64 {
+    const PER_MS_OR_ENTRY: u64 = 1021;
+    let steps = now.0.saturating_add(journal.order().0);
+    u64::from(config.is_replicated) * steps.saturating_mul(PER_MS_OR_ENTRY)
 }
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get

@@ -51,7 +51,14 @@ impl Connection {
 
     /// Records a request as sent. Returns what the leader needs of it.
     pub(super) fn on_send(&mut self, now: Millis, order: u64, mut it: Unsent) -> Option<Request> {
-        retry::prepare(now, &mut it);
+        retry::shorten_wait(now, &mut it);
+        if it.is_uncertain
+            && let Request::Queue(_, QueueRequest::Settle(batch)) = &mut it.request
+        {
+            for item in &mut batch.items {
+                retry::restrict(item, self.consumers.settling_delivery(item));
+            }
+        }
         self.pending.insert(order, &it);
         let mut request = it.request;
         match &request {

@@ -155,6 +155,16 @@ impl Consumers {
         }
     }
 
+    /// The count of the delivery that an unanswered settlement refers to, if it is still held.
+    pub(super) fn settling_delivery(&self, item: &SettleItem) -> Option<u32> {
+        let hold = self
+            .by_holder
+            .get(&ending_hold(item)?.0)?
+            .held
+            .get(&item.id)?;
+        hold.is_settling.then_some(hold.deliveries)
+    }
+
     /// Follows settlements that were answered.
     pub(super) fn on_settled(&mut self, items: &[SettleItem]) {
         for (holder, item) in items.iter().filter_map(ending_hold) {
@@ -196,11 +206,11 @@ impl Consumers {
 /// The holder that a settlement names, unless the settlement leaves the lease in place.
 fn ending_hold(item: &SettleItem) -> Option<(u32, &SettleItem)> {
     let holder = match (item.settlement, item.queue) {
-        (Settlement::Extend { .. }, _) => return None,
+        (Settlement::Extend { .. } | Settlement::Refused(_), _) => return None,
         (Settlement::Unsent { consumer, .. } | Settlement::Oversized { consumer, .. }, _) => {
             holder_of(consumer)
         }
-        (_, SettleQueue::Held { holder, .. }) => holder,
+        (_, SettleQueue::Held { holder, .. } | SettleQueue::Delivered { holder, .. }) => holder,
         (_, SettleQueue::Name(_) | SettleQueue::Id(_)) => return None,
     };
     Some((holder, item))

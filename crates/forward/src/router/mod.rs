@@ -100,6 +100,9 @@ impl Router {
         if core::mem::replace(&mut self.leader, leader) == leader {
             return;
         }
+        if leader.is_some() && self.availability == Availability::Refusing {
+            self.availability = Availability::Waiting(now.after_ms(WAIT_MS));
+        }
         match self.session.as_mut().map(|it| &mut it.phase) {
             Some(Phase::Paused { ends_at, .. }) => {
                 ends_at.get_or_insert_with(|| now.after_ms(LINGER_MS));

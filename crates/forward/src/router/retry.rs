@@ -58,9 +58,8 @@ impl Retry {
     }
 }
 
-/// Shortens a request's wait by the time that has passed, and disables the settlements that must
-/// not be repeated.
-pub(super) fn prepare(now: Millis, unsent: &mut Unsent) {
+/// Shortens a request's wait by the time that has passed.
+pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
     let waited_ms = core::mem::replace(&mut unsent.since, now).until(now);
     // A wait of zero means that the request does not block, which has other errors.
     let shorten = |ms: &mut u64| *ms = ms.saturating_sub(waited_ms).max((*ms).min(1));
@@ -72,12 +71,6 @@ pub(super) fn prepare(now: Millis, unsent: &mut Unsent) {
         && let KvOp::Pop { wait_ms, .. } | KvOp::Acquire { wait_ms, .. } = &mut command.op
     {
         shorten(wait_ms);
-    } else if unsent.is_uncertain
-        && let Request::Queue(_, QueueRequest::Settle(batch)) = &mut unsent.request
-    {
-        for item in batch.items.iter_mut().filter(|it| !is_repeatable(it)) {
-            item.settlement = Settlement::Refused(SettleError::MessageNotFound);
-        }
     }
 }
 
@@ -89,20 +82,26 @@ pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bo
     })
 }
 
-/// False if the first attempt may have requeued the message, and the second could then end the
-/// lease of another consumer.
-const fn is_repeatable(item: &SettleItem) -> bool {
-    match item.settlement {
-        Settlement::Ack
-        | Settlement::Extend { .. }
-        | Settlement::Unsent { .. }
-        | Settlement::Refused(_) => true,
-        Settlement::Oversized { .. } => false,
-        Settlement::Fail { .. }
-        | Settlement::Requeue
-        | Settlement::Release
-        | Settlement::Reject
-        | Settlement::Nack { .. } => matches!(item.queue, SettleQueue::Held { .. }),
+/// Restricts a settlement whose first attempt may have requeued its message, so that it cannot end
+/// a later lease. `deliveries` is the count of the delivery that the connection still holds.
+pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
+    match (item.settlement, item.queue, deliveries) {
+        (
+            Settlement::Ack
+            | Settlement::Extend { .. }
+            | Settlement::Unsent { .. }
+            | Settlement::Refused(_),
+            ..,
+        ) => {}
+        (_, SettleQueue::Held { queue, holder }, Some(deliveries)) => {
+            item.queue = SettleQueue::Delivered {
+                queue,
+                holder,
+                deliveries,
+            };
+        }
+        (_, SettleQueue::Delivered { .. }, Some(_)) => {}
+        _ => item.settlement = Settlement::Refused(SettleError::MessageNotFound),
     }
 }
 

@@ -19,9 +19,7 @@ use crate::{
     PoolChange, QueueId, SubId, ThrottleSpec,
 };
 
-/// In a cluster, consumers keep their numbers under later leaders, so a leader numbers its own from
-/// the time at which it starts. An odd factor keeps the low 32 bits apart too.
-const NUMBERS_PER_MS: u64 = 1021;
+/// An attached consumer's number is below this, so that the next numbers cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// The scheduler's view of a connection.
@@ -110,7 +108,7 @@ pub(crate) struct Consumers {
 }
 
 impl Consumers {
-    pub(crate) fn new(config: &EngineConfig, now: Millis) -> Self {
+    pub(crate) fn new(config: &EngineConfig, numbers_used: u64) -> Self {
         let hasher = config.hasher();
         Self {
             by_conn: HashMap::with_hasher(hasher.clone()),
@@ -121,8 +119,7 @@ impl Consumers {
             free: Vec::new(),
             by_number: HashMap::with_hasher(hasher.clone()),
             by_sub: HashMap::with_hasher(hasher),
-            next_number: 1 + u64::from(config.is_replicated)
-                * now.0.saturating_mul(NUMBERS_PER_MS).min(NUMBER_MAX),
+            next_number: numbers_used.min(NUMBER_MAX) + 1,
             budgets: Budgets::new(config),
         }
     }

@@ -309,7 +309,9 @@ impl Queue {
     /// The lease that a settlement refers to.
     pub(crate) fn lease_for(&self, item: &SettleItem) -> Option<Lease> {
         let lease = self.leases.find(item.id);
-        lease.filter(|lease| item.queue.matches_consumer(lease.consumer))
+        lease.filter(|lease| {
+            (item.queue).matches_lease(lease.consumer, || self.entries.at(lease.slot).deliveries)
+        })
     }
 
     pub(crate) fn has_single_active(&self) -> bool {

@@ -242,9 +242,9 @@ impl Engine {
                 .state
                 .queues
                 .find_in(batch.vhost, name.text(&batch.data)),
-            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => {
-                self.state.queues.index_of(id)
-            }
+            SettleQueue::Id(id)
+            | SettleQueue::Held { queue: id, .. }
+            | SettleQueue::Delivered { queue: id, .. } => self.state.queues.index_of(id),
         }
     }
 
