@@ -6,10 +6,14 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run dist test check sim clients ui bench fuzz lint verify fix
+.PHONY: run cluster dist test check sim clients ui bench fuzz lint verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
+
+cluster: ## start three nodes on this machine, data in ./tanda-cluster; Ctrl-C stops them
+	$(CARGO) build --release
+	packaging/local-cluster.sh $(or $(CARGO_TARGET_DIR),target)/release/tanda tanda-cluster
 
 DIST := target/dist
 
@@ -26,7 +30,8 @@ test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, 
 QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
-PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
+PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluster::failover:: cluster::forming:: \
+	cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
@@ -72,7 +77,8 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
-SCRIPTS := .ci/run tests/install-tools.sh packaging/dist.sh $(addprefix packaging/debian/,postinst prerm postrm)
+SCRIPTS := .ci/run tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
+	$(addprefix packaging/debian/,postinst prerm postrm)
 
 lint: clients ## format, linters and documentation, warnings are errors
 	$(CARGO) fmt --all --check

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tanda_wire::fila::queue_admin::DeliveryDurability;
+
 use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
@@ -154,7 +156,8 @@ impl Lab {
         on_enqueue: &str,
     ) -> Result<String, BenchError> {
         let name = self.fresh_name("bench");
-        SetupConn::connect(server.addr)?.create_scripted_queue(&name, Some(on_enqueue))?;
+        let mut conn = SetupConn::connect(server.addr)?;
+        conn.create_queue_with(&name, Some(on_enqueue), DeliveryDurability::Committed)?;
         Ok(name)
     }
 

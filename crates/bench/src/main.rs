@@ -13,6 +13,7 @@
 //! ```
 
 mod bare_log;
+mod cluster;
 mod counters;
 mod error;
 mod flood;

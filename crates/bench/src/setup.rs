@@ -8,7 +8,7 @@ use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{FRAME_OVERHEAD_BYTES, FrameHeader, MAX_FRAME_DEFAULT, write_body};
 use tanda_wire::fila::property_key::PropertyKey;
-use tanda_wire::fila::queue_admin::{CreateQueue, CreateQueueResult};
+use tanda_wire::fila::queue_admin::{CreateQueue, CreateQueueResult, DeliveryDurability};
 use tanda_wire::fila::{Body, Capabilities, Opcode, PROTOCOL_VERSION};
 
 use crate::error::BenchError;
@@ -48,14 +48,15 @@ impl SetupConn {
 
     /// Creates a queue with default settings and a lease that outlasts every measurement.
     pub(crate) fn create_queue(&mut self, name: &str) -> Result<(), BenchError> {
-        self.create_scripted_queue(name, None)
+        self.create_queue_with(name, None, DeliveryDurability::Committed)
     }
 
-    /// Like `create_queue`, with an optional `on_enqueue` script.
-    pub(crate) fn create_scripted_queue(
+    /// Like `create_queue`, with an optional `on_enqueue` script and a delivery durability.
+    pub(crate) fn create_queue_with(
         &mut self,
         name: &str,
         on_enqueue_script: Option<&str>,
+        durability: DeliveryDurability,
     ) -> Result<(), BenchError> {
         let request = CreateQueue {
             name,
@@ -73,7 +74,7 @@ impl SetupConn {
             backoff: 0,
             backoff_initial_ms: 0,
             backoff_max_ms: 0,
-            delivery_durability: 0,
+            delivery_durability: durability.to_wire(),
             reclaim_grace_ms: 0,
         };
         let body = self.call(1, &request, Opcode::CreateQueueResult, "a new queue")?;

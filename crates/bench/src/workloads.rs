@@ -5,6 +5,7 @@ mod amqp;
 mod backlog;
 mod beside;
 mod big;
+mod cluster;
 mod enqueue;
 mod firemq;
 mod flood;
@@ -60,6 +61,7 @@ pub(crate) const ALL: &[Workload] = &[
     big::WORKLOAD,
     footprint::WORKLOAD,
     isolation::WORKLOAD,
+    cluster::WORKLOAD,
 ];
 
 /// The case list of a single-case workload.

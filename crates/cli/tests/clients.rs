@@ -1,88 +1,98 @@
 //! Third-party clients against the binary, with one test per client check.
 //!
 //! `make clients` installs the clients at the versions pinned in `tests/clients`.
+//! `TANDA_CLIENTS_FOLLOWER=1` runs every check against a follower of three nodes.
 
 use std::{
-    collections::HashMap,
     ffi::OsStr,
-    io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, ChildStdout, Command, Stdio},
+    process::Command,
 };
 
-/// A running broker, killed when dropped.
-struct Broker {
-    child: Child,
-    /// Kept open so that the broker never writes to a closed pipe.
-    _stdout: BufReader<ChildStdout>,
-    data_dir: PathBuf,
-    /// Listener ports by name.
-    ports: HashMap<String, String>,
+use crate::{
+    cli::broker::{Broker, new_dir},
+    cluster::harness::Cluster,
+};
+
+/// The index of the node that a cluster's clients use.
+const FOLLOWER: usize = 2;
+
+/// Which kind of broker a check uses.
+#[derive(Clone, Copy)]
+enum Place {
+    SingleNode,
+    Follower,
 }
 
-impl Broker {
-    fn start(name: &str, options: &[&str]) -> Self {
-        let folder = format!("tanda-clients-{}-{name}", std::process::id());
-        let data_dir = std::env::temp_dir().join(folder);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tanda"));
-        command.arg("serve");
-        for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
-            for option in [format!("--{listener}"), format!("--{listener}-tls")] {
-                command.args([&option, "127.0.0.1:0"]);
+/// A running broker with every listener, killed when dropped.
+struct Subject {
+    nodes: Nodes,
+    /// Holds the certificate.
+    dir: PathBuf,
+}
+
+enum Nodes {
+    Single(Broker),
+    Cluster(Cluster),
+}
+
+impl Subject {
+    fn start(place: Place, options: &[&str]) -> Self {
+        let dir = new_dir();
+        std::fs::create_dir_all(&dir).unwrap();
+        write_certificate(&dir);
+        let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
+        let mut all = listeners
+            .map(|it| format!("--{it}-tls=127.0.0.1:0"))
+            .to_vec();
+        all.extend([
+            format!("--tls-certificate={}/cert.pem", dir.display()),
+            format!("--tls-key={}/key.pem", dir.display()),
+            "--firemq-ws-origins=https://shop.example".to_owned(),
+        ]);
+        all.extend(options.iter().map(|it| (*it).to_owned()));
+        let nodes = match place {
+            Place::SingleNode => {
+                let all: Vec<_> = all.iter().map(String::as_str).collect();
+                Nodes::Single(Broker::start_with(new_dir(), &all))
             }
-        }
-        std::fs::create_dir_all(&data_dir).unwrap();
-        write_certificate(&data_dir);
-        let mut child = command
-            .arg("--tls-certificate")
-            .arg(data_dir.join("cert.pem"))
-            .arg("--tls-key")
-            .arg(data_dir.join("key.pem"))
-            .args(["--firemq-ws-origins", "https://shop.example"])
-            .args(options)
-            .args(["--log-level", "error", "--data-dir"])
-            .arg(data_dir.join("data"))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let mut ports = HashMap::new();
-        loop {
-            let mut line = String::new();
-            stdout.read_line(&mut line).unwrap();
-            if line.starts_with("ready in ") {
-                break;
+            Place::Follower => {
+                let mut cluster = Cluster::new(3);
+                cluster.options = all;
+                (0..3).for_each(|index| cluster.start_node(index, &[]));
+                // The status may need credentials.
+                let voter = format!("({}) is a voter", cluster.address(FOLLOWER));
+                cluster.wait_for_log(FOLLOWER, &voter);
+                Nodes::Cluster(cluster)
             }
-            let (listener, addr) = line.split_once(" listening on ").expect(&line);
-            let port = addr.trim().rsplit(':').next().unwrap();
-            ports.insert(listener.to_owned(), port.to_owned());
-        }
-        Self {
-            child,
-            _stdout: stdout,
-            data_dir,
-            ports,
-        }
+        };
+        Self { nodes, dir }
+    }
+
+    fn port(&self, listener: &str) -> String {
+        let address = match &self.nodes {
+            Nodes::Single(broker) => broker.address(listener),
+            Nodes::Cluster(cluster) => cluster.node(FOLLOWER).address(listener),
+        };
+        address.rsplit(':').next().unwrap().to_owned()
     }
 
     /// The address for a test script: a port for AMQP, a URL for FireMQ.
     fn target(&self, over: &str) -> String {
-        let port = |listener: &str| &self.ports[listener];
+        let port = |listener: &str| self.port(listener);
         match over {
             "fire" => format!("fire://127.0.0.1:{}", port("firemq")),
             "fires" => format!("fires://127.0.0.1:{}", port("firemq tls")),
             "ws" => format!("ws://127.0.0.1:{}/fire", port("http")),
             "wss" => format!("wss://127.0.0.1:{}/fire", port("http tls")),
-            listener => port(listener).clone(),
+            listener => port(listener),
         }
     }
 }
 
-impl Drop for Broker {
+impl Drop for Subject {
     fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        std::fs::remove_dir_all(&self.data_dir).unwrap();
+        std::fs::remove_dir_all(&self.dir).unwrap();
     }
 }
 
@@ -105,6 +115,12 @@ fn check(script: &str, over: &str, name: &str) {
 
 /// Like `check`, with extra broker options.
 fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
+    let follower = std::env::var_os("TANDA_CLIENTS_FOLLOWER");
+    let place = follower.map_or(Place::SingleNode, |_| Place::Follower);
+    check_at(place, script, over, name, options);
+}
+
+fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]) {
     let clients = repository().join("target/clients");
     assert!(
         clients.join("installed").exists(),
@@ -125,19 +141,19 @@ fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
     if file.exists() {
         command.arg(file);
     }
-    let broker = Broker::start(&format!("{over}-{name}"), options);
+    let broker = Subject::start(place, options);
     let output = command
         .args([broker.target(over).as_str(), name])
         .env("NODE_PATH", clients.join("node_modules"))
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("TANDA", env!("CARGO_BIN_EXE_tanda"))
-        .env("AMQP", &broker.ports["amqp"])
-        .env("FILA", &broker.ports["fila"])
-        .env("FIREMQ", &broker.ports["firemq"])
+        .env("AMQP", broker.port("amqp"))
+        .env("FILA", broker.port("fila"))
+        .env("FIREMQ", broker.port("firemq"))
         .envs(over.ends_with(" tls").then_some(("TLS", "1")))
         .envs(key_file(options))
         .env("WS", broker.target("ws"))
-        .env("CA", broker.data_dir.join("cert.pem"))
+        .env("CA", broker.dir.join("cert.pem"))
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
@@ -163,6 +179,17 @@ macro_rules! checks {
             )+
         }
     };
+}
+
+#[test]
+fn a_follower_serves_each_protocol() {
+    for (script, over, name) in [
+        ("pika_blocking.py", "amqp", "transactions"),
+        ("fire_checks.py", "fire", "between_fire_and_amqp"),
+        ("amaquet_checks.py", "amaquet", "locks"),
+    ] {
+        check_at(Place::Follower, script, over, name, &[]);
+    }
 }
 
 checks! { pika_blocking, "pika_blocking.py" over "amqp":

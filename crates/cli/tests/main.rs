@@ -9,6 +9,7 @@
 
 mod cli;
 mod clients;
+mod cluster;
 mod fire_client;
 mod kill9;
 mod large_bodies;

@@ -24,6 +24,7 @@ pub mod engine_replay;
 pub mod firemq_decode;
 pub mod firemq_session;
 pub mod frame_decode;
+pub mod link_input;
 pub mod log_recovery;
 pub mod mutate;
 mod random;
@@ -95,5 +96,9 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "amaquet_session",
         run: amaquet_session::run,
+    },
+    Target {
+        name: "link_input",
+        run: link_input::run,
     },
 ];

@@ -9,6 +9,7 @@ mod amqp;
 mod amqp_session;
 mod firemq;
 mod firemq_session;
+mod links;
 mod scripts;
 mod settings;
 
@@ -47,6 +48,7 @@ pub fn all() -> Vec<Seed> {
     seeds.extend(scripts::all());
     seeds.extend(firemq::all());
     seeds.extend(firemq_session::all());
+    seeds.extend(links::all());
     seeds
 }
 

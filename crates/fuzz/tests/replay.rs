@@ -153,6 +153,11 @@ fn amqp_session() {
 }
 
 #[test]
+fn link_input() {
+    replay("link_input");
+}
+
+#[test]
 fn every_target_has_a_test_and_a_program() {
     let tests = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/replay.rs"));
     let tests = tests.unwrap();

@@ -8,10 +8,13 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminCall, AdminReply, ConnId, ConnLimits, ConnRequest, Event, KvError, KvInput, KvReply,
-    KvRequest, Outcome, ReplyTo, Request,
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, KvError, KvInput,
+    KvReply, KvRequest, Outcome, ReplyTo, Request,
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 
 use crate::shard::{Mailbox, Shard};
 
@@ -19,6 +22,8 @@ use crate::shard::{Mailbox, Shard};
 const REQUESTS_MAX: usize = 64;
 /// Reply timeout. Replies wait for the disk like any other.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause before a request is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AdminError {
@@ -38,6 +43,7 @@ pub(crate) struct AdminHandle {
     shard: Shard,
     conn: ConnId,
     pending: Arc<Mutex<Pending>>,
+    is_retrying: bool,
 }
 
 #[derive(Debug, Default)]
@@ -61,8 +67,18 @@ impl AdminHandle {
             shard: shard.clone(),
             conn,
             pending: Arc::default(),
+            is_retrying: false,
         };
         (admin, mailbox)
+    }
+
+    /// A handle whose `ask` repeats a request until it is answered. The request may take effect
+    /// more than once.
+    pub(crate) fn retrying(&self) -> Self {
+        Self {
+            is_retrying: true,
+            ..self.clone()
+        }
     }
 
     /// Routes replies to their callers. Never returns.
@@ -95,7 +111,11 @@ impl AdminHandle {
     /// Sends a request and waits for the reply.
     pub(crate) async fn ask<C: AdminCall>(&self, call: C) -> Result<C::Reply, AdminError> {
         let request = call.into_request();
-        let event = self.send(|reply| Request::Admin { reply, request }).await?;
+        let event = if self.is_retrying {
+            Box::pin(self.repeat(request)).await?
+        } else {
+            self.send(|reply| Request::Admin { reply, request }).await?
+        };
         let Event::Admin { reply, .. } = event else {
             return Err(AdminError::Stopped);
         };
@@ -113,6 +133,18 @@ impl AdminHandle {
             return Err(AdminError::Stopped);
         };
         Ok(result)
+    }
+
+    async fn repeat(&self, request: AdminRequest) -> Result<Event, AdminError> {
+        loop {
+            let request = request.clone();
+            match self.send(|reply| Request::Admin { reply, request }).await {
+                Err(AdminError::Busy | AdminError::Stopped | AdminError::Unavailable(_)) => {
+                    sleep(RETRY_PAUSE).await;
+                }
+                outcome @ (Ok(_) | Err(AdminError::StorageFailed)) => return outcome,
+            }
+        }
     }
 
     async fn send(&self, request: impl FnOnce(ReplyTo) -> Request) -> Result<Event, AdminError> {

@@ -66,10 +66,10 @@ pub enum DataDirError {
         /// What is wrong.
         problem: NodeKeyProblem,
     },
-    /// The identity file is unreadable; nothing was changed.
+    /// The identity file is unreadable, or the directory does not fit the cluster options.
     #[error("{path}: {problem}")]
     Identity {
-        /// The file.
+        /// The file or directory.
         path: PathBuf,
         /// What is wrong.
         problem: String,

@@ -13,6 +13,8 @@ use crate::{
 const DEFAULT_MEMORY_PERCENT: u64 = 60;
 /// By default, the log cache takes at most 1/N of the memory limit.
 const CACHE_OF_LIMIT: u64 = 8;
+/// File descriptors for a cluster's links: unfinished handshakes, and eight connections per peer.
+const LINK_FILES: u64 = 128;
 
 type Warn<'a> = &'a mut dyn FnMut(String);
 
@@ -81,7 +83,15 @@ impl Host {
 
     fn fit_connections(self, config: &mut Config, warn: Warn<'_>) -> Result<u32, String> {
         let (wanted, files) = (config.limits_connections_max, self.open_files_max);
-        let limits = ConnectionLimits::within(files, wanted, self.layout.segments_max())?;
+        let links = config.cluster_listen.map_or(0, |_| LINK_FILES);
+        if files < 2 * links {
+            return Err(format!(
+                "the process may open only {files} files, and a node of a cluster needs at least \
+                 {} file descriptors; raise the limit (ulimit -n, LimitNOFILE)",
+                2 * links
+            ));
+        }
+        let limits = ConnectionLimits::within(files - links, wanted, self.layout.segments_max())?;
         if limits.messaging < wanted {
             warn(format!(
                 "the process may open only {files} files, so limits.connections_max is lowered \

@@ -1,28 +1,18 @@
-//! Creates the bootstrap API key and decides whether clients must present a key.
+//! Creates the bootstrap API key, and warns of keys that do not fit the configuration.
 
 use std::{
-    fmt, fs, io,
-    os::unix::fs::PermissionsExt,
+    fmt, io,
     path::{Path, PathBuf},
 };
 
-use tanda_engine::{
-    AdminCall, ApiKeyHash, Bootstrapped, ConnId, CreateApiKeyError, Event, ReplyTo, Request,
-    admin_call,
-};
-use tanda_node::Node;
+use tanda_engine::{ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin_call};
 use tanda_session::fila::Authentication;
-use tanda_wal::Disk;
 
 use crate::{
+    admin_handle::AdminHandle,
     audit,
     config::{Authenticate, Config, ConfiguredSecret},
-};
-
-/// The reply address for requests at startup. Real connections are numbered from 1.
-const NO_CONNECTION: ReplyTo = ReplyTo {
-    conn: ConnId(0),
-    token: 0,
+    secret_file,
 };
 
 /// Why the bootstrap key cannot be created.
@@ -67,52 +57,49 @@ fn read_secret(path: &Path) -> Result<ConfiguredSecret, BootstrapError> {
         path: path.to_owned(),
         source,
     };
-    let text = tanda_text::read_file(path).map_err(failed)?;
-    let mode = fs::metadata(path).map_err(failed)?.permissions().mode();
-    if mode & 0o077 != 0 {
-        let path = path.display();
-        tracing::warn!(%path, "the bootstrap key's file is readable by other users");
-    }
-    ConfiguredSecret::new(text.trim()).map_err(|problem| BootstrapError::Secret {
+    let secret = secret_file::read(path, "the bootstrap key").map_err(failed)?;
+    secret.map_err(|problem| BootstrapError::Secret {
         path: path.to_owned(),
         problem,
     })
 }
 
-/// Creates the bootstrap key if it is new, and returns whether clients must present a key. Writes
-/// to the log, so call it before the node's threads start.
-pub(crate) fn prepare<D: Disk>(
-    config: &Config,
-    secret: Option<&ConfiguredSecret>,
-    node: &mut Node<D>,
-) -> Result<Authentication, BootstrapError> {
-    if let Some(secret) = secret {
-        match create_bootstrap_key(ApiKeyHash::of(secret.reveal().as_bytes()), node)? {
-            Bootstrapped::Made { key, replaced } => {
-                let replaced = replaced.map(|id| id.to_string());
-                tracing::info!(
-                    target: audit::TARGET,
-                    key = %key.id,
-                    replaced,
-                    outcome = "done",
-                    "audit: made the bootstrap key"
-                );
-            }
-            Bootstrapped::Known { is_revoked: true } => tracing::warn!(
-                "the configured bootstrap key was revoked and remains revoked: remove it from \
-                 the configuration, or set a new one"
-            ),
-            Bootstrapped::Known { is_revoked: false } => {}
+/// Creates the bootstrap key if it is new.
+pub(crate) async fn bootstrap(
+    admin: &AdminHandle,
+    secret: &ConfiguredSecret,
+) -> Result<(), BootstrapError> {
+    let hash = ApiKeyHash::of(secret.reveal().as_bytes());
+    let reply = admin.ask(admin_call::Bootstrap { hash }).await;
+    let reply = reply.map_err(|_unanswered| BootstrapError::Storage)?;
+    match reply.map_err(BootstrapError::Refused)? {
+        Bootstrapped::Made { key, replaced } => {
+            let replaced = replaced.map(|id| id.to_string());
+            tracing::info!(
+                target: audit::TARGET,
+                key = %key.id,
+                replaced,
+                outcome = "done",
+                "audit: made the bootstrap key"
+            );
         }
+        Bootstrapped::Known { is_revoked: true } => tracing::warn!(
+            "the configured bootstrap key was revoked and remains revoked: remove it from the \
+             configuration, or set a new one"
+        ),
+        Bootstrapped::Known { is_revoked: false } => {}
     }
-    let (keys, mode) = (node.keys(), config.auth_enabled);
-    let is_public = config.bind_requires_credentials();
-    let authentication = match mode {
-        Authenticate::True => Authentication::On,
-        Authenticate::Auto if keys.was_bootstrapped() || is_public => Authentication::On,
-        Authenticate::Auto | Authenticate::False => Authentication::Off,
-    };
-    let now = node.clock_floor();
+    Ok(())
+}
+
+/// Logs what to do if the keys leave no way in, or if they protect nothing.
+pub(crate) fn advise(
+    config: &Config,
+    authentication: Authentication,
+    keys: &ApiKeyTable,
+    now: Millis,
+) {
+    let (mode, is_public) = (config.auth_enabled, config.bind_requires_credentials());
     let is_root =
         |key: &&std::sync::Arc<tanda_engine::ApiKey>| key.is_superadmin && !key.is_expired(now);
     let has_login = is_public || config.default_user.is_some();
@@ -132,7 +119,6 @@ pub(crate) fn prepare<D: Disk>(
         ),
         Authentication::On | Authentication::Off => {}
     }
-    Ok(authentication)
 }
 
 /// The setting that turns authentication on. `auth.enabled = true` would do so too, but without a
@@ -147,39 +133,6 @@ pub(crate) fn how_to_require_credentials(mode: Authenticate) -> String {
          (--auth-bootstrap-apikey-file) to a file with a secret of at least 32 characters, and \
          restart; that secret is then the administrator's API key"
     )
-}
-
-fn create_bootstrap_key<D: Disk>(
-    hash: ApiKeyHash,
-    node: &mut Node<D>,
-) -> Result<Bootstrapped, BootstrapError> {
-    let result = ask(node, admin_call::Bootstrap { hash }).ok_or(BootstrapError::Storage)?;
-    result.map_err(BootstrapError::Refused)
-}
-
-/// Runs a request on a node whose threads have not started, and waits until the result is on disk.
-/// `None` if the log failed.
-pub(crate) fn ask<D: Disk, C: AdminCall>(node: &mut Node<D>, call: C) -> Option<C::Reply> {
-    let now = node.clock_floor();
-    node.handle(
-        now,
-        Request::Admin {
-            reply: NO_CONNECTION,
-            request: call.into_request(),
-        },
-    );
-    while let Some(job) = node.take_flush() {
-        let outcome = job.run();
-        node.on_flushed(now, outcome);
-    }
-    let mut released = Vec::new();
-    node.drain_released(&mut released);
-    for (_, event) in released {
-        if let Event::Admin { reply, .. } = event {
-            return C::from_reply(*reply);
-        }
-    }
-    None
 }
 
 impl fmt::Display for BootstrapError {

@@ -14,6 +14,7 @@ mod admin_handle;
 mod alarms;
 mod audit;
 mod clock;
+mod cluster;
 pub mod config;
 mod connection_limit;
 mod data_dir;
@@ -42,6 +43,7 @@ mod repair;
 mod restore;
 mod run;
 mod script;
+mod secret_file;
 mod server;
 mod settings;
 mod shard;
@@ -50,6 +52,9 @@ mod tls;
 mod users;
 mod volume;
 
+// For the fuzz targets.
+#[doc(hidden)]
+pub use cluster::link::codec as link_codec;
 pub use data_dir::{DataDir, DataDirError};
 pub use definitions::{DefinitionsCheck, check_definitions, parse_definitions};
 pub use disk::{DirLock, RealDisk, RealFile};

@@ -22,7 +22,7 @@ pub enum RunError {
     /// The broker did not start.
     #[error("{0}")]
     Start(#[source] StartError),
-    /// An I/O operation failed.
+    /// An I/O operation failed, or the node can no longer take part in its cluster.
     #[error("cannot {action}: {source}")]
     Io {
         /// The operation that failed.
@@ -88,7 +88,7 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     let mut interrupt = on_signal(SignalKind::interrupt())?;
     let mut hangup = on_signal(SignalKind::hangup())?;
     let notifier = Notifier::from_env();
-    let server = Server::start_with_notifier(Arc::new(loaded.config), &notifier)
+    let mut server = Server::start_with_notifier(Arc::new(loaded.config), &notifier)
         .await
         .map_err(RunError::Start)?;
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "ready");
@@ -96,8 +96,10 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     tracing::info!("Server startup complete");
     notifier.ready();
     announce(&server, began);
+    let mut failure = None;
     loop {
         tokio::select! {
+            error = server.failure() => failure = Some(error),
             _ = terminate.recv() => tracing::info!("SIGTERM: stopping"),
             _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),
             _ = hangup.recv() => {
@@ -114,6 +116,9 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
         _ = terminate.recv() => false,
         _ = interrupt.recv() => false,
     };
+    if let Some(error) = failure {
+        return Err(error);
+    }
     if !finished {
         return Err(RunError::Unfinished);
     }

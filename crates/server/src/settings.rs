@@ -11,11 +11,10 @@ use tanda_session::firemq::FireConfig;
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 
 use crate::{
-    config::{Authenticate, BackoffShape, ByteSize, Config},
+    config::{BackoffShape, ByteSize, Config},
     listen::MessageLimits,
     random,
     shard::InboxLimits,
-    users::Rules,
 };
 
 /// Queues save memory once they take 1/N of the memory limit.
@@ -223,19 +222,6 @@ pub(crate) fn web_messages(config: &Config) -> MessageLimits {
     MessageLimits {
         unauthenticated_bytes_max: count(MAX_FRAME_BEFORE_WELCOME),
         bytes_max: usize_of(config.limits_firemq_max_frame),
-    }
-}
-
-/// The login rules that come from the configuration.
-pub(crate) fn logins(config: &Config, authentication: Authentication) -> Rules {
-    Rules {
-        default_password: match config.auth_guest {
-            Authenticate::True => true,
-            Authenticate::False => false,
-            Authenticate::Auto => authentication == Authentication::Off,
-        },
-        grants_vhost: config.fila_vhost.as_str().into(),
-        loopback_users: config.auth_loopback_users.clone(),
     }
 }
 

@@ -316,6 +316,54 @@ fn contradictions_are_refused() {
 }
 
 #[test]
+fn cluster_options_need_the_listener() {
+    for (key, value) in [
+        ("cluster.advertise", "node-1"),
+        ("cluster.secret_file", "secret"),
+        ("cluster.init", "true"),
+        ("cluster.join", "node-2:5560"),
+        ("cluster.replication", "5"),
+        ("cluster.log_retention", "2GiB"),
+        ("cluster.snapshot_rate", "1MiB"),
+    ] {
+        let found = mistakes("", &[], &[(key, value)]).concat();
+        let expected = format!("{key} is set but cluster.listen is not");
+        assert!(found.starts_with(&expected), "{found}");
+    }
+    let template = [("TANDA_CLUSTER_INIT", "false"), ("TANDA_CLUSTER_JOIN", "")];
+    config::load(&sources("", &template, &[])).unwrap();
+}
+
+#[test]
+fn cluster_addresses_must_be_dialable() {
+    let file = "[cluster]\nlisten = \"10.0.0.1:5560\"\nsecret_file = \"secret\"\n\
+                join = [\"node-2:5560\", \"[fd00::3]:5560\"]\n";
+    config::load(&sources(file, &[], &[])).unwrap();
+    for (key, value, expected) in [
+        ("cluster.secret_file", "", "cluster.secret_file is not"),
+        ("cluster.listen", "0.0.0.0:5560", "set cluster.advertise"),
+        (
+            "cluster.listen",
+            "127.0.0.1:5555",
+            "fila and cluster.listen",
+        ),
+        ("cluster.advertise", "[::]:5560", "a wildcard address"),
+        ("cluster.advertise", "node-1:0", "port 0"),
+        ("cluster.advertise", "[node-1]", "neither a name nor"),
+        ("cluster.join", "node-2", "the port is missing"),
+        (
+            "cluster.join",
+            "amqp://me:hush@node-2:1",
+            "without a scheme",
+        ),
+    ] {
+        let found = mistakes(file, &[], &[(key, value)]).concat();
+        assert!(found.contains(expected), "{found}");
+        assert!(!found.contains("hush"), "{found}");
+    }
+}
+
+#[test]
 fn the_payloads_of_amaquet_have_a_hard_limit() {
     let with = |bytes: &str| format!("[amaquet.limits]\nmax_payload = \"{bytes}\"\n");
     let most = config::load(&sources(&with("64MiB"), &[], &[])).unwrap();

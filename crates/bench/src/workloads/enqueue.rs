@@ -10,6 +10,7 @@ use crate::lab::{Lab, Producers, add_producers, settle};
 use crate::meter::{Meter, per_million};
 use crate::pump::{Goal, Pump};
 use crate::report::CaseResult;
+use crate::server::Server;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "enqueue",
@@ -19,10 +20,10 @@ pub(super) const WORKLOAD: Workload = Workload {
 
 /// One point of the grid.
 #[derive(Debug, Clone, Copy)]
-struct Case {
-    batch: u32,
-    payload_bytes: usize,
-    producers: Producers,
+pub(super) struct Case {
+    pub(super) batch: u32,
+    pub(super) payload_bytes: usize,
+    pub(super) producers: Producers,
 }
 
 /// Batch, then connections with outstanding requests on each. The bare log gets batch x
@@ -75,14 +76,13 @@ fn run(lab: &Lab, name: &str) -> Result<Vec<CaseResult>, BenchError> {
     let Some(case) = case else {
         return Ok(Vec::new());
     };
-    let mut result = through_server(lab, case)?;
+    let mut result = measure(lab, &lab.server()?, case)?;
     beside_bare_log(lab, case, &mut result)?;
     Ok(vec![result])
 }
 
-fn through_server(lab: &Lab, case: Case) -> Result<CaseResult, BenchError> {
-    let server = lab.server()?;
-    let queue = lab.queue(&server)?;
+pub(super) fn measure(lab: &Lab, server: &Server, case: Case) -> Result<CaseResult, BenchError> {
+    let queue = lab.queue(server)?;
     let mut pump = Pump::new(Limits::NONE)?;
     let shape = Shape {
         queue: &queue,
@@ -90,7 +90,7 @@ fn through_server(lab: &Lab, case: Case) -> Result<CaseResult, BenchError> {
         payload_bytes: case.payload_bytes,
         keys: 0,
     };
-    add_producers(&mut pump, &server, &shape, case.producers)?;
+    add_producers(&mut pump, server, &shape, case.producers)?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
     let before = pump.counters.confirmed;
     pump.counters.confirms.clear();

@@ -7,8 +7,8 @@ use std::{
 };
 
 use tanda_wire::amqp::{
-    LongStr, Method, ShortStr, Split, Table, TableWriter, Value, channel, connection, encode,
-    queue, split_frame,
+    ContentHeader, LongStr, Method, Properties, Property, ShortStr, Split, Table, TableWriter,
+    Value, basic, channel, connection, encode, queue, split_frame,
 };
 
 const FRAME_MAX: u32 = 131_072;
@@ -16,6 +16,15 @@ const FRAME_MAX: u32 = 131_072;
 pub(crate) struct AmqpPeer {
     socket: TcpStream,
     input: Vec<u8>,
+}
+
+/// A delivered message, whose body is text.
+#[derive(Debug)]
+pub(crate) struct Delivered {
+    pub(crate) tag: u64,
+    pub(crate) is_redelivered: bool,
+    pub(crate) reply_to: Option<String>,
+    pub(crate) body: String,
 }
 
 pub(crate) fn short(text: &str) -> ShortStr<'_> {
@@ -36,13 +45,13 @@ impl AmqpPeer {
         vhost: &str,
     ) -> Result<Self, String> {
         let mut peer = Self {
-            socket: TcpStream::connect(addr).unwrap(),
+            socket: TcpStream::connect(addr).map_err(|error| error.to_string())?,
             input: Vec::new(),
         };
         let timeout = Some(Duration::from_secs(60));
         peer.socket.set_read_timeout(timeout).unwrap();
-        peer.socket.write_all(b"AMQP\0\0\x09\x01").unwrap();
-        peer.expect("Start(");
+        peer.write(b"AMQP\0\0\x09\x01");
+        peer.try_expect("Start(")?;
         let mut properties = Vec::new();
         TableWriter::new(&mut properties).table(short("capabilities"), |table| {
             table.value(short("authentication_failure_close"), &Value::Bool(true));
@@ -57,10 +66,7 @@ impl AmqpPeer {
                 locale: short("en_US"),
             },
         );
-        let tune = peer.next();
-        if !tune.contains("Tune(") {
-            return Err(tune);
-        }
+        peer.try_expect("Tune(")?;
         peer.say(
             0,
             connection::TuneOk {
@@ -75,45 +81,119 @@ impl AmqpPeer {
                 virtual_host: short(vhost),
             },
         );
-        let opened = peer.next();
-        if !opened.contains("OpenOk") {
-            return Err(opened);
-        }
-        peer.open_channel();
+        peer.try_expect("OpenOk")?;
+        peer.open_channel()?;
         Ok(peer)
     }
 
-    fn open_channel(&mut self) {
+    fn open_channel(&mut self) -> Result<(), String> {
         self.say(1, channel::Open {});
-        self.expect("OpenOk");
+        self.try_expect("OpenOk")
     }
 
     pub(crate) fn say<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
         let mut out = Vec::new();
         encode::write_any_method(&mut out, channel, &method.into());
-        self.socket.write_all(&out).unwrap();
+        self.write(&out);
+    }
+
+    /// Publishes a persistent message to a queue.
+    pub(crate) fn publish(&mut self, queue: &str, body: &str, reply_to: Option<&str>) {
+        let mut set = vec![Property::DeliveryMode(2)];
+        set.extend(reply_to.map(|name| Property::ReplyTo(short(name))));
+        let (mut properties, mut out) = (Vec::new(), Vec::new());
+        Properties::default().edited(&mut properties, &set, &[]);
+        let properties = Properties::decode(&properties).unwrap();
+        let method = basic::Publish {
+            routing_key: short(queue),
+            ..basic::Publish::default()
+        };
+        encode::write_content(&mut out, 1, &method, properties, body.as_bytes(), FRAME_MAX);
+        self.write(&out);
+    }
+
+    /// The next read reports a closed connection.
+    fn write(&mut self, bytes: &[u8]) {
+        drop(self.socket.write_all(bytes));
     }
 
     /// The next method as text; `gone` if the connection has closed.
     pub(crate) fn next(&mut self) -> String {
+        self.frame()
+            .map_or_else(|gone| gone, |frame| text_of(&frame))
+    }
+
+    /// The next delivery, or else the method that came in its place.
+    pub(crate) fn delivery(&mut self) -> Result<Delivered, String> {
+        let frame = self.frame()?;
+        let Ok(Method::Basic(basic::Method::Deliver(deliver))) = Method::decode(&frame.1) else {
+            return Err(text_of(&frame));
+        };
+        let (_, header) = self.frame()?;
+        let reply_to = ContentHeader::decode(&header)
+            .unwrap()
+            .properties
+            .reply_to();
+        Ok(Delivered {
+            tag: deliver.delivery_tag,
+            is_redelivered: deliver.redelivered,
+            reply_to: reply_to.map(|name| name.to_str().unwrap().to_owned()),
+            body: String::from_utf8(self.frame()?.1).unwrap(),
+        })
+    }
+
+    /// The channel and payload of the next frame.
+    fn frame(&mut self) -> Result<(u16, Vec<u8>), String> {
         loop {
             if let Split::Frame(frame) = split_frame(&self.input, FRAME_MAX).unwrap() {
-                let method = Method::decode(frame.payload);
-                let text = format!("{} {:?}", frame.channel, method.unwrap());
-                let consumed = frame.consumed();
+                let (found, consumed) = ((frame.channel, frame.payload.to_vec()), frame.consumed());
                 self.input.drain(..consumed);
-                return text;
+                return Ok(found);
             }
             let mut buffer = [0; 4096];
             match self.socket.read(&mut buffer) {
-                Ok(0) => return "gone".to_owned(),
+                Ok(0) => return Err("gone".to_owned()),
                 Ok(count) => self.input.extend(buffer.iter().take(count)),
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => {
-                    return "gone".to_owned();
+                    return Err("gone".to_owned());
                 }
                 Err(error) => panic!("{error}"),
             }
         }
+    }
+
+    /// Fails with the next method, unless it contains `what`.
+    pub(crate) fn try_expect(&mut self, what: &str) -> Result<(), String> {
+        let next = self.next();
+        if next.contains(what) {
+            Ok(())
+        } else {
+            Err(next)
+        }
+    }
+
+    /// Starts a consumer on channel 1.
+    pub(crate) fn consume(&mut self, queue: &str, no_ack: bool) -> Result<(), String> {
+        let (queue, default) = (short(queue), basic::Consume::default());
+        self.say(
+            1,
+            basic::Consume {
+                queue,
+                no_ack,
+                ..default
+            },
+        );
+        self.try_expect("ConsumeOk")
+    }
+
+    pub(crate) fn ack(&mut self, delivery: &Delivered) {
+        self.say(
+            1,
+            basic::Ack {
+                delivery_tag: delivery.tag,
+                multiple: false,
+            },
+        );
     }
 
     pub(crate) fn expect(&mut self, what: &str) {
@@ -135,7 +215,11 @@ impl AmqpPeer {
             return Ok(());
         }
         self.say(1, channel::CloseOk {});
-        self.open_channel();
+        self.open_channel().unwrap();
         Err(answer)
     }
+}
+
+fn text_of((channel, payload): &(u16, Vec<u8>)) -> String {
+    format!("{channel} {:?}", Method::decode(payload).unwrap())
 }

@@ -2,7 +2,7 @@
 
 mod amaquet;
 mod amaquet_client;
-mod amqp_peer;
+pub(crate) mod amqp_peer;
 mod backup;
 pub(crate) mod broker;
 mod completions;

@@ -3,7 +3,7 @@
 
 mod items;
 mod lock;
-mod peer;
+pub(crate) mod peer;
 mod queue;
 mod things;
 

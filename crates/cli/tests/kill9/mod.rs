@@ -2,8 +2,8 @@
 //! confirmed message is delivered, no acked message is redelivered, and order and deduplication
 //! keys survive. `TANDA_KILL_ROUNDS` sets the number of rounds (20).
 
-mod keys;
-mod ledger;
+pub(crate) mod keys;
+pub(crate) mod ledger;
 mod server;
 
 use std::{
@@ -19,10 +19,10 @@ use tanda_client::{
 };
 use tokio::time::timeout;
 
-const QUEUES: [&str; 3] = ["plain", "ordered", "unique"];
+pub(crate) const QUEUES: [&str; 3] = ["plain", "ordered", "unique"];
 const LEASE: Duration = Duration::from_secs(5);
 
-type Shared = Arc<Mutex<Ledger>>;
+pub(crate) type Shared = Arc<Mutex<Ledger>>;
 
 #[test]
 fn nothing_confirmed_is_lost_and_nothing_acked_comes_back() {
@@ -62,7 +62,7 @@ async fn client(address: &str) -> Client {
     builder.connect().await.unwrap()
 }
 
-async fn create_queues(address: &str) {
+pub(crate) async fn create_queues(address: &str) {
     let client = client(address).await;
     for name in QUEUES {
         let mut settings = QueueSettings::new(name)
@@ -191,7 +191,7 @@ fn ended(error: &RequestError) -> bool {
 }
 
 /// Acks everything that is left.
-async fn drain(address: &str, ledger: &Shared) {
+pub(crate) async fn drain(address: &str, ledger: &Shared) {
     let client = client(address).await;
     tokio::join!(
         consume_all(&client, "plain", ledger),

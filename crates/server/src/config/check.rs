@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::{Authenticate, ClientAuth, Config};
+use super::{Authenticate, ClientAuth, Config, cluster};
 
 /// Default TLS listener addresses, used when a certificate is set without an address.
 const FILA_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5556);
@@ -30,7 +30,8 @@ impl Config {
                 .iter()
                 .filter_map(|listener| self.exposed(*listener)),
         );
-        problems.extend(same_address(&listeners));
+        problems.extend(same_address(&listeners, self.cluster_listen));
+        problems.extend(cluster::contradictions(self));
         if listeners.is_empty() {
             let remedy = if self.tls_certificate.is_some() {
                 "no_fila_tls, no_amqp_tls, no_firemq_tls, no_amaquet_tls and no_http_tls are set \
@@ -171,7 +172,7 @@ impl Config {
     }
 
     /// Whether the configuration requires API keys, regardless of the data directory.
-    fn requires_api_keys(&self) -> bool {
+    pub(crate) fn requires_api_keys(&self) -> bool {
         match self.auth_enabled {
             Authenticate::True => true,
             Authenticate::False => false,
@@ -185,7 +186,7 @@ impl Config {
         is_public && !self.allow_unauthenticated && self.auth_enabled == Authenticate::Auto
     }
 
-    const fn has_bootstrap_key(&self) -> bool {
+    pub(crate) const fn has_bootstrap_key(&self) -> bool {
         self.auth_bootstrap_apikey.is_some() || self.auth_bootstrap_apikey_file.is_some()
     }
 
@@ -238,7 +239,13 @@ impl Config {
     }
 }
 
-fn same_address(listeners: &[ListenerAddress]) -> Vec<String> {
+fn same_address(listeners: &[ListenerAddress], cluster: Option<SocketAddr>) -> Vec<String> {
+    let cluster = cluster.map(|addr| ListenerAddress {
+        name: "cluster.listen",
+        tls: true,
+        addr,
+    });
+    let listeners: Vec<_> = listeners.iter().copied().chain(cluster).collect();
     let mut problems = Vec::new();
     for (index, listener) in listeners.iter().enumerate() {
         let others = listeners.iter().skip(index + 1);

@@ -5,6 +5,7 @@
 
 mod address;
 mod check;
+mod cluster;
 mod default_user;
 mod document;
 mod foreign;

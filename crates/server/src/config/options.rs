@@ -207,6 +207,28 @@ options! {
     /// Format of the log on standard error. `json` writes one object per line.
     log_format: LogFormat = "log.format", "text";
 
+    /// Address of the listener for the other nodes of a cluster, such as 10.0.0.1:5560. Port 0
+    /// picks a free port. Empty: the broker is a single node.
+    cluster_listen: Option<SocketAddr> = "cluster.listen", "";
+    /// `HOST` or `HOST:PORT` that other nodes dial to reach this one; the host may be a name.
+    /// Required if `cluster.listen` is a wildcard address. Empty: the address of the listener.
+    cluster_advertise: String = "cluster.advertise", "";
+    /// File that contains only the secret that all nodes share: at least 32 characters.
+    cluster_secret_file: Option<PathBuf> = "cluster.secret_file", "";
+    /// Found a cluster with this node's data, unless the node or a peer in `cluster.join` already
+    /// belongs to one. Set it on one node only.
+    cluster_init: bool = "cluster.init", "false";
+    /// `HOST:PORT` of other nodes' cluster listeners, through which a new node joins.
+    cluster_join: Vec<String> = "cluster.join", "";
+    /// Number of nodes that vote; a confirm waits for a majority of them. Further nodes keep a copy
+    /// and serve clients, but do not vote.
+    cluster_replication: u32 = "cluster.replication", "3", "1" ..= "9";
+    /// Maximum bytes of log that are kept for a node that lags. A node that is further behind
+    /// receives a snapshot.
+    cluster_log_retention: ByteSize = "cluster.log_retention", "1GiB", "1MiB" ..= "1TiB";
+    /// Bytes per second at which a snapshot is sent to another node.
+    cluster_snapshot_rate: ByteSize = "cluster.snapshot_rate", "64MiB", "64KiB" ..= "16GiB";
+
     /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";
     /// Default time that a deduplication key is remembered after its message leaves the queue.
@@ -358,10 +380,14 @@ options! {
 impl Config {
     /// Whether the size option `key`, which holds `value`, was set by a source or by assignment.
     pub(crate) fn is_set(&self, key: &str, value: ByteSize) -> bool {
-        let default = OPTIONS.iter().find(|option| option.key == key);
-        let default = default.and_then(|option| ByteSize::parse(option.default).ok());
-        self.set_keys.iter().any(|set| set == key) || default != Some(value)
+        self.set_keys.iter().any(|set| set == key) || !is_default(key, &value)
     }
+}
+
+/// Whether `value` is the default of the option `key`.
+pub(super) fn is_default<T: Setting + PartialEq>(key: &str, value: &T) -> bool {
+    let option = OPTIONS.iter().find(|option| option.key == key);
+    option.is_some_and(|option| T::parse(option.default).is_ok_and(|it| it == *value))
 }
 
 #[cfg(test)]

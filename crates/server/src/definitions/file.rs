@@ -52,7 +52,7 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
 /// When the file is not a definitions document, a failed entry leaves access in force that the
 /// file meant to replace, or the broker does not answer.
 pub(crate) async fn load_file(path: &Path, broker: Broker<'_>) -> Result<(), String> {
-    // No listener is open yet, so blocking on the disk delays no client.
+    // No client is served yet, so blocking on the disk delays no client.
     let definitions = read_file(path)?;
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {

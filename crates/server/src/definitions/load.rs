@@ -293,17 +293,33 @@ impl<T: Target> Import<'_, T> {
     }
 
     async fn fila_queue(&mut self, vhost: VhostId, it: &FilaQueue) -> Result<Outcome, AdminError> {
-        let name = it.spec.name.clone();
-        let found = self.target.ask(admin_call::InspectQueue { vhost, name });
-        if let Ok(current) = found.await? {
-            let own = current.own_config.as_deref().unwrap_or(&current.config);
-            return Ok(it.check_same(own).map_err(Refusal::Invalid));
+        if let Some(outcome) = self.compare_queue(vhost, it).await? {
+            return Ok(outcome);
         }
         let spec = QueueSpec {
             vhost,
             ..it.spec.clone()
         };
-        self.change(admin_call::CreateQueue { spec }).await
+        let created = self.change(admin_call::CreateQueue { spec }).await?;
+        if created.is_ok() {
+            return Ok(created);
+        }
+        // Another node may just have created the queue from the same file.
+        Ok(self.compare_queue(vhost, it).await?.unwrap_or(created))
+    }
+
+    /// `None` if the queue does not exist.
+    async fn compare_queue(
+        &mut self,
+        vhost: VhostId,
+        it: &FilaQueue,
+    ) -> Result<Option<Outcome>, AdminError> {
+        let name = it.spec.name.clone();
+        let found = self.target.ask(admin_call::InspectQueue { vhost, name });
+        Ok(found.await?.ok().map(|current| {
+            let own = current.own_config.as_deref().unwrap_or(&current.config);
+            it.check_same(own).map_err(Refusal::Invalid)
+        }))
     }
 
     async fn change<R, E: Into<Refusal>>(

@@ -13,7 +13,8 @@ use crate::{
 pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {
     let all = sockets::configured(config).into_iter().flatten();
     let enabled: Vec<_> = all.filter_map(|(name, addr)| Some((name, addr?))).collect();
-    for &(name, addr) in &enabled {
+    let cluster = config.cluster_listen.map(|addr| (sockets::CLUSTER, addr));
+    for &(name, addr) in enabled.iter().chain(&cluster) {
         if let Err(source) = TcpListener::bind(addr)
             && !(is_running && source.kind() == io::ErrorKind::AddrInUse)
         {
@@ -41,7 +42,11 @@ fn check_exposure(config: &Config, public: &[&str], report: &mut Report) {
     if public.is_empty() {
         return report.pass(
             "exposure",
-            "all listeners accept only clients on this machine",
+            if config.cluster_listen.is_some() {
+                "the client listeners accept only clients on this machine, and nodes need the secret"
+            } else {
+                "all listeners accept only clients on this machine"
+            },
         );
     }
     let has_key =

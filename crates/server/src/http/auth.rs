@@ -40,9 +40,10 @@ pub(super) async fn authenticate(
 ) -> Response {
     let path = request.uri().path();
     let unknown_host = request.extensions().get::<UnknownHost>();
-    let is_unrestricted = state.authentication == Authentication::Off && unknown_host.is_none();
+    let is_off = state.authenticator.authentication() == Authentication::Off;
+    let is_unrestricted = is_off && unknown_host.is_none();
     let unknown_host = unknown_host.filter(|_| !is_health_check(path)).cloned();
-    let is_open = state.authentication == Authentication::Off || path == OPEN_PATH;
+    let is_open = is_off || path == OPEN_PATH;
     let presented = presented(request.headers());
     let anyone = || Principal::Caller(Caller::Anyone, state.authenticator.grants_vhost());
     let mut login = None;

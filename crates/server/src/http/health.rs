@@ -29,7 +29,8 @@ pub(super) async fn health(
     headers: HeaderMap,
 ) -> Result<Json<Health>, Problem> {
     // On this path, a request without credentials passes as `Anyone` even if it needs a login.
-    let is_open = state.authentication == Authentication::Off && unknown_host.is_none();
+    let authentication = state.authenticator.authentication();
+    let is_open = authentication == Authentication::Off && unknown_host.is_none();
     let viewer = if is_open || !matches!(auth.principal, Principal::Caller(Caller::Anyone, _)) {
         Some(auth.principal)
     } else {
@@ -56,7 +57,8 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
     };
     let users = state.authenticator.newest().users;
     let listeners = state.listeners.iter().map(|it| it.name);
-    let warning = open_listeners_warning(&state.config, state.authentication, &users, listeners);
+    let authentication = state.authenticator.authentication();
+    let warning = open_listeners_warning(&state.config, authentication, &users, listeners);
     let mut alerts = alerts::of(snapshot);
     alerts.extend(alerts::of_restrictions(
         restrictions,

@@ -46,6 +46,7 @@ mod routes;
 mod routing;
 mod serve;
 mod sessions;
+mod starting;
 mod store;
 mod throttles;
 mod ui;
@@ -62,8 +63,6 @@ pub(crate) use sessions::Sessions;
 
 use std::{net::SocketAddr, sync::Arc};
 
-use tanda_engine::VhostId;
-use tanda_session::fila::Authentication;
 use tokio::sync::watch;
 
 use crate::{
@@ -74,6 +73,7 @@ use crate::{
     connection_limit::ConnectionLimit,
     disk::RealDisk,
     registry::Registry,
+    server::Gate,
     shard::Shard,
     tls::Certificates,
     users::{Authenticator, Principals},
@@ -87,7 +87,6 @@ pub(crate) struct ApiState {
     pub(crate) browsing: Browsing,
     pub(crate) clock: Clock,
     pub(crate) config: Arc<Config>,
-    pub(crate) authentication: Authentication,
     /// The current API keys and users.
     pub(crate) principals: watch::Receiver<Principals>,
     pub(crate) authenticator: Arc<Authenticator>,
@@ -97,8 +96,8 @@ pub(crate) struct ApiState {
     pub(crate) registry: Arc<Registry>,
     /// The connection limit of the messaging listeners.
     pub(crate) fila: Arc<ConnectionLimit>,
-    /// The virtual host that Fila serves; the default for paths that name none.
-    pub(crate) fila_vhost: VhostId,
+    /// Holds requests until startup is complete.
+    pub(crate) gate: Gate,
     /// The connection limit of each HTTP listener.
     pub(crate) connections: Vec<Arc<ConnectionLimit>>,
     pub(crate) listeners: Vec<Listener>,

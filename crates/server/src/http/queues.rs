@@ -169,7 +169,7 @@ impl<'a> QueueRef<'a> {
 }
 
 async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
-    let vhost = state.fila_vhost;
+    let vhost = state.gate.fila_vhost().await;
     let mut queues = state.admin.ask(admin_call::ListQueues { vhost }).await?;
     queues.retain(|queue| {
         auth.principal

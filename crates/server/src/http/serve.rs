@@ -35,6 +35,7 @@ use super::{
     cookie::OverTls,
     fire::{self, Upgrade},
     problem::Problem,
+    starting,
 };
 use crate::{
     listen::{ConnectionSlot, Service, Socket},
@@ -84,6 +85,9 @@ impl Server {
     async fn answer(&self, client: &Client, mut request: Request<Incoming>) -> Response<Body> {
         if !client.activity.on_work() {
             return Problem::busy().into_response();
+        }
+        if let Err(problem) = starting::hold(&self.state, &mut request).await {
+            return problem.into_response();
         }
         if let Some(fire) = &self.fire
             && request.uri().path() == fire::PATH

@@ -182,7 +182,7 @@ async fn remove(
     auth.require_superadmin("DeleteVhost")?;
     find(&state, &name).await?;
     // The engine has its own error for `/`.
-    if name == state.config.fila_vhost && state.fila_vhost != VhostId::DEFAULT {
+    if name == state.config.fila_vhost && state.gate.fila_vhost().await != VhostId::DEFAULT {
         let text =
             format!("Fila serves virtual host {name:?}: start with another fila.vhost first");
         return Err(bad(text));

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use tanda_engine::{ConnId, Millis};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, ServerFacts};
 
-use super::protocol::Protocol;
+use super::{SessionConfigs, protocol::Protocol};
 use crate::{
     clock::Clock, connection_limit::ConnectionLimit, listen::Stream, node_key::NodeKey, platform,
 };
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {
-    pub(crate) config: Arc<AmaquetConfig>,
+    pub(crate) configs: Arc<SessionConfigs<AmaquetConfig>>,
 }
 
 impl Protocol for Amaquet {
@@ -21,7 +21,7 @@ impl Protocol for Amaquet {
     const NAME: &'static str = "Amaquet";
 
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> AmaquetSession {
-        AmaquetSession::new(conn, Arc::clone(&self.config), now)
+        AmaquetSession::new(conn, self.configs.current(), now)
     }
 }
 

@@ -16,7 +16,7 @@ mod waiting;
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_engine::{Event, Millis, Request};
-use tanda_session::{Buffers, Session, earlier};
+use tanda_session::{Buffers, Session, earlier, login::Authentication};
 use tokio::{
     sync::watch,
     task::block_in_place,
@@ -74,6 +74,8 @@ pub(super) struct Connection<P: Protocol> {
     login: LoginCheck,
     /// The peer's identity, once it has logged in.
     admitted: Option<Authenticated>,
+    /// Whether authentication was on when the connection was accepted.
+    authentication: Authentication,
     share: Share,
     reservation: Reservation,
     woke_at: Instant,
@@ -119,10 +121,13 @@ impl<P: Protocol> Connection<P> {
             .listen(conn, Arc::clone(&mailbox));
         stop.mark_changed();
         let now = service.clock.now();
+        // In this order, the task notices if authentication turns on after the session has read it.
+        let mut principals = service.shard.principals();
+        let keys = Arc::clone(&principals.borrow_and_update().keys);
+        let authentication = service.authenticator.authentication();
         let mut session = service.protocol.session(conn, now, &stream);
         session.use_quotas(service.shard.quotas());
-        let mut principals = service.shard.principals();
-        session.on_keys(now, &principals.borrow_and_update().keys);
+        session.on_keys(now, &keys);
         let mut deleted_vhosts = service.shard.deleted_vhosts();
         let gone = Arc::clone(&deleted_vhosts.borrow_and_update());
         let mut alarms = service.shard.alarms().subscribe();
@@ -152,6 +157,7 @@ impl<P: Protocol> Connection<P> {
             input: Input::default(),
             login: LoginCheck::default(),
             admitted: None,
+            authentication,
             share,
             reservation,
             woke_at: Instant::now(),

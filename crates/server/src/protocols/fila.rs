@@ -1,16 +1,14 @@
 //! The Fila protocol adapter.
 
-use std::sync::Arc;
-
 use tanda_engine::{ConnId, Millis};
 use tanda_session::fila::{FilaSession, SessionConfig};
 
-use super::protocol::Protocol;
+use super::{SessionConfigs, protocol::Protocol};
 use crate::listen::Stream;
 
 #[derive(Debug)]
 pub(crate) struct Fila {
-    pub(crate) config: Arc<SessionConfig>,
+    pub(crate) configs: SessionConfigs<SessionConfig>,
 }
 
 impl Protocol for Fila {
@@ -19,6 +17,6 @@ impl Protocol for Fila {
     const NAME: &'static str = "Fila";
 
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> FilaSession {
-        FilaSession::new(conn, Arc::clone(&self.config), now)
+        FilaSession::new(conn, self.configs.current(), now)
     }
 }

@@ -14,6 +14,7 @@ mod memory;
 mod output;
 mod protocol;
 mod registration;
+mod session_configs;
 
 pub(crate) use amaquet::{Amaquet, Facts};
 pub(crate) use amqp::Amqp;
@@ -21,3 +22,4 @@ pub(crate) use fila::Fila;
 pub(crate) use fire::{Fire, FireOverWeb};
 pub(crate) use memory::ConnectionMemory;
 pub(crate) use protocol::{Protocol, SharedContext};
+pub(crate) use session_configs::SessionConfigs;

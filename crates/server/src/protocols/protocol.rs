@@ -42,13 +42,6 @@ pub(crate) struct SharedContext {
 }
 
 impl SharedContext {
-    pub(crate) fn with_frame_timeout(&self, frame_timeout: Duration) -> Self {
-        Self {
-            frame_timeout,
-            ..self.clone()
-        }
-    }
-
     /// Creates the service for `protocol`.
     pub(crate) fn service<P>(&self, protocol: P) -> ProtocolService<P> {
         ProtocolService {

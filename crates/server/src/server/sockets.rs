@@ -15,44 +15,36 @@ const BACKLOG: u32 = 4096;
 /// A protocol's plaintext and TLS sockets; `None` if disabled.
 pub(super) type SocketPair = [Option<Socket>; 2];
 
+/// The name of the listener for other nodes.
+pub(crate) const CLUSTER: &str = "cluster";
+
 pub(super) struct Sockets {
-    fila: SocketPair,
-    amqp: SocketPair,
-    firemq: SocketPair,
-    amaquet: SocketPair,
-    http: SocketPair,
+    /// In the order Fila, AMQP, FireMQ, Amaquet, HTTP.
+    pub(super) clients: [SocketPair; 5],
+    pub(super) cluster: Option<Socket>,
 }
 
 /// A bound listening socket.
-pub(super) struct Socket {
+pub(crate) struct Socket {
     pub(super) name: &'static str,
     pub(super) tls: bool,
-    pub(super) listener: TcpListener,
-    pub(super) addr: SocketAddr,
+    pub(crate) listener: TcpListener,
+    pub(crate) addr: SocketAddr,
 }
 
 impl Sockets {
     pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
         let [fila, amqp, firemq, amaquet, http] = configured(config).map(bind);
         Ok(Self {
-            fila: fila?,
-            amqp: amqp?,
-            firemq: firemq?,
-            amaquet: amaquet?,
-            http: http?,
+            clients: [fila?, amqp?, firemq?, amaquet?, http?],
+            cluster: Socket::bind(CLUSTER, config.cluster_listen)?,
         })
     }
 
-    /// In the order Fila, AMQP, FireMQ, Amaquet, HTTP.
-    pub(super) fn by_protocol(self) -> [SocketPair; 5] {
-        let Self {
-            fila,
-            amqp,
-            firemq,
-            amaquet,
-            http,
-        } = self;
-        [fila, amqp, firemq, amaquet, http]
+    /// The name and address of each listener.
+    pub(super) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
+        let all = self.clients.iter().flatten().chain([&self.cluster]);
+        all.flatten().map(|it| (it.name, it.addr)).collect()
     }
 }
 

@@ -4,6 +4,7 @@ use std::{fmt, io, net::SocketAddr, path::PathBuf};
 
 use tanda_node::OpenError;
 
+use super::sockets::CLUSTER;
 use crate::{data_dir::DataDirError, keys::BootstrapError, tls::TlsFileError};
 
 /// Startup errors.
@@ -53,7 +54,8 @@ pub enum StartError {
     /// A thread cannot be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] io::Error),
-    /// The host's limits are too low for the configuration.
+    /// The configuration cannot work on this host: its limits are too low, or the file with the
+    /// cluster's secret is unusable.
     #[error("{0}")]
     Limits(String),
 }
@@ -64,14 +66,23 @@ fn fmt_bind(
     source: &io::Error,
     f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
-    let option = listener.replace(' ', "-");
+    let is_cluster = listener == CLUSTER;
+    let option = if is_cluster {
+        "cluster-listen".to_owned()
+    } else {
+        listener.replace(' ', "-")
+    };
     write!(f, "cannot listen on {addr} (option --{option}): {source}")?;
-    if source.kind() == io::ErrorKind::AddrInUse {
+    if source.kind() != io::ErrorKind::AddrInUse {
+        return Ok(());
+    }
+    f.write_str("; another process is using this port: stop it, ")?;
+    if is_cluster {
+        f.write_str("or choose another address")
+    } else {
         write!(
             f,
-            "; another process is using this port: stop it, choose another address, or disable \
-             the listener with --no-{option}"
-        )?;
+            "choose another address, or disable the listener with --no-{option}"
+        )
     }
-    Ok(())
 }

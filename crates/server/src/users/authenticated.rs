@@ -16,7 +16,11 @@ pub(crate) struct Authenticated {
 
 #[derive(Clone, Debug)]
 pub(super) enum Credential {
-    Password(Arc<User>),
+    Password {
+        user: Arc<User>,
+        /// The login is guest with the default password.
+        is_default: bool,
+    },
     Certificate(Arc<User>),
     Key(Arc<ApiKey>),
 }
@@ -49,7 +53,7 @@ impl Authenticated {
     /// `None` for an API key.
     pub(crate) const fn user(&self) -> Option<&Arc<User>> {
         match &self.credential {
-            Credential::Password(user) | Credential::Certificate(user) => Some(user),
+            Credential::Password { user, .. } | Credential::Certificate(user) => Some(user),
             Credential::Key(_) => None,
         }
     }
@@ -57,7 +61,7 @@ impl Authenticated {
     /// When the credentials expire.
     pub(crate) fn expires_at(&self) -> Option<Millis> {
         match &self.credential {
-            Credential::Password(_) | Credential::Certificate(_) => None,
+            Credential::Password { .. } | Credential::Certificate(_) => None,
             Credential::Key(key) => key.expires_at,
         }
     }
@@ -69,19 +73,29 @@ impl Authenticated {
 
     /// Re-checks the login against the current users and keys.
     pub(crate) fn renew(&self, authenticator: &Authenticator, newest: &Principals) -> Renewal {
+        let is_default = matches!(
+            self.credential,
+            Credential::Password {
+                is_default: true,
+                ..
+            }
+        );
+        if is_default && !authenticator.allows_default_password(&newest.keys) {
+            return Renewal::Gone("authentication is now on, which ends guest's login".to_owned());
+        }
         match &self.credential {
             Credential::Key(key) => match newest.keys.find(key.id) {
                 Some(now) if Arc::ptr_eq(now, key) => Renewal::Same,
                 Some(now) => Renewal::Changed(Self::by_key(now, authenticator)),
                 None => Renewal::Gone(format!("the API key {} was revoked", key.id)),
             },
-            Credential::Password(user) | Credential::Certificate(user) => {
+            Credential::Password { user, .. } | Credential::Certificate(user) => {
                 let name = &user.name;
                 let now = newest.users.find(name).filter(|now| now.id == user.id);
                 let Some(now) = now else {
                     return Renewal::Gone(format!("user '{name}' was deleted"));
                 };
-                let is_by_password = matches!(self.credential, Credential::Password(_));
+                let is_by_password = matches!(self.credential, Credential::Password { .. });
                 if is_by_password && now.password_version != user.password_version {
                     return Renewal::Gone(format!("the password of user '{name}' was changed"));
                 }
@@ -90,9 +104,10 @@ impl Authenticated {
                 }
                 let credential = match self.credential {
                     Credential::Certificate(_) => Credential::Certificate(Arc::clone(now)),
-                    Credential::Password(_) | Credential::Key(_) => {
-                        Credential::Password(Arc::clone(now))
-                    }
+                    Credential::Password { .. } | Credential::Key(_) => Credential::Password {
+                        user: Arc::clone(now),
+                        is_default,
+                    },
                 };
                 let identity = authenticator.identity_of(now);
                 Renewal::Changed(Self {

@@ -3,16 +3,16 @@
 use std::{
     collections::HashMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Instant,
 };
 
-use tanda_engine::{PasswordHash, User, UserId, admin_call::Rehash};
-use tanda_session::login::{Identity, Login, LoginError, Proof};
+use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
+use tanda_session::login::{Authentication, Identity, Login, LoginError, Proof};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::{
-    Authenticated, GUEST, Principals,
+    Authenticated, GUEST, GuestRules, Principals, Rules,
     attempts::Attempts,
     authenticated::Credential,
     identity::UserIdentity,
@@ -26,22 +26,13 @@ const WAITING_MAX: usize = 4_096;
 /// Maximum users whose compiled permissions are cached; beyond it the cache is cleared.
 const IDENTITIES_MAX: usize = 1_024;
 
-/// Login rules from the configuration.
-#[derive(Clone, Debug)]
-pub(crate) struct Rules {
-    /// Whether guest may log in with the default password.
-    pub(crate) default_password: bool,
-    /// The virtual host in which API key grants apply.
-    pub(crate) grants_vhost: Arc<str>,
-    /// Users who may connect only from this machine.
-    pub(crate) loopback_users: Vec<String>,
-}
-
 #[derive(Debug)]
 pub(crate) struct Authenticator {
     principals: watch::Receiver<Principals>,
     clock: Clock,
     rules: Rules,
+    /// Unknown until the first user exists. Meanwhile no user can log in.
+    guest_rules: OnceLock<GuestRules>,
     /// Limits concurrent password checks.
     running: Semaphore,
     /// Limits the logins that wait for a check.
@@ -65,6 +56,7 @@ impl Authenticator {
             principals,
             clock,
             rules,
+            guest_rules: OnceLock::new(),
             // Leave half of the cores for messaging during a burst of logins.
             running: Semaphore::new((cores / 2).max(1)),
             waiting: Semaphore::new(WAITING_MAX),
@@ -73,6 +65,27 @@ impl Authenticator {
             rehash,
             attempts: Attempts::default(),
         }
+    }
+
+    /// Sets the rules for guest, unless they are set.
+    pub(crate) fn init_guest_rules(&self, rules: impl FnOnce() -> GuestRules) {
+        self.guest_rules.get_or_init(rules);
+    }
+
+    /// Whether clients need credentials now. In a cluster it can turn on while the node runs.
+    pub(crate) fn authentication(&self) -> Authentication {
+        let when = self.rules.requires_credentials;
+        if when.applies(&self.principals.borrow().keys) {
+            Authentication::On
+        } else {
+            Authentication::Off
+        }
+    }
+
+    /// Whether guest may log in with the default password.
+    pub(super) fn allows_default_password(&self, keys: &ApiKeyTable) -> bool {
+        let rules = self.guest_rules.get();
+        rules.is_some_and(|rules| !rules.refuses_default_password.applies(keys))
     }
 
     /// The current users and keys.
@@ -107,7 +120,8 @@ impl Authenticator {
 
     fn check_loopback(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
         let is_loopback = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
-        let mut bound = self.rules.loopback_users.iter();
+        let rules = self.guest_rules.get().ok_or(LoginError::Overloaded)?;
+        let mut bound = rules.loopback_users.iter();
         if !is_loopback && bound.any(|name| **name == *user.name) {
             return Err(LoginError::LoopbackOnly);
         }
@@ -132,12 +146,12 @@ impl Authenticator {
         }
         let user = self.check(name, secret).await?;
         let is_default = name == GUEST && secret == GUEST.as_bytes();
-        if is_default && !self.rules.default_password {
+        if is_default && !self.allows_default_password(&self.newest().keys) {
             return Err(LoginError::Refused);
         }
         Ok(Authenticated {
             identity: self.identity_of(&user),
-            credential: Credential::Password(user),
+            credential: Credential::Password { user, is_default },
         })
     }
 

@@ -20,17 +20,19 @@ pub(crate) mod password;
 mod password_cache;
 mod pattern;
 mod rehash;
+mod rules;
 mod seed;
 mod tags;
 
 pub(crate) use authenticated::{Authenticated, Renewal};
-pub(crate) use authenticator::{Authenticator, Rules};
+pub(crate) use authenticator::Authenticator;
 pub(crate) use certificate::CertificateUsers;
 pub(crate) use key_identity::KeyIdentity;
 pub(crate) use open_listeners::open_listeners_warning;
 pub(crate) use pattern::{Pattern, PatternOf};
 pub(crate) use rehash::{REHASHES_MAX, write_hashes};
-pub(crate) use seed::{GUEST, apply_guest_rules, seed};
+pub(crate) use rules::{GuestRules, Rules};
+pub(crate) use seed::{GUEST, seed};
 pub use tags::normalize_tag;
 pub(crate) use tags::tag_warning;
 

@@ -22,9 +22,13 @@ pub(crate) enum Outcome {
 
 impl Peer {
     pub(crate) async fn connect(address: &str) -> Self {
-        let stream = TcpStream::connect(address).await.unwrap();
-        stream.set_nodelay(true).unwrap();
-        Self { stream, last_id: 0 }
+        Self::try_connect(address).await.unwrap()
+    }
+
+    pub(crate) async fn try_connect(address: &str) -> std::io::Result<Self> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(Self { stream, last_id: 0 })
     }
 
     pub(crate) async fn run(&mut self, name: &str, mut arguments: Value) -> Outcome {
@@ -34,6 +38,14 @@ impl Peer {
             Ok(mut answer) if answer["ok"] == true => Outcome::Done(answer["result"].take()),
             Ok(answer) => Outcome::Refused(answer["error"]["code"].as_str().unwrap().to_owned()),
         }
+    }
+
+    /// Waits until the broker closes the connection; false if it keeps it for a minute.
+    pub(crate) async fn is_closed(&mut self) -> bool {
+        let mut rest = Vec::new();
+        let reading = self.stream.read_to_end(&mut rest);
+        let patience = std::time::Duration::from_secs(60);
+        tokio::time::timeout(patience, reading).await.is_ok()
     }
 
     async fn exchange(&mut self, payload: &str) -> std::io::Result<Value> {

@@ -1,6 +1,6 @@
 //! Re-checks a connection's authorization when users, API keys or virtual hosts change.
 
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 use tanda_engine::Millis;
 use tanda_session::Session;
@@ -43,7 +43,15 @@ impl<P: Protocol> Connection<P> {
     pub(super) fn on_principals(&mut self, now: Millis) {
         let newest = self.principals.borrow_and_update().clone();
         self.session.on_keys(now, &newest.keys);
+        let authentication = self.service.authenticator.authentication();
+        let has_changed = mem::replace(&mut self.authentication, authentication) != authentication;
         let Some(admitted) = &self.admitted else {
+            if has_changed {
+                self.dismiss(
+                    now,
+                    "authentication is now on; connect again with credentials",
+                );
+            }
             return;
         };
         match admitted.renew(&self.service.authenticator, &newest) {

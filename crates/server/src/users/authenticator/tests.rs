@@ -5,6 +5,7 @@ use tanda_session::login::{Password, Permission};
 
 use super::*;
 use crate::users::Renewal;
+use crate::users::rules::When;
 
 /// An authenticator and the tables that a test can change.
 struct Fixture {
@@ -44,11 +45,18 @@ fn fixture(default_password: bool, users: Vec<User>) -> Fixture {
     let (rehash, rehashed) = mpsc::channel(4);
     let rules = Rules {
         grants_vhost: "/".into(),
-        default_password,
-        loopback_users: vec![GUEST.to_owned()],
+        requires_credentials: When::Never,
     };
     let clock = Clock::start(Millis(0));
     let authenticator = Authenticator::new(principals, clock, rules, rehash);
+    authenticator.init_guest_rules(|| GuestRules {
+        refuses_default_password: if default_password {
+            When::Never
+        } else {
+            When::Always
+        },
+        loopback_users: vec![GUEST.to_owned()],
+    });
     let fixture = Fixture {
         authenticator: Arc::new(authenticator),
         publish,

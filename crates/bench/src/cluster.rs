@@ -1,0 +1,85 @@
+//! Three server processes that form a cluster.
+
+use std::fs;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::error::BenchError;
+use crate::http;
+use crate::lab::Lab;
+use crate::server::Server;
+
+const NODES: usize = 3;
+
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) leader: Server,
+    pub(crate) followers: [Server; NODES - 1],
+}
+
+impl Cluster {
+    /// Starts the nodes, and waits until all vote.
+    pub(crate) fn start(lab: &Lab, options: &[&str]) -> Result<Self, BenchError> {
+        let dir = lab.fresh_dir("secret");
+        let secret = dir.join("secret");
+        fs::create_dir_all(&dir)
+            .and_then(|()| fs::write(&secret, "the-secret-of-a-cluster-on-loopback"))
+            .map_err(BenchError::io("writing the cluster's secret"))?;
+        let start = |own: String| {
+            let secret = format!("--cluster-secret-file={}", secret.display());
+            let mut all = vec!["--cluster-listen=127.0.0.1:0".to_owned(), secret, own];
+            all.extend(options.iter().map(|it| (*it).to_owned()));
+            lab.server_with(&all)
+        };
+        let started = start("--cluster-init".to_owned()).and_then(|leader| {
+            let join = format!("--cluster-join={}", leader.endpoint("cluster")?);
+            let followers = [start(join.clone())?, start(join)?];
+            Ok(Self { leader, followers })
+        });
+        drop(fs::remove_dir_all(&dir));
+        let cluster = started?;
+        // Joining moves no leadership, so the founder leads.
+        let founder = poll(lab, || status(&cluster.leader, "node_id"))?;
+        for node in &cluster.followers {
+            poll(lab, || check_formed(node, &founder))?;
+        }
+        Ok(cluster)
+    }
+}
+
+/// A field of a node's cluster status that is not null.
+pub(crate) fn status(node: &Server, field: &str) -> Result<Value, BenchError> {
+    let body = http::call(node.endpoint("http")?, "GET /api/tanda/cluster", "")?;
+    let status = serde_json::from_str::<Value>(&body).unwrap_or_default();
+    let value = status.get(field).filter(|it| !it.is_null()).cloned();
+    value.ok_or_else(|| BenchError::Stuck(format!("there is no {field} in {body}")))
+}
+
+fn check_formed(node: &Server, leader: &Value) -> Result<(), BenchError> {
+    let nodes = status(node, "nodes")?;
+    let is_voter = |it: &&Value| it.get("membership").is_some_and(|it| it == "voter");
+    let voters = nodes.as_array().into_iter().flatten().filter(is_voter);
+    if voters.count() == NODES && status(node, "leader")? == *leader {
+        return Ok(());
+    }
+    Err(BenchError::Stuck(format!(
+        "the cluster did not form around node {leader}: {nodes}"
+    )))
+}
+
+/// Repeats `attempt` until it succeeds or a step's time is over.
+pub(crate) fn poll<T>(
+    lab: &Lab,
+    mut attempt: impl FnMut() -> Result<T, BenchError>,
+) -> Result<T, BenchError> {
+    let began = Instant::now();
+    loop {
+        let outcome = attempt();
+        if outcome.is_ok() || began.elapsed() > lab.scale.step_max {
+            return outcome;
+        }
+        thread::sleep(Duration::from_millis(5));
+    }
+}

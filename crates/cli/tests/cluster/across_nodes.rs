@@ -1,0 +1,72 @@
+//! Features that involve one connection work between clients of different nodes.
+
+use tanda_client::amaquet::AmaquetClient;
+use tanda_wire::amqp::queue;
+use tokio::time::timeout;
+
+use super::harness::{Cluster, PATIENCE, wait_for};
+use crate::cli::amqp_peer::{AmqpPeer, short};
+
+const DIRECT: &str = "amq.rabbitmq.reply-to";
+
+pub(super) fn amqp(cluster: &Cluster, index: usize) -> AmqpPeer {
+    AmqpPeer::open(&cluster.node(index).address("amqp"), "guest", "guest").unwrap()
+}
+
+#[test]
+fn an_exclusive_queue_belongs_to_its_connection_and_ends_with_its_node() {
+    let mut cluster = Cluster::start();
+    let followers = cluster.followers();
+    let (mut owner, mut other) = (amqp(&cluster, followers[0]), amqp(&cluster, followers[1]));
+    let (queue, default) = (short("mine"), queue::Declare::default());
+    owner.say(
+        1,
+        queue::Declare {
+            queue,
+            exclusive: true,
+            ..default
+        },
+    );
+    owner.expect("DeclareOk");
+    owner.consume("mine", true).unwrap();
+    let refusal = other.declare("mine").unwrap_err();
+    assert!(refusal.contains("RESOURCE_LOCKED"), "{refusal}");
+    other.publish("mine", "hello", None);
+    assert_eq!(owner.delivery().unwrap().body, "hello");
+    cluster.kill(followers[0]);
+    wait_for("the queue to be deleted", || other.declare("mine").ok());
+}
+
+#[tokio::test]
+async fn direct_replies_and_events_reach_clients_of_other_nodes() {
+    let cluster = Cluster::start();
+    let mut server = amqp(&cluster, 1);
+    server.declare("rpc").unwrap();
+    server.consume("rpc", true).unwrap();
+    for index in 0..3 {
+        let mut client = amqp(&cluster, index);
+        client.consume(DIRECT, true).unwrap();
+        client.publish("rpc", "ping", Some(DIRECT));
+        let reply_to = server.delivery().unwrap().reply_to.unwrap();
+        server.publish(&reply_to, "pong", None);
+        assert_eq!(client.delivery().unwrap().body, "pong");
+    }
+    let mut subscribers = Vec::new();
+    for index in 0..3 {
+        let client = AmaquetClient::connect(cluster.node(index).address("amaquet"));
+        let client = client.await.unwrap();
+        subscribers.push((client.subscribe("news", "all").await.unwrap(), client));
+    }
+    assert_eq!(
+        subscribers[2]
+            .1
+            .publish("news", "all", "hello")
+            .await
+            .unwrap(),
+        3
+    );
+    for (subscription, _) in &mut subscribers {
+        let event = timeout(PATIENCE, subscription.next()).await.unwrap();
+        assert_eq!(event.unwrap().unwrap().payload.as_str(), Some("hello"));
+    }
+}

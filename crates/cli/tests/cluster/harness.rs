@@ -1,0 +1,246 @@
+//! Starts, stops and partitions the nodes of a cluster. Nodes are named by index; node 0 founds it.
+
+use std::{
+    fs::{self, File},
+    os::unix::fs::PermissionsExt,
+    path::PathBuf,
+    process::{Command, ExitStatus},
+    thread,
+    time::{Duration, Instant},
+};
+
+use super::network::Network;
+pub(crate) use super::{network::Cut, status::Status};
+use crate::cli::broker::{Broker, new_dir, tanda};
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Dropping it kills the nodes and removes their data. A failed test prints their logs.
+pub(crate) struct Cluster {
+    dir: PathBuf,
+    nodes: Vec<Option<Broker>>,
+    network: Network,
+    /// Further options for every node.
+    pub(crate) options: Vec<String>,
+}
+
+/// Polls until `found` returns a value.
+#[track_caller]
+pub(crate) fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if let Some(value) = found() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+impl Cluster {
+    /// Three nodes that have formed a cluster.
+    pub(crate) fn start() -> Self {
+        Self::new(3).form()
+    }
+
+    /// Nodes that have not started.
+    pub(crate) fn new(nodes: usize) -> Self {
+        let cluster = Self {
+            dir: new_dir(),
+            nodes: (0..nodes).map(|_| None).collect(),
+            network: Network::new(nodes),
+            options: Vec::new(),
+        };
+        fs::create_dir_all(&cluster.dir).unwrap();
+        cluster.file("secret", "the-secret-of-the-cluster-under-test\n");
+        cluster
+    }
+
+    /// Starts the nodes that do not run, and waits until all are members.
+    pub(crate) fn form(mut self) -> Self {
+        self.start_all();
+        self
+    }
+
+    pub(crate) fn start_all(&mut self) {
+        for index in 0..self.nodes.len() {
+            if !self.is_running(index) {
+                self.start_node(index, &[]);
+            }
+        }
+        self.wait_until_formed();
+    }
+
+    /// Writes a private file, and returns its path.
+    pub(crate) fn file(&self, name: &str, text: &str) -> String {
+        let path = self.dir.join(name);
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn data_dir(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("node-{index}"))
+    }
+
+    /// The address that other nodes dial.
+    pub(crate) fn address(&self, index: usize) -> String {
+        self.network.address(index)
+    }
+
+    /// `serve` on a node's directory, without cluster options.
+    pub(crate) fn single_node_command(&self, index: usize) -> Command {
+        let mut command = tanda();
+        for listener in ["FILA", "AMQP", "FIREMQ", "AMAQUET", "HTTP"] {
+            command.env(format!("TANDA_{listener}"), "127.0.0.1:0");
+        }
+        command
+            .args(["serve", "--data-dir"])
+            .arg(self.data_dir(index));
+        command
+    }
+
+    /// A node's `serve` command. The cluster options are variables, so that flags override them.
+    pub(crate) fn command(&self, index: usize) -> Command {
+        let all: Vec<_> = (0..self.nodes.len()).map(|it| self.address(it)).collect();
+        let mut command = self.single_node_command(index);
+        command
+            .env("TANDA_CLUSTER_LISTEN", "127.0.0.1:0")
+            .env("TANDA_CLUSTER_ADVERTISE", self.address(index))
+            .env("TANDA_CLUSTER_SECRET_FILE", self.dir.join("secret"))
+            .env("TANDA_CLUSTER_INIT", (index == 0).to_string())
+            .env("TANDA_CLUSTER_JOIN", all.join(","))
+            .args(&self.options);
+        command
+    }
+
+    /// Starts a node, and waits for `ready in`, which needs no quorum.
+    pub(crate) fn start_node(&mut self, index: usize, options: &[&str]) {
+        let mut command = self.command(index);
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.log_path(index));
+        command.args(options).stderr(log.unwrap());
+        let node = Broker::spawn(command, PathBuf::new());
+        self.network
+            .route(index, Some((node.pid(), node.address("cluster"))));
+        self.nodes[index] = Some(node);
+    }
+
+    /// A running node, for its addresses, CLI commands and signals.
+    pub(crate) fn node(&self, index: usize) -> &Broker {
+        self.nodes[index].as_ref().expect("the node does not run")
+    }
+
+    pub(crate) fn is_running(&self, index: usize) -> bool {
+        self.nodes[index].is_some()
+    }
+
+    /// Sends SIGKILL.
+    pub(crate) fn kill(&mut self, index: usize) {
+        self.network.route(index, None);
+        self.nodes[index] = None;
+    }
+
+    /// Sends SIGTERM and waits for the exit.
+    pub(crate) fn terminate(&mut self, index: usize) -> ExitStatus {
+        let status = self.nodes[index].as_mut().unwrap().terminate();
+        self.kill(index);
+        status
+    }
+
+    /// Waits until a node ends by itself.
+    pub(crate) fn wait_for_exit(&mut self, index: usize) -> ExitStatus {
+        let node = self.nodes[index].as_mut().unwrap();
+        let status = wait_for("a node to exit", || node.exit_status());
+        self.kill(index);
+        status
+    }
+
+    /// Kills a node and removes its data.
+    pub(crate) fn wipe(&mut self, index: usize) {
+        self.kill(index);
+        fs::remove_dir_all(self.data_dir(index)).unwrap();
+    }
+
+    /// Partitions one node from the others, until [`Self::heal`].
+    pub(crate) fn cut(&self, index: usize, cut: Cut) {
+        self.network.set_cut(Some((index, cut)));
+    }
+
+    pub(crate) fn heal(&self) {
+        self.network.set_cut(None);
+    }
+
+    /// What a node knows; `None` while it does not answer.
+    pub(crate) fn status(&self, index: usize) -> Option<Status> {
+        Status::of(self.node(index))
+    }
+
+    /// A node's ID in the cluster.
+    pub(crate) fn id(&self, index: usize) -> u64 {
+        wait_for("a node's ID", || self.status(index)?.own_id)
+    }
+
+    /// Waits until every node serves clients, and knows the same leader and all voters.
+    pub(crate) fn wait_until_formed(&self) {
+        let count = self.nodes.len();
+        wait_for("the cluster to form", || {
+            let all: Option<Vec<_>> = (0..count).map(|index| self.status(index)).collect();
+            let all = all?;
+            let ids: Vec<_> = all.iter().map(|it| it.own_id).collect();
+            let is_formed = |it: &Status| {
+                let are_known = it.reachable.iter().all(|id| ids.contains(&Some(*id)));
+                let is_whole = (it.members, it.reachable.len()) == (count, count) && are_known;
+                it.is_current && is_whole && it.voters == count.min(3) && it.leader == all[0].leader
+            };
+            all.iter().all(is_formed).then_some(())
+        });
+    }
+
+    /// Waits until a running node leads, and returns its index.
+    pub(crate) fn leader(&self) -> usize {
+        let leads = |index: &usize| self.status(*index).is_some_and(|it| it.is_leader());
+        wait_for("a leader", || self.running().find(leads))
+    }
+
+    /// The running nodes other than the leader.
+    pub(crate) fn followers(&self) -> Vec<usize> {
+        let leader = self.leader();
+        self.running().filter(|index| *index != leader).collect()
+    }
+
+    fn running(&self) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len()).filter(|index| self.is_running(*index))
+    }
+
+    /// What a node has logged in all its runs.
+    pub(crate) fn log(&self, index: usize) -> String {
+        fs::read_to_string(self.log_path(index)).unwrap_or_default()
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for_log(&self, index: usize, text: &str) {
+        wait_for(text, || self.log(index).contains(text).then_some(()));
+    }
+
+    fn log_path(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("node-{index}.log"))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for index in 0..self.nodes.len() {
+            self.kill(index);
+            if thread::panicking() {
+                let log = self.log(index);
+                let last: Vec<_> = log.lines().rev().take(40).collect();
+                let last: Vec<_> = last.into_iter().rev().collect();
+                eprintln!("--- node at index {index}\n{}", last.join("\n"));
+            }
+        }
+        drop(fs::remove_dir_all(&self.dir));
+    }
+}

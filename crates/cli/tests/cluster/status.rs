@@ -1,0 +1,56 @@
+//! A node's view of its cluster, over HTTP.
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+};
+
+use serde_json::Value;
+
+use super::harness::PATIENCE;
+use crate::cli::broker::Broker;
+
+#[derive(Debug)]
+pub(crate) struct Status {
+    pub(crate) own_id: Option<u64>,
+    pub(crate) is_current: bool,
+    pub(crate) leader: Option<u64>,
+    pub(crate) members: usize,
+    pub(crate) voters: usize,
+    /// The IDs of the members that the node hears.
+    pub(crate) reachable: Vec<u64>,
+}
+
+impl Status {
+    pub(super) fn of(node: &Broker) -> Option<Self> {
+        let status: Value = serde_json::from_str(&get(node, "/api/tanda/cluster")?).unwrap();
+        let nodes = status["nodes"].as_array().unwrap();
+        let reachable = nodes.iter().filter(|it| it["reachable"] == true);
+        Some(Self {
+            own_id: status["node_id"].as_u64(),
+            is_current: status["state"] == "current",
+            leader: status["leader"].as_u64(),
+            members: nodes.len(),
+            voters: nodes
+                .iter()
+                .filter(|it| it["membership"] == "voter")
+                .count(),
+            reachable: reachable.map(|it| it["id"].as_u64().unwrap()).collect(),
+        })
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.is_current && self.leader == self.own_id
+    }
+}
+
+/// The body of a successful response.
+pub(crate) fn get(node: &Broker, path: &str) -> Option<String> {
+    let mut socket = TcpStream::connect(node.address("http")).ok()?;
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(socket, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").ok()?;
+    let mut response = String::new();
+    socket.read_to_string(&mut response).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    head.starts_with("HTTP/1.0 200").then(|| body.to_owned())
+}

@@ -1,0 +1,51 @@
+//! What both ends of a link need: the secret, the version and the timeouts.
+
+use std::{io, time::Duration};
+
+use rustls::ConnectionCommon;
+use tanda_cluster::PROTOCOL_VERSION;
+
+use super::codec::Handshake;
+use crate::config::ConfiguredSecret;
+
+/// The exporter label (RFC 8446, section 7.5).
+const BINDING: &[u8] = b"EXPORTER-tanda-link";
+
+#[derive(Clone, Debug)]
+pub(crate) struct LinkSettings {
+    pub(super) secret: ConfiguredSecret,
+    pub(super) version: u16,
+    /// Time to connect, and then again for TLS and the greetings.
+    pub(super) handshake_timeout: Duration,
+    /// How often each end shows that it is alive.
+    pub(super) keepalive: Duration,
+    /// The dialer reconnects after this much silence. TCP alone would take minutes to notice a dead
+    /// peer, and as long to resume after a partition.
+    pub(super) silence_timeout: Duration,
+    /// Either end closes a connection on which the dialer's bytes make no progress for this long.
+    pub(super) stall_timeout: Duration,
+    /// The dialer closes a link without packets after this long.
+    pub(super) idle_timeout: Duration,
+}
+
+impl LinkSettings {
+    pub(crate) const fn new(secret: ConfiguredSecret) -> Self {
+        Self {
+            secret,
+            version: PROTOCOL_VERSION,
+            handshake_timeout: Duration::from_secs(2),
+            keepalive: Duration::from_millis(500),
+            silence_timeout: Duration::from_secs(3),
+            stall_timeout: Duration::from_secs(15),
+            idle_timeout: Duration::from_secs(60),
+        }
+    }
+
+    /// Starts the proof of the secret on a connection whose TLS handshake is complete.
+    pub(super) fn handshake<D>(&self, tls: &ConnectionCommon<D>) -> io::Result<Handshake> {
+        let binding = tls.export_keying_material([0; 32], BINDING, None);
+        let binding = binding.map_err(io::Error::other)?;
+        let secret = self.secret.reveal().as_bytes();
+        Ok(Handshake::new(secret, binding, self.version))
+    }
+}

@@ -1,0 +1,220 @@
+//! A node's part in a cluster: starts its member, connects it to the other nodes, and hands over
+//! the leadership at shutdown.
+
+mod changes;
+pub(crate) mod link;
+
+use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tanda_cluster::{Member, MemberConfig};
+use tanda_engine::{ClusterView, Millis, NodeInfo, OwnState};
+use tanda_node::NodeConfig;
+use tokio::{sync::watch, time::timeout};
+
+pub(crate) use self::changes::log_changes;
+use self::link::{LinkSettings, Links, Receiver};
+use crate::{
+    clock::Clock,
+    config::{Config, ConfiguredSecret},
+    random, secret_file,
+    server::{
+        RunningShard, StartError,
+        recovery::Recovery,
+        sockets::{self, Socket},
+    },
+    settings,
+    shard::Shard,
+};
+
+/// How long a leader that shuts down waits for its successor.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    shard: Shard,
+    links: Links,
+}
+
+impl Cluster {
+    /// Recovers the member and starts its shard. `addresses` are those of all listeners.
+    pub(crate) fn start(
+        recovery: &Recovery<'_>,
+        socket: Socket,
+        secret: ConfiguredSecret,
+        addresses: &[(&'static str, SocketAddr)],
+    ) -> Result<(RunningShard, Self), StartError> {
+        let config = recovery.config;
+        let info = node_info(config, socket.addr, addresses);
+        let clock = Clock::start(Millis(0));
+        let member = recovery.run(|disk, node, progress| {
+            Member::open(
+                disk,
+                member_config(config, node, info),
+                clock.now(),
+                progress,
+            )
+        })?;
+        let links = Links::start(LinkSettings::new(secret)).map_err(StartError::Thread)?;
+        let (limits, scripts) = (settings::inbox(config), settings::scripts(config));
+        let started = Shard::start_member(member, Box::new(links.sender()), clock, limits, scripts);
+        let (shard, threads) = started.map_err(StartError::Thread)?;
+        let listening = links.listen(socket.listener, shard.clone());
+        listening.map_err(|source| StartError::Bind {
+            door: sockets::CLUSTER,
+            addr: socket.addr,
+            source,
+        })?;
+        let running = RunningShard {
+            shard: shard.clone(),
+            threads,
+            clock,
+        };
+        Ok((running, Self { shard, links }))
+    }
+
+    /// Waits until the member has stopped taking part, and returns why.
+    pub(crate) async fn stopped(&self) -> String {
+        let is_stopped = |view: &ClusterView| matches!(view.own_state, OwnState::Stopped(_));
+        match &self.wait_for(is_stopped).await.own_state {
+            OwnState::Stopped(reason) => reason.clone(),
+            OwnState::Joining(_) | OwnState::CatchingUp | OwnState::Stale | OwnState::Current => {
+                String::new()
+            }
+        }
+    }
+
+    /// Stops campaigning. A leader also hands over, if another voter can take its place.
+    pub(crate) async fn leave(&self) {
+        let view = self.wait_for(|_| true).await;
+        self.shard.leave();
+        let has_successor = view.voters().count() > 1 && view.has_quorum();
+        if !view.is_leader() || !has_successor || view.own_state != OwnState::Current {
+            return;
+        }
+        let succeeded = self.wait_for(|view| view.leader.is_some() && !view.is_leader());
+        if timeout(HANDOVER_TIMEOUT, succeeded).await.is_err() {
+            tracing::warn!("no other node took over the leadership in time; stopping anyway");
+        }
+    }
+
+    /// Closes the links. Call it once the shard has ended.
+    pub(crate) async fn close(self) {
+        self.links.close().await;
+    }
+
+    async fn wait_for(&self, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
+        let mut view: Option<watch::Receiver<_>> = self.shard.cluster();
+        if let Some(view) = &mut view
+            && let Ok(view) = view.wait_for(|it| holds(it)).await
+        {
+            return Arc::clone(&view);
+        }
+        pending().await
+    }
+}
+
+impl Receiver for Shard {
+    fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send {
+        Self::on_packet(self, packet)
+    }
+}
+
+/// The secret in `cluster.secret_file`, if that is set.
+pub(crate) fn secret(config: &Config) -> Result<Option<ConfiguredSecret>, String> {
+    let Some(path) = &config.cluster_secret_file else {
+        return Ok(None);
+    };
+    let shown = path.display();
+    match secret_file::read(path, "the cluster secret") {
+        Ok(Ok(secret)) => Ok(Some(secret)),
+        Ok(Err(problem)) => Err(format!(
+            "{shown} (cluster.secret_file): {problem}; `openssl rand -hex 32` prints a suitable \
+             secret"
+        )),
+        Err(error) => Err(format!(
+            "cannot read {shown} (cluster.secret_file): {error}"
+        )),
+    }
+}
+
+fn member_config(config: &Config, node: NodeConfig, info: NodeInfo) -> MemberConfig {
+    let join = config.cluster_peers(&info.address);
+    let [seed, ..] = random::seed();
+    MemberConfig {
+        init: config.cluster_init,
+        join,
+        seed,
+        voters_max: settings::count(config.cluster_replication),
+        log_retention_bytes: config.cluster_log_retention.0,
+        transfer_bytes_per_second: config.cluster_snapshot_rate.0,
+        ..MemberConfig::new(node, info)
+    }
+}
+
+fn node_info(config: &Config, bound: SocketAddr, addresses: &[(&str, SocketAddr)]) -> NodeInfo {
+    let own = config.cluster_address(bound);
+    let for_clients = |&(name, addr): &(&str, SocketAddr)| {
+        let address = if name.starts_with("fila") && !config.advertised_addr.is_empty() {
+            config.advertised_addr.clone()
+        } else if addr.ip().is_unspecified() {
+            format!("{}:{}", own.host, addr.port())
+        } else {
+            addr.to_string()
+        };
+        (name.to_owned(), address)
+    };
+    let listeners = addresses.iter().filter(|it| it.0 != sockets::CLUSTER);
+    NodeInfo {
+        address: format!("{}:{}", own.host, own.port),
+        listeners: listeners.map(for_clients).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        config::{Sources, load},
+        temp_dir::TempDir,
+    };
+
+    #[test]
+    fn clients_get_the_advertised_host_for_a_wildcard_listener() {
+        let mut config = load(&Sources::default()).unwrap().config;
+        config.cluster_advertise = "node-1".to_owned();
+        let addresses = [
+            ("fila", "[::]:1"),
+            ("amqp", "10.0.0.1:2"),
+            ("cluster", "0.0.0.0:3"),
+        ];
+        let addresses = addresses.map(|(name, addr)| (name, addr.parse().unwrap()));
+        let info = node_info(&config, addresses[2].1, &addresses);
+        assert_eq!(info.address, "node-1:3");
+        let found = ["fila", "amqp", "cluster"].map(|name| info.listener(name));
+        assert_eq!(found, [Some("node-1:1"), Some("10.0.0.1:2"), None]);
+        config.advertised_addr = "public:4".to_owned();
+        let info = node_info(&config, addresses[2].1, &addresses);
+        assert_eq!(info.listener("fila"), Some("public:4"));
+    }
+
+    #[test]
+    fn a_secret_file_may_come_from_any_editor_and_errors_do_not_show_it() {
+        let (directory, text) = (TempDir::new(), "hush".repeat(8));
+        std::fs::create_dir_all(directory.path()).unwrap();
+        let mut config = load(&Sources::default()).unwrap().config;
+        let path = directory.path().join("secret");
+        config.cluster_secret_file = Some(path.clone());
+        assert!(secret(&config).unwrap_err().starts_with("cannot read"));
+        for file in [format!("{text}\n"), format!("\u{feff}{text}\r\n")] {
+            std::fs::write(&path, file).unwrap();
+            assert_eq!(secret(&config).unwrap().unwrap().reveal(), text);
+        }
+        std::fs::write(&path, &text[..31]).unwrap();
+        let error = secret(&config).unwrap_err();
+        assert!(
+            error.contains("not 31") && !error.contains("hush"),
+            "{error}"
+        );
+    }
+}

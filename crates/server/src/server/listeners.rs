@@ -1,0 +1,231 @@
+//! Starts the accept loops of the clients' listeners.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use tanda_engine::VhostId;
+use tokio::{sync::watch, task::JoinSet};
+
+use super::{
+    Gate, is_set,
+    sockets::{self, Socket, SocketPair, Sockets},
+};
+use crate::{
+    admin_handle::AdminHandle,
+    clock::Clock,
+    config::Config,
+    connection_limit::ConnectionLimit,
+    disk::RealDisk,
+    http,
+    listen::{AcceptLoop, ListenerConfig},
+    node_key::NodeKey,
+    protocols::{self, Protocol, SessionConfigs, SharedContext},
+    settings,
+    shard::Shard,
+    tls::Certificates,
+    users::{Authenticator, CertificateUsers},
+};
+
+/// Time for connections to finish at shutdown.
+const GRACE: Duration = Duration::from_secs(6);
+
+/// The state that listeners need besides their sockets.
+pub(super) struct ListenerDeps {
+    pub(super) config: Arc<Config>,
+    pub(super) clock: Clock,
+    pub(super) shard: Shard,
+    pub(super) admin: AdminHandle,
+    pub(super) authenticator: Arc<Authenticator>,
+    pub(super) node_key: Arc<NodeKey>,
+    pub(super) disk: Arc<RealDisk>,
+    pub(super) certificates: Option<Arc<Certificates>>,
+    pub(super) addresses: Vec<(&'static str, SocketAddr)>,
+    pub(super) http_connections_max: u32,
+    pub(super) gate: Gate,
+    pub(super) stop: watch::Receiver<bool>,
+}
+
+pub(super) struct Listeners<'a> {
+    pub(super) deps: &'a ListenerDeps,
+    pub(super) accept_loops: &'a mut JoinSet<()>,
+    pub(super) helpers: &'a mut JoinSet<()>,
+}
+
+/// What the messaging protocols share.
+#[derive(Clone)]
+struct Messaging {
+    commons: SharedContext,
+    limit: Arc<ConnectionLimit>,
+}
+
+impl Listeners<'_> {
+    pub(super) fn open(&mut self, sockets: Sockets) {
+        let deps = self.deps;
+        let config = &*deps.config;
+        let messaging = Messaging {
+            commons: deps.shared_context(),
+            limit: ConnectionLimit::new(settings::count(config.limits_connections_max)),
+        };
+        let [fila, amqp, firemq, amaquet, http] = sockets.clients;
+        self.listen_all(fila, &messaging, |addr| {
+            let (config, authenticator) =
+                (Arc::clone(&deps.config), Arc::clone(&deps.authenticator));
+            move |vhost| {
+                let session = |mode| settings::session(&config, addr.to_string(), mode, vhost);
+                let configs = SessionConfigs::new(&authenticator, session);
+                protocols::Fila { configs }
+            }
+        });
+        let certificate_users = CertificateUsers::new(config, deps.shard.principals());
+        self.listen_all(amqp, &messaging, |_| {
+            any_vhost(protocols::Amqp {
+                config: Arc::new(settings::amqp(config)),
+                certificate_users: certificate_users.clone(),
+            })
+        });
+        let fire = Arc::new(settings::fire(config));
+        self.listen_all(firemq, &messaging, |_| {
+            any_vhost(protocols::Fire {
+                config: Arc::clone(&fire),
+                certificate_users: certificate_users.clone(),
+            })
+        });
+        self.open_amaquet(amaquet, &messaging);
+        let over_web = (!config.no_firemq_ws).then(|| http::Fire {
+            limits: settings::web_messages(config),
+            hosts: config.http_hosts.clone(),
+            origins: config.firemq_ws_origins.clone(),
+            config: fire,
+            commons: messaging.commons.clone(),
+            connection_limit: Arc::clone(&messaging.limit),
+        });
+        self.open_http(http, &messaging, over_web);
+    }
+
+    fn open_amaquet(&mut self, sockets: SocketPair, messaging: &Messaging) {
+        let deps = self.deps;
+        let facts = Arc::new(protocols::Facts::new(deps.clock, &messaging.limit));
+        let configs = Arc::new(SessionConfigs::new(&deps.authenticator, |mode| {
+            let (node, facts) = (Arc::clone(&deps.node_key), Arc::clone(&facts));
+            settings::amaquet(&deps.config, mode, node, facts)
+        }));
+        let mut patient = messaging.clone();
+        patient.commons.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
+        self.listen_all(sockets, &patient, |_| {
+            let configs = Arc::clone(&configs);
+            any_vhost(protocols::Amaquet { configs })
+        });
+    }
+
+    /// HTTP accepts at once, for health checks, and holds other requests itself.
+    fn open_http(&mut self, sockets: SocketPair, messaging: &Messaging, fire: Option<http::Fire>) {
+        let count = sockets.iter().flatten().count();
+        if count == 0 {
+            return;
+        }
+        // A listener evicts only its own connections, so each has its own share of the limit.
+        let share = settings::count(self.deps.http_connections_max) / count;
+        let limits: Vec<_> = (0..count).map(|_| ConnectionLimit::new(share)).collect();
+        let state = self.deps.api_state(messaging, limits.clone());
+        self.helpers.spawn(http::History::record(&state));
+        let service = Arc::new(http::Server::new(state, fire));
+        for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
+            let config = (self.deps).listener(&socket, limit, "the limit of HTTP connections");
+            let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener);
+            self.accept_loops
+                .spawn(accepting.run(self.deps.stop.clone(), GRACE));
+        }
+    }
+
+    /// Starts one protocol's listeners, with and without TLS. Until the gate opens, connections
+    /// wait in the accept backlog.
+    fn listen_all<P: Protocol, F: FnOnce(VhostId) -> P + Send + 'static>(
+        &mut self,
+        sockets: SocketPair,
+        messaging: &Messaging,
+        protocol: impl Fn(SocketAddr) -> F,
+    ) {
+        for socket in sockets.into_iter().flatten() {
+            let Messaging { commons, limit } = messaging.clone();
+            let config = self.deps.listener(&socket, limit, "limits.connections_max");
+            let (gate, mut stop) = (self.deps.gate.clone(), self.deps.stop.clone());
+            let protocol = protocol(socket.addr);
+            self.accept_loops.spawn(async move {
+                let fila_vhost = tokio::select! {
+                    vhost = gate.fila_vhost() => vhost,
+                    () = is_set(&mut stop) => return,
+                };
+                let service = Arc::new(commons.service(protocol(fila_vhost)));
+                let accepting = AcceptLoop::new(config, service, socket.listener);
+                accepting.run(stop, GRACE).await;
+            });
+        }
+    }
+}
+
+/// For a protocol whose settings do not depend on Fila's virtual host.
+fn any_vhost<P>(protocol: P) -> impl FnOnce(VhostId) -> P {
+    |_| protocol
+}
+
+impl ListenerDeps {
+    fn shared_context(&self) -> SharedContext {
+        SharedContext {
+            shard: self.shard.clone(),
+            clock: self.clock,
+            frame_timeout: self.config.limits_frame_timeout,
+            memory: protocols::ConnectionMemory::new(
+                settings::usize_of(self.config.limits_connections_memory),
+                settings::usize_of(self.config.memory_limit),
+                self.shard.connection_bytes(),
+            ),
+            authenticator: Arc::clone(&self.authenticator),
+            audit: Arc::default(),
+            registry: Arc::default(),
+        }
+    }
+
+    fn api_state(
+        &self,
+        messaging: &Messaging,
+        limits: Vec<Arc<ConnectionLimit>>,
+    ) -> http::ApiState {
+        let listeners = self.addresses.iter().filter(|it| it.0 != sockets::CLUSTER);
+        let listeners = listeners.map(|&(name, addr)| http::Listener { name, addr });
+        http::ApiState {
+            browsing: http::Browsing::default(),
+            principals: self.shard.principals(),
+            authenticator: Arc::clone(&self.authenticator),
+            sessions: http::Sessions::default(),
+            shard: self.shard.clone(),
+            admin: self.admin.clone(),
+            clock: self.clock,
+            config: Arc::clone(&self.config),
+            audit: Arc::clone(&messaging.commons.audit),
+            registry: Arc::clone(&messaging.commons.registry),
+            fila: Arc::clone(&messaging.limit),
+            gate: self.gate.clone(),
+            connections: limits,
+            listeners: listeners.collect(),
+            stop: self.stop.clone(),
+            disk: Arc::clone(&self.disk),
+            certificates: self.certificates.clone(),
+            census: http::Census::default(),
+            history: Arc::default(),
+        }
+    }
+
+    fn listener(
+        &self,
+        socket: &Socket,
+        connection_limit: Arc<ConnectionLimit>,
+        limit_option: &'static str,
+    ) -> ListenerConfig {
+        ListenerConfig {
+            name: socket.name,
+            connection_limit,
+            limit_option,
+            tls: self.certificates.clone().filter(|_| socket.tls),
+            handshake_timeout: self.config.limits_handshake_timeout,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Writes what the configuration specifies, and then opens the gate for clients: the bootstrap key,
+//! the first user, `fila.vhost`, `[[users]]` and `load_definitions`.
+//!
+//! Every step can be repeated, and all nodes of a cluster may run it at once.
+
+use std::{future::pending, sync::Arc, time::Duration};
+
+use tanda_engine::{ClusterView, OwnState, VhostId};
+use tokio::{sync::watch, time::sleep};
+
+use super::{StartError, listeners::ListenerDeps};
+use crate::{
+    config::ConfiguredSecret,
+    definitions,
+    keys::{self, BootstrapError},
+    users::{self, GuestRules},
+};
+
+/// How long a restarted node holds its clients for an election.
+const QUORUM_WAIT: Duration = Duration::from_secs(3);
+
+type View = watch::Receiver<Arc<ClusterView>>;
+
+pub(super) struct Setup {
+    deps: ListenerDeps,
+    bootstrap_secret: Option<ConfiguredSecret>,
+}
+
+impl Setup {
+    pub(super) const fn new(
+        deps: ListenerDeps,
+        bootstrap_secret: Option<ConfiguredSecret>,
+    ) -> Self {
+        Self {
+            deps,
+            bootstrap_secret,
+        }
+    }
+
+    pub(super) async fn run(&self) -> Result<(), StartError> {
+        let ListenerDeps {
+            config,
+            admin,
+            authenticator,
+            ..
+        } = &self.deps;
+        if let Some(secret) = &self.bootstrap_secret {
+            let created = keys::bootstrap(admin, secret).await;
+            created.map_err(StartError::Bootstrap)?;
+        }
+        let users = authenticator.newest().users;
+        if !users::seed(admin, &users, config.default_user.as_ref()).await {
+            return Err(StartError::Bootstrap(BootstrapError::Storage));
+        }
+        self.init_guest_rules();
+        let fila_vhost = definitions::ensure_vhost(&config.fila_vhost, admin).await;
+        let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
+        let broker = definitions::Broker {
+            admin,
+            authenticator,
+        };
+        let created = definitions::ensure_users(&config.users, broker).await;
+        created.map_err(StartError::Users)?;
+        if let Some(path) = &config.load_definitions {
+            let loaded = definitions::load_file(path, broker).await;
+            loaded.map_err(|problem| StartError::Definitions {
+                path: path.clone(),
+                problem,
+            })?;
+        }
+        self.advise();
+        self.open(fila_vhost);
+        Ok(())
+    }
+
+    /// Runs the setup once there is a quorum, and resumes it whenever the quorum returns.
+    pub(super) async fn run_in_cluster(mut self, view: View) -> Result<(), StartError> {
+        self.deps.admin = self.deps.admin.retrying();
+        let is_restart = !matches!(view.borrow().own_state, OwnState::Joining(_));
+        let setup = async {
+            self.wait_for_turn(view.clone()).await;
+            self.run().await
+        };
+        let fallback = async {
+            if is_restart {
+                self.open_without_quorum(view.clone()).await;
+            }
+            pending().await
+        };
+        tokio::select! {
+            outcome = setup => outcome,
+            never = fallback => never,
+        }
+    }
+
+    /// Only the leader creates the first user, after its bootstrap key. A node with other options
+    /// could otherwise create guest, or serve clients without credentials, before the founder does.
+    async fn wait_for_turn(&self, mut view: View) {
+        let mut principals = self.deps.shard.principals();
+        loop {
+            let is_seeded = principals.borrow_and_update().users.is_seeded();
+            let now = Arc::clone(&view.borrow_and_update());
+            if now.own_state == OwnState::Current && (is_seeded || now.is_leader()) {
+                return;
+            }
+            tokio::select! {
+                Ok(()) = view.changed() => {}
+                Ok(()) = principals.changed() => {}
+                else => pending().await,
+            }
+        }
+    }
+
+    /// Lets operators and clients see why the cluster is down, with this node's own users and keys.
+    async fn open_without_quorum(&self, view: View) {
+        let ListenerDeps {
+            config,
+            shard,
+            authenticator,
+            ..
+        } = &self.deps;
+        loop {
+            sleep(QUORUM_WAIT).await;
+            let is_stale = view.borrow().own_state == OwnState::Stale;
+            if is_stale
+                && authenticator.newest().users.is_seeded()
+                && let Some(fila_vhost) = shard.find_vhost(&config.fila_vhost).await
+            {
+                return self.open(fila_vhost);
+            }
+        }
+    }
+
+    fn init_guest_rules(&self) {
+        let ListenerDeps {
+            config,
+            authenticator,
+            ..
+        } = &self.deps;
+        authenticator.init_guest_rules(|| GuestRules::of(config, &authenticator.newest().users));
+    }
+
+    /// Warns if clients need no credentials, or cannot get any.
+    fn advise(&self) {
+        let ListenerDeps {
+            config,
+            authenticator,
+            clock,
+            ..
+        } = &self.deps;
+        let (authentication, newest) = (authenticator.authentication(), authenticator.newest());
+        keys::advise(config, authentication, &newest.keys, clock.now());
+        let names = self.deps.addresses.iter().map(|(name, _)| *name);
+        let warning = users::open_listeners_warning(config, authentication, &newest.users, names);
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
+    }
+
+    fn open(&self, fila_vhost: VhostId) {
+        if !self.deps.gate.is_open() {
+            self.init_guest_rules();
+            self.deps.shard.note_serving();
+            self.deps.gate.open(fila_vhost);
+        }
+    }
+}
