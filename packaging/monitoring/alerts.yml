@@ -8,6 +8,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus cannot scrape the broker.
+      - alert: TandaNodeUnavailable
+        expr: tanda_cluster_is_current == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The node cannot serve requests. Run `tanda cluster status` against it.
+      - alert: TandaNodeUnreachable
+        expr: tanda_cluster_node_reachable == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A member of the cluster is missing. Start it, or remove it.
       - alert: TandaAlarm
         expr: tanda_alarm == 1
         for: 1m

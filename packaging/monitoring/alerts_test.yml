@@ -168,3 +168,27 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: Messages match no binding and are dropped. Check the routing keys.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_cluster_is_current'
+        values: 1x20 0x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaNodeUnavailable}
+      - eval_time: 60m
+        alertname: TandaNodeUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The node cannot serve requests. Run `tanda cluster status` against it.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_cluster_node_reachable{node="2"}'
+        values: 1x20 0x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaNodeUnreachable}
+      - eval_time: 60m
+        alertname: TandaNodeUnreachable
+        exp_alerts:
+          - exp_labels: {severity: warning, node: "2"}
+            exp_annotations:
+              summary: A member of the cluster is missing. Start it, or remove it.

@@ -120,8 +120,9 @@ string_enum! {
 pub struct Consumer {
     pub consumer_tag: String,
     pub queue: ConsumedQueue,
+    /// Has only `number` if the consumer is connected to another node.
     pub channel_details: ChannelDetails,
-    /// The connection's protocol.
+    /// The connection's protocol; empty if it is on another node.
     pub protocol: String,
     pub ack_required: bool,
     pub exclusive: bool,

@@ -10,13 +10,13 @@ pub struct Health {
     pub status: Status,
     /// Risks in the configuration.
     pub warnings: Vec<String>,
-    /// False once the write-ahead log has failed.
+    /// False once the write-ahead log has failed, and while a cluster node cannot serve requests.
     pub ready: bool,
     /// The resources that are low: `memory`, `disk`.
     pub alarms: Vec<String>,
     /// What is wrong and what to do, the most severe first.
     pub alerts: Vec<Alert>,
-    /// Why the write-ahead log failed or storage is full.
+    /// Why the write-ahead log failed, storage is full or the node is unavailable.
     pub cause: Option<String>,
     pub uptime_ms: u64,
     pub version: String,
@@ -27,7 +27,7 @@ pub struct Health {
 #[serde(default)]
 pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
-    /// virtual host.
+    /// virtual host; `cluster` if the node cannot serve requests, and `peer` if it misses others.
     pub resource: String,
     pub cause: String,
     pub advice: String,
@@ -41,7 +41,7 @@ pub struct Alert {
 
 string_enum! {
     /// The most severe condition that applies.
-    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, Failed }
+    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, Unavailable, Failed }
 }
 
 /// `GET /api/health/checks/{check}` and `GET /api/aliveness-test/{vhost}`.

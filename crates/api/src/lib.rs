@@ -43,6 +43,7 @@ macro_rules! string_enum {
 }
 
 pub mod broker;
+pub mod cluster;
 pub mod connection;
 pub mod definitions;
 pub mod explain;

@@ -157,15 +157,18 @@ pub struct Limits {
 }
 
 /// `GET /api/nodes/{name}`. Sizes are in bytes.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Node {
     pub name: String,
+    /// Whether this node answered the request. The measurements of other nodes are zero or null.
+    #[serde(default)]
+    pub local: bool,
     /// Always `disc`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// False once the write-ahead log has failed.
+    /// False once the write-ahead log has failed, or if the node is unreachable.
     pub running: bool,
-    /// The broker is shutting down.
+    /// The node is shutting down, or an operator has drained it.
     pub being_drained: bool,
     pub rabbitmq_version: String,
     /// In milliseconds.

@@ -65,11 +65,12 @@ fn table(consumers: Vec<Consumer>) -> Table {
         };
         let unacked = grouped(it.messages_unacknowledged.into()) + at_least;
         let oldest = it.oldest_unacknowledged;
+        let connection = Some(it.channel_details.connection_name).filter(|it| !it.is_empty());
         table.row([
             it.queue.name,
             it.queue.vhost,
             it.consumer_tag,
-            it.channel_details.connection_name,
+            connection.unwrap_or_else(|| "(on another node)".to_owned()),
             it.state.to_string().replace('_', " "),
             prefetch.map_or_else(dash, grouped),
             unacked,

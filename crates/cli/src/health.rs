@@ -17,7 +17,8 @@ use crate::{
 #[derive(Args, Debug)]
 #[command(after_help = "The exit code is 0 only if the broker is healthy.")]
 pub(crate) struct HealthArgs {
-    /// Check only that the broker is serving, without credentials; alarms do not fail this check
+    /// Check only that the broker is alive, without credentials; alarms and a lost quorum do not
+    /// fail this check
     #[arg(long)]
     probe: bool,
     #[command(flatten)]
@@ -53,7 +54,7 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
         for alert in health
             .alerts
             .iter()
-            .filter(|it| it.resource == "memory_share")
+            .filter(|it| matches!(it.resource.as_str(), "memory_share" | "peer"))
         {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }
@@ -78,6 +79,10 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
             "the broker is low on {}: AMQP and FireMQ publishers are blocked; consumers keep \
              running",
             alarms(&health.alarms)
+        ))),
+        Status::Unavailable => Err(Failure::Refused(format!(
+            "the node cannot serve requests: {}",
+            cause.unwrap_or("no cause was reported")
         ))),
         Status::Failed | Status::Other(_) => Err(Failure::Refused(format!(
             "the broker is unhealthy: {}",

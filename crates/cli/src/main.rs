@@ -5,6 +5,7 @@ mod amaquet;
 mod backup;
 mod bench;
 mod check_config;
+mod cluster;
 mod command_line;
 mod completions;
 mod config;
@@ -107,6 +108,9 @@ enum Command {
     /// List consumers with their unacknowledged messages.
     #[command(subcommand)]
     Consumer(consumer::ConsumerCommand),
+    /// Show the nodes of a cluster, drain or remove one, and move the leadership.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
     /// Back up a running broker to a file.
     Backup(backup::BackupArgs),
     /// Create a data directory from a backup.
@@ -213,6 +217,7 @@ fn main() -> ExitCode {
         Command::TopicPermission(command) => block_on(permission::run_topic(command, cli.target)),
         Command::Policy(command) => block_on(policy::run(command, cli.target)),
         Command::Quota(command) => block_on(quota::run(command, cli.target)),
+        Command::Cluster(command) => block_on(cluster::run(command, cli.target)),
         Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
         Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
         Command::Top(args) => block_on(top::run(args, cli.target)),

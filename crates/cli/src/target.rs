@@ -223,6 +223,18 @@ impl Target {
         Ok(FireLogin::GuestThenKey)
     }
 
+    /// Builds an HTTP API client for a command that must not reach another broker than `--addr`.
+    pub(crate) fn http_of_same_broker(&self) -> Result<HttpClient, Failure> {
+        if self.is_fila_only {
+            return Err(Failure::Usage(format!(
+                "this command uses the HTTP API, but only the Fila address {} is given; pass \
+                 --http URL or set {HTTP_ENV}",
+                redact_url(&self.addr)
+            )));
+        }
+        self.http()
+    }
+
     /// Builds an HTTP API client. May prompt for a password, so call it once per command.
     pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
         self.http_with(|userinfo| self.login.credentials(&self.key, userinfo))

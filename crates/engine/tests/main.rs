@@ -10,6 +10,7 @@
 mod browse;
 mod dead_letters;
 mod declared;
+mod encoding;
 mod harness;
 mod keyspace;
 mod model;

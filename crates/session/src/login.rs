@@ -107,6 +107,8 @@ pub enum LoginError {
     LoopbackOnly,
     /// Too many checks are pending; the client should retry later.
     Overloaded,
+    /// The node cannot confirm that its users and keys are current; see [`STALE_NODE`].
+    Stale,
 }
 
 /// The error text of a cluster node that does not check credentials at present.

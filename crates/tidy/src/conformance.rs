@@ -30,8 +30,6 @@ struct Section {
 struct Requirement {
     says: String,
     tests: Vec<String>,
-    /// Why a single-node test cannot cover it; `None` if a test is required.
-    cluster: Option<String>,
     /// What the broker does instead; `None` if the requirement is met.
     missing: Option<String>,
 }
@@ -60,7 +58,6 @@ impl Conformance {
                 requirements.push(Requirement {
                     says: string(it, "says")?,
                     tests: tests.map(str::to_owned).collect(),
-                    cluster: reason("cluster")?,
                     missing: reason("missing")?,
                 });
             }
@@ -92,7 +89,7 @@ impl Conformance {
                 if !said.insert((&section.title, &it.says)) {
                     note(format!("`{}` is listed twice", it.says));
                 }
-                if it.tests.is_empty() && it.cluster.is_none() && it.missing.is_none() {
+                if it.tests.is_empty() && it.missing.is_none() {
                     note(format!("{}: no test shows `{}`", section.title, it.says));
                 }
                 for test in it.tests.iter().filter(|test| !known.contains(*test)) {
@@ -107,13 +104,8 @@ impl Conformance {
     #[must_use]
     pub fn page(&self) -> String {
         let all = || self.sections.iter().flat_map(|it| &it.requirements);
-        let cluster = all().filter(|it| it.cluster.is_some()).count();
-        let needs = match cluster {
-            0 => String::new(),
-            some => format!("; {some} of them need a cluster and are marked so"),
-        };
         let mut page = format!(
-            "# {}\n\n{}\n\n{} requirements{needs}. A test is named by crate, file and function, \
+            "# {}\n\n{}\n\n{} requirements. A test is named by crate, file and function, \
              some with the folder of their file.\n",
             self.title,
             self.about,
@@ -153,11 +145,9 @@ impl Conformance {
 impl Requirement {
     fn row(&self) -> String {
         let tests = self.tests.iter().map(|test| format!("`{test}`"));
-        let cluster = self.cluster.iter();
-        let cluster = cluster.map(|why| format!("needs a cluster: {why}"));
         let missing = self.missing.iter();
         let missing = missing.map(|instead| format!("**not met**: {instead}"));
-        let shown: Vec<String> = missing.chain(tests).chain(cluster).collect();
+        let shown: Vec<String> = missing.chain(tests).collect();
         let says = self.says.replace('|', "\\|");
         format!("| {says} | {} |\n", shown.join(", ").replace('|', "\\|"))
     }
@@ -249,9 +239,6 @@ mod tests {
         says = "gone"
         tests = ["wire::frames::not_there"]
         [[section.requirement]]
-        says = "later"
-        cluster = "it is about two nodes"
-        [[section.requirement]]
         says = "other"
         missing = "B is done"
     "#;
@@ -280,7 +267,7 @@ mod tests {
             page.contains("| shown | `wire::frames::it_holds` |"),
             "{page}"
         );
-        assert!(page.contains("5 requirements; 1 of them"), "{page}");
+        assert!(page.contains("4 requirements."), "{page}");
         let missing = "**1 of them is not met:**\n\n- S: other. Instead: B is done\n\n## S";
         assert!(page.contains(missing), "{page}");
         assert!(

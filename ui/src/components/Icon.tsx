@@ -5,6 +5,7 @@ const PATHS = {
   queue: "M4 6h16M4 12h16M4 18h10",
   exchange: "M3 12h6l5-6h7M9 12l5 6h7M18 3l3 3-3 3M18 15l3 3-3 3",
   connection: "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3",
+  cluster: "M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4",
   throttle: "M5 19a9 9 0 1 1 14 0M12 14l4-5",
   store: "M4 6c0-4 16-4 16 0s-16 4-16 0v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0",
   policy: "M4 7h9M17 7h3M4 17h3M11 17h9M17 4v6M7 14v6",

@@ -3,11 +3,12 @@ import { Page } from "../components/layout";
 import { PagedTable } from "../components/PagedTable";
 import { Empty } from "../components/status";
 import { Badge, Count, Link, Time } from "../components/values";
-import { scoped, useVhostColumn } from "./scope";
+import { scoped, useOwnNode, useVhostColumn } from "./scope";
 
 export function Connections() {
+  const node = useOwnNode();
   return (
-    <Page title="Connections">
+    <Page title="Connections" subtitle={node && `Only those ${node}`}>
       <PagedTable
         {...scoped("/api/connections", "/api/vhosts/{name}/connections")}
         noun="connection"

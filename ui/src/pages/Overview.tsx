@@ -9,6 +9,7 @@ import * as format from "../format";
 import { href } from "../state/route";
 import { account } from "../state/session";
 import { NoQueues, QUEUE_COLUMNS } from "./queue/Queues";
+import { useOwnNode } from "./scope";
 import { RATES, STATES } from "./states";
 
 export function Overview() {
@@ -54,6 +55,7 @@ export function Overview() {
 
 function Totals({ overview }: { overview: Schemas["Overview"] }) {
   const { queues, consumers, exchanges, connections } = overview.object_totals;
+  const label = ["Connections", useOwnNode()].join(" ").trim();
   return (
     <div class="card stats">
       <Stat label="Messages" value={format.count(overview.queue_totals.messages)} />
@@ -61,7 +63,7 @@ function Totals({ overview }: { overview: Schemas["Overview"] }) {
       <Stat label="Queues" value={format.count(queues)} />
       <Stat label="Exchanges" value={format.count(exchanges)} />
       <Stat label="Consumers" value={format.count(consumers)} />
-      {connections != null && <Stat label="Connections" value={format.count(connections)} />}
+      {connections != null && <Stat label={label} value={format.count(connections)} />}
     </div>
   );
 }
@@ -117,7 +119,7 @@ function Resources() {
   const node = itemsOf(useApi("/api/nodes", {}, { everyMs: 5000 }).data)[0];
   const metrics = useApi("/api/tanda/node", {}, { everyMs: 5000 });
   return (
-    <Card title="Resources">
+    <Card title="Resources" aside={useOwnNode()}>
       <Loaded from={metrics}>
         {({ memory, log, connections, storage_low }) => (
           <div class="stack">
@@ -177,7 +179,7 @@ function Listeners({ listeners }: { listeners: Schemas["Listener"][] }) {
   const address = ({ ip_address: ip, port }: Schemas["Listener"]) =>
     ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
   return (
-    <Card title="Listeners">
+    <Card title="Listeners" aside={useOwnNode()}>
       <Facts rows={listeners.map((it) => [it.protocol, address(it)])} />
     </Card>
   );

@@ -1,5 +1,7 @@
 // Helpers for lists that follow the virtual host chosen in the sidebar.
 
+import { useApi } from "../api/polling";
+import { account } from "../state/session";
 import type { Column } from "../components/Table";
 import { scope, vhostNames } from "../state/preferences";
 import { useStore } from "../state/store";
@@ -17,4 +19,11 @@ export function scoped<All extends string, One extends string>(all: All, one: On
 export function useVhostColumn(): Column<{ vhost?: string | null }> | false {
   const isMixed = useStore(vhostNames).length > 1 && !scope.value;
   return isMixed && { label: "Virtual host", sort: "vhost", cell: (it) => it.vhost };
+}
+
+/** In a cluster, says that a value covers only the node that serves this page. */
+export function useOwnNode(): string | undefined {
+  const params = account().can_monitor ? {} : null;
+  const id = useApi("/api/tanda/cluster", params, { everyMs: 0 }).data?.node_id;
+  return id == null ? undefined : `on node ${id}`;
 }

@@ -1,4 +1,4 @@
-// Alarms and memory restrictions, shown above every page.
+// Alarms, memory restrictions and missing nodes, shown above every page.
 
 import { link } from "../api/client";
 import { useApi } from "../api/polling";
@@ -20,7 +20,7 @@ export function Banners() {
       {health?.alerts.map((alert) => (
         <Notice
           key={[alert.resource, alert.vhost, alert.queue].join()}
-          tone={alert.resource === "memory_share" ? "warning" : "critical"}
+          tone={["memory_share", "peer"].includes(alert.resource) ? "warning" : "critical"}
           title={<Prose text={alert.cause} />}
         >
           <p>

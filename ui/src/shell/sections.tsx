@@ -12,6 +12,7 @@ import { QuotaPage } from "../pages/admin/Quota";
 import { User } from "../pages/admin/User";
 import { Users } from "../pages/admin/Users";
 import { Vhosts } from "../pages/admin/Vhosts";
+import { Cluster } from "../pages/Cluster";
 import { Connection } from "../pages/Connection";
 import { Connections } from "../pages/Connections";
 import { Exchange } from "../pages/exchange/Exchange";
@@ -69,6 +70,13 @@ const SECTIONS: Section[] = [
     label: "Keys and values",
     icon: "store",
     page: (vhost, name) => (name ? <StoredKey {...{ vhost, name }} /> : <StoredKeys />),
+  },
+  {
+    path: "cluster",
+    label: "Cluster",
+    icon: "cluster",
+    needs: "can_monitor",
+    page: () => <Cluster />,
   },
   {
     path: "policies",

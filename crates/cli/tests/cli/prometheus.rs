@@ -125,6 +125,8 @@ fn a_scrape_is_valid_bounded_and_has_every_metric_that_is_used() {
         let mut used = metric_names(&text);
         // Prefixes and a field of the management API.
         used.retain(|it| !it.ends_with('_') && *it != "rabbitmq_version");
+        // A single node has none of these; the server's unit test checks their names.
+        used.retain(|it| !it.starts_with("tanda_cluster_"));
         assert!(used.len() > 10, "{file:?}");
         used.retain(|it| !exposed.contains(it) && !exposed.contains(&*format!("{it}_count")));
         assert_eq!(used, BTreeSet::new(), "{file:?}");

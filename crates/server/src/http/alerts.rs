@@ -1,13 +1,13 @@
 //! What is wrong with the broker, and what an operator can do about it.
 
 use tanda_api::health::Alert;
-use tanda_engine::Restriction;
+use tanda_engine::{ClusterView, Restriction};
 
-use super::principal::Principal;
+use super::{cluster::availability, principal::Principal};
 use crate::{explain::memory, shard::ShardStatus};
 
 /// The alerts of the broker as a whole, the most severe first. The texts name no queue.
-pub(super) fn of(status: &ShardStatus) -> Vec<Alert> {
+pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert> {
     let (alarms, node) = (status.alarms, &status.node);
     let effect = |is_full| {
         if is_full {
@@ -61,6 +61,10 @@ pub(super) fn of(status: &ShardStatus) -> Vec<Alert> {
         let advice = "Raise the limit of open files (`ulimit -n`, `LimitNOFILE`) and restart the \
                       broker, or add consumers to the longest queues.";
         add("file_descriptors", cause, advice);
+    }
+    if let Some(alert) = view.and_then(availability::alert) {
+        let is_outage = alert.resource == "cluster" && status.failed.is_none();
+        alerts.insert(if is_outage { 0 } else { alerts.len() }, alert);
     }
     alerts
 }

@@ -21,7 +21,7 @@ use super::{
     auth::{AuthContext, OPEN_PATH, authenticate},
     backup::backup,
     body::{Json, fields},
-    broker, connections, definitions,
+    broker, cluster, connections, definitions,
     guard::guard,
     health_checks, json, keys, limits, login, overview, parameters, permissions, policies, probe,
     problem::{Problem, format_error},
@@ -35,6 +35,7 @@ type Answer<T> = Result<Json<T>, Problem>;
 /// The functions that add each module's routes.
 const MODULES: &[fn(&mut Routes)] = &[
     broker::routes,
+    cluster::routes,
     connections::routes,
     definitions::routes,
     health_checks::routes,
@@ -79,10 +80,15 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
             Arc::clone(&state),
             authenticate,
         ))
+        .layer(middleware::from_fn_with_state(
+            Arc::clone(&state),
+            cluster::availability::require,
+        ))
         .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
         .layer(middleware::from_fn_with_state(formats, format_error))
         // Added after the layers, so that they do not apply to these.
         .route(probe::PATH, get(probe::probe))
+        .route("/readyz", get(probe::readiness))
         .merge(ui::router())
         .layer(middleware::map_response(ui::add_security_headers))
         .with_state(state)

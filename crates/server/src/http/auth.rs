@@ -176,7 +176,7 @@ async fn verify(
     };
     let admitted = match state.authenticator.admit(&login, peer).await {
         Ok(admitted) => admitted,
-        Err(LoginError::Overloaded) => return Err(AuthError::Overloaded),
+        Err(LoginError::Overloaded | LoginError::Stale) => return Err(AuthError::Overloaded),
         Err(LoginError::Refused) => return Err(AuthError::Rejected(error)),
         Err(LoginError::LoopbackOnly) => return Err(AuthError::LoopbackOnly(error)),
     };

@@ -13,7 +13,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad},
-    overview::NODE,
+    cluster,
     problem::Problem,
     routes::Routes,
 };
@@ -89,7 +89,7 @@ async fn attempts(
     Path(node): Path<String>,
 ) -> Answer<Vec<AuthAttempts>> {
     auth.require_monitoring("ListAuthAttempts")?;
-    check_node(&node)?;
+    check_node(&state, &node)?;
     Ok(Json(state.authenticator.attempts.list()))
 }
 
@@ -99,15 +99,15 @@ async fn reset_attempts(
     Path(node): Path<String>,
 ) -> Result<StatusCode, Problem> {
     auth.require_superadmin("ResetAuthAttempts")?;
-    check_node(&node)?;
+    check_node(&state, &node)?;
     state.authenticator.attempts.reset();
     auth.audit_success("ResetAuthAttempts", &node);
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn check_node(name: &str) -> Result<(), Problem> {
-    if name == NODE {
+fn check_node(state: &ApiState, name: &str) -> Result<(), Problem> {
+    if name == cluster::own_name(state) {
         return Ok(());
     }
-    Err(Problem::not_found(format!("no node is named {name:?}")))
+    Err(Problem::not_found(super::nodes::not_local(state, name)))
 }

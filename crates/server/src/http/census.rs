@@ -11,7 +11,7 @@ use tanda_engine::{
 };
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
-use super::{ApiState, principal::Principal, problem::Problem};
+use super::{ApiState, cluster, principal::Principal, problem::Problem};
 use crate::admin_handle::{AdminError, AdminHandle};
 
 /// Concurrent walks of each class of callers. A walk holds a sample of every queue.
@@ -34,10 +34,11 @@ impl Default for Census {
     }
 }
 
-/// A queue with the name of its virtual host.
+/// A queue with the names of its virtual host and its leader.
 #[derive(Clone, Copy)]
 pub(super) struct QueueRow<'a> {
     pub(super) vhost: &'a str,
+    pub(super) node: &'a str,
     pub(super) sample: &'a QueueSample,
 }
 
@@ -62,13 +63,18 @@ pub(super) async fn with_queues<T: Send + 'static>(
         _ => sample(&state.admin, None).await?,
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
+    let node = cluster::leader_name(state);
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);
         let rows = slices.iter().flatten().filter_map(|sample| {
             let vhost = *names.get(&sample.vhost)?;
             let may = sees_all || principal.has_any_permission(vhost, &sample.name);
-            may.then_some(QueueRow { vhost, sample })
+            may.then_some(QueueRow {
+                vhost,
+                node: &node,
+                sample,
+            })
         });
         // The client need not wait until the samples are freed. It may also have left.
         drop(done.send(work(rows.collect())));

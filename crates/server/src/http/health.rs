@@ -14,6 +14,7 @@ use super::{
     ApiState, alerts,
     auth::{AuthContext, Peer},
     body::Json,
+    cluster::{self, availability::Outage},
     guard::UnknownHost,
     login,
     principal::Principal,
@@ -42,8 +43,12 @@ pub(super) async fn health(
 
 fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>) -> Health {
     let restrictions = &snapshot.node.restrictions;
+    let view = cluster::view(state);
+    let outage = view.as_deref().and_then(Outage::of).map(|it| it.cause);
     let status = if snapshot.failed.is_some() {
         Status::Failed
+    } else if outage.is_some() {
+        Status::Unavailable
     } else if snapshot.node.storage_full {
         Status::StorageFull
     } else if snapshot.node.memory_full {
@@ -59,7 +64,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
     let listeners = state.listeners.iter().map(|it| it.name);
     let authentication = state.authenticator.authentication();
     let warning = open_listeners_warning(&state.config, authentication, &users, listeners);
-    let mut alerts = alerts::of(snapshot);
+    let mut alerts = alerts::of(snapshot, view.as_deref());
     alerts.extend(alerts::of_restrictions(
         restrictions,
         viewer,
@@ -68,7 +73,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
     Health {
         status,
         warnings: warning.into_iter().collect(),
-        ready: snapshot.failed.is_none(),
+        ready: snapshot.failed.is_none() && outage.is_none(),
         alerts,
         alarms: snapshot
             .alarms
@@ -79,6 +84,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
         cause: snapshot
             .failed
             .as_ref()
+            .or(outage.as_ref())
             .or(snapshot.node.storage_problem.as_ref())
             .cloned(),
         uptime_ms: state.clock.uptime_ms(),

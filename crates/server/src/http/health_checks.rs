@@ -14,8 +14,9 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::Json,
+    cluster::{self, availability::is_quorum_critical},
     nodes,
-    overview::{NODE, listener},
+    overview::listener,
     pagination::bad_query,
     problem::Problem,
     queue_list::timestamp,
@@ -103,16 +104,16 @@ fn ok(reason: Option<&str>, details: Option<CheckDetails>) -> Response {
     .into_response()
 }
 
-fn failed(reason: &str, details: CheckDetails) -> Response {
+fn failed(reason: &str, details: impl Into<Option<CheckDetails>>) -> Response {
     let check = Check {
         status: Status::Failed,
         reason: Some(reason.to_owned()),
-        details: Some(details),
+        details: details.into(),
     };
     (StatusCode::SERVICE_UNAVAILABLE, Json(check)).into_response()
 }
 
-/// With a single node, local and cluster-wide alarms are the same.
+/// A node knows only its own alarms, so the local and the cluster-wide check are the same.
 async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     authorize(&auth)?;
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
@@ -124,7 +125,7 @@ async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checke
         return Ok(ok(None, None));
     }
     let alarm = |resource: &str| Alarm {
-        node: NODE.to_owned(),
+        node: cluster::own_name(&state),
         resource: resource.to_owned(),
     };
     let alarms = resources.into_iter().map(alarm).collect();
@@ -190,9 +191,17 @@ async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) ->
     Ok(failed("Some virtual hosts are down", more))
 }
 
-async fn quorum_critical(auth: AuthContext) -> Checked {
+async fn quorum_critical(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     authorize(&auth)?;
-    Ok(ok(Some("single node cluster"), None))
+    Ok(
+        match cluster::view(&state).filter(|it| it.nodes.len() != 1) {
+            None => ok(Some("single node cluster"), None),
+            Some(view) if is_quorum_critical(&view) => {
+                failed("The cluster would have no quorum without this node", None)
+            }
+            Some(_) => ok(None, None),
+        },
+    )
 }
 
 async fn certificate_expiration(
@@ -231,7 +240,7 @@ async fn certificate_expiration(
         .iter()
         .filter(|it| it.name.ends_with(" tls"));
     let expired = with_tls.map(|it| ExpiringCertificate {
-        listener: listener(it),
+        listener: listener(&state, it),
         certfile_expires_on: vec![timestamp(expires_at)],
     });
     let expired = expired.collect();
@@ -248,8 +257,10 @@ async fn node(
     name: Option<Path<String>>,
 ) -> Checked {
     authorize(&auth)?;
-    let name = name.as_ref().map_or(NODE, |it| &it.0);
-    let alerts = super::alerts::of(&nodes::status_of(&state, name).await?);
+    let name = name.map_or_else(|| cluster::own_name(&state), |it| it.0);
+    let status = nodes::status_of(&state, &name).await?;
+    let mut alerts = super::alerts::of(&status, cluster::view(&state).as_deref());
+    alerts.retain(|it| it.resource != "peer");
     let reason = alerts.into_iter().next().map(|it| it.cause);
     let status = reason.as_ref().map_or(Status::Ok, |_| Status::Failed);
     let details = None;

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::random;
 
-const PATH: &str = "/api/tanda/session";
+pub(super) const PATH: &str = "/api/tanda/session";
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(PATH, "Show the caller's account, if any", show);

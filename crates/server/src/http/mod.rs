@@ -12,6 +12,7 @@ mod backup;
 mod body;
 mod broker;
 mod census;
+mod cluster;
 mod connections;
 mod cookie;
 mod definitions;

@@ -1,4 +1,4 @@
-//! The only node, with the fields that RabbitMQ's tools require. Documented in `docs/http-api.md`.
+//! The nodes, with the fields that RabbitMQ's tools require. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use tanda_api::{
     node::{MemoryBreakdown, MemoryTotals, Node, NodeMemory},
     topology::Listing,
 };
+use tanda_engine::NodeView;
 use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
@@ -17,7 +18,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::Json,
-    overview::NODE,
+    cluster,
     pagination::{LIST_OPTIONS, Pages},
     problem::Problem,
     routes::Routes,
@@ -50,7 +51,8 @@ async fn list(
     auth.require_monitoring("ListNodes")?;
     let pages = Pages::read(query.0.as_deref())?;
     let status = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    let nodes = vec![describe(&state, &status).await];
+    let mut nodes = vec![describe(&state, &status).await];
+    nodes.extend(peers(&state));
     Ok(Json(pages.of(nodes, |it| &it.name)?))
 }
 
@@ -60,6 +62,9 @@ async fn one(
     Path(name): Path<String>,
 ) -> Answer<Node> {
     auth.require_monitoring("GetNode")?;
+    if let Some(peer) = peers(&state).into_iter().find(|it| it.name == name) {
+        return Ok(Json(peer));
+    }
     let status = status_of(&state, &name).await?;
     Ok(Json(describe(&state, &status).await))
 }
@@ -93,15 +98,48 @@ async fn memory(
 }
 
 pub(super) async fn status_of(state: &ApiState, name: &str) -> Result<ShardStatus, Problem> {
-    if name != NODE {
+    if name != cluster::own_name(state) {
         return Err(Problem::new(
             StatusCode::NOT_FOUND,
             "node_not_found",
-            format!("no node is named {name:?}"),
-            "GET /api/nodes lists the only node",
+            not_local(state, name),
+            "GET /api/nodes lists the nodes",
         ));
     }
     state.shard.snapshot().await.ok_or_else(Problem::stopped)
+}
+
+/// Why this node cannot report on the node `name`.
+pub(super) fn not_local(state: &ApiState, name: &str) -> String {
+    if peers(state).iter().any(|it| it.name == name) {
+        format!("only the node {name:?} has this information; send the request to it")
+    } else {
+        format!("no node is named {name:?}")
+    }
+}
+
+/// The other members. This node knows nothing about their resources.
+fn peers(state: &ApiState) -> Vec<Node> {
+    let view = cluster::view(state).unwrap_or_default();
+    let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
+    let peer = |it: &NodeView| Node {
+        running: it.is_reachable,
+        being_drained: it.is_draining,
+        ..unmeasured(cluster::name(Some(it.id)))
+    };
+    others.map(peer).collect()
+}
+
+fn unmeasured(name: String) -> Node {
+    Node {
+        name,
+        kind: "disc".to_owned(),
+        os_pid: "0".to_owned(),
+        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
+        rates_mode: "basic".to_owned(),
+        enabled_plugins: PLUGINS.map(str::to_owned).to_vec(),
+        ..Node::default()
+    }
 }
 
 pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
@@ -117,14 +155,14 @@ pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
     let sockets_used = limits().map(|it| it.now()).sum();
     let sockets_total = limits().map(|it| it.max()).sum();
     let alarms = status.alarms;
+    let view = cluster::view(state).unwrap_or_default();
+    let own = view.own_id.and_then(|id| view.node(id));
     Node {
-        name: NODE.to_owned(),
-        kind: "disc".to_owned(),
+        local: true,
         running: status.failed.is_none(),
-        being_drained: *state.stop.borrow(),
+        being_drained: *state.stop.borrow() || own.is_some_and(|it| it.is_draining),
         uptime: state.clock.uptime_ms(),
         os_pid: std::process::id().to_string(),
-        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
         mem_used: status.node.memory_bytes,
         mem_limit: status.node.memory_limit_bytes,
         mem_alarm: alarms.memory,
@@ -142,9 +180,7 @@ pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
             .metrics()
             .global_queue_depth(),
         processors,
-        rates_mode: "basic".to_owned(),
-        enabled_plugins: PLUGINS.map(str::to_owned).to_vec(),
-        partitions: Vec::new(),
+        ..unmeasured(cluster::name(view.own_id))
     }
 }
 

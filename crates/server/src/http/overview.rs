@@ -13,13 +13,10 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState, Listener, auth::AuthContext, body::Json, census, parameters, principal::Principal,
-    problem::Problem, queue_list::message_stats, routes::Routes,
+    ApiState, Listener, auth::AuthContext, body::Json, census, cluster, parameters,
+    principal::Principal, problem::Problem, queue_list::message_stats, routes::Routes,
 };
 use crate::{definitions::RABBITMQ_VERSION, listing, registry::Totals};
-
-/// The name of the only node.
-pub(super) const NODE: &str = "tanda";
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -51,7 +48,7 @@ async fn show(
         erlang_version: String::new(),
         erlang_full_version: String::new(),
         cluster_name: parameters::cluster_name(&state).await?,
-        node: NODE.to_owned(),
+        node: cluster::own_name(&state),
         rates_mode: "basic".to_owned(),
         statistics_db_event_queue: 0,
         exchange_types: ExchangeKind::ALL.into_iter().map(exchange_type).collect(),
@@ -65,8 +62,8 @@ async fn show(
         queue_totals: queue_totals(&depths),
         message_stats,
         churn_rates: totals.map(|it| churn(&state, &it, &broker)),
-        listeners: totals.map(|_| listeners().map(listener).collect()),
-        contexts: totals.map(|_| listeners().filter_map(context).collect()),
+        listeners: totals.map(|_| listeners().map(|it| listener(&state, it)).collect()),
+        contexts: totals.map(|_| listeners().filter_map(|it| context(&state, it)).collect()),
     }))
 }
 
@@ -149,18 +146,18 @@ fn exchange_type(kind: ExchangeKind) -> ExchangeType {
     }
 }
 
-pub(super) fn listener(it: &Listener) -> overview::Listener {
+pub(super) fn listener(state: &ApiState, it: &Listener) -> overview::Listener {
     overview::Listener {
-        node: NODE.to_owned(),
+        node: cluster::own_name(state),
         protocol: it.protocol(),
         ip_address: it.addr.ip().to_string(),
         port: it.addr.port(),
     }
 }
 
-fn context(it: &Listener) -> Option<Context> {
+fn context(state: &ApiState, it: &Listener) -> Option<Context> {
     it.name.starts_with("http").then(|| Context {
-        node: NODE.to_owned(),
+        node: cluster::own_name(state),
         description: "Tanda Management".to_owned(),
         path: "/".to_owned(),
         port: it.addr.port().to_string(),

@@ -22,8 +22,8 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
+    cluster::DEFAULT_NAME,
     limits::change as change_limits,
-    overview::NODE,
     policies::Policies,
     problem::Problem,
     routes::Routes,
@@ -229,13 +229,13 @@ async fn clear_global(State(state): Shared, auth: AuthContext, Path(name): Path<
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The name that an administrator has set, or the node's.
+/// The name that an administrator has set, or the default.
 pub(super) async fn cluster_name(state: &ApiState) -> Result<String, Problem> {
     let all = global::list(&state.admin).await?;
     let found = all.iter().find(|it| it.name == CLUSTER_NAME);
     Ok(found
         .and_then(|it| it.value.as_str())
-        .unwrap_or(NODE)
+        .unwrap_or(DEFAULT_NAME)
         .to_owned())
 }
 

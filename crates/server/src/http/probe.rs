@@ -1,21 +1,48 @@
-//! `GET /healthz`: a probe for supervisors. It needs no credentials, so it reveals no details.
+//! `GET /healthz` and `GET /readyz`: probes for supervisors and load balancers. They need no
+//! credentials, so they reveal no details.
 
 use std::sync::Arc;
 
 use axum::{extract::State, http::StatusCode};
 
-use super::ApiState;
+use super::{
+    ApiState,
+    cluster::{self, availability::Outage},
+};
 
 pub(super) const PATH: &str = "/healthz";
 
-/// Alarms do not fail the probe: consumers must be able to drain the broker, and a restart would
-/// not help.
-pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> (StatusCode, &'static str) {
+type Verdict = (StatusCode, &'static str);
+
+/// Neither alarms nor a lost quorum fail this probe: a restart would not help, and consumers must
+/// be able to drain the broker.
+pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> Verdict {
+    verdict(is_alive(&state).await)
+}
+
+/// Whether clients should be sent to this node.
+pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> Verdict {
+    let serves = cluster::view(&state).is_none_or(|it| Outage::of(&it).is_none());
+    verdict(serves && is_alive(&state).await)
+}
+
+async fn is_alive(state: &ApiState) -> bool {
     let status = state.shard.snapshot().await;
-    let is_log_working = status.is_some_and(|status| status.failed.is_none());
-    if is_log_working && !*state.stop.borrow() {
-        (StatusCode::OK, "ok\n")
+    status.is_some_and(|status| status.failed.is_none()) && !*state.stop.borrow()
+}
+
+const fn verdict(is_ok: bool) -> Verdict {
+    if is_ok {
+        (
+            StatusCode::OK,
+            "ok
+",
+        )
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "unavailable\n")
+        (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable
+",
+        )
     }
 }

@@ -316,7 +316,12 @@ async fn one(
     let consumers = consumers::of_queue(&state, queue.vhost, &name, CONSUMERS_MAX).await?;
     let json = Queue {
         consumer_details: Some(consumers.consumers),
-        ..QueueRow { vhost, sample }.json()
+        ..QueueRow {
+            vhost,
+            node: &super::cluster::leader_name(&state),
+            sample,
+        }
+        .json()
     };
     Ok(match Columns::read(&Query::read(query.as_deref())?) {
         Some(columns) => Json(columns.of(&json)).into_response(),

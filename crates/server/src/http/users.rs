@@ -289,7 +289,7 @@ async fn check(
     let here = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let ok = match state.authenticator.admit(&login, Some(here)).await {
         Ok(admitted) => admitted.user().is_some_and(|user| *user.name == *name),
-        Err(LoginError::Overloaded) => return Err(Problem::busy()),
+        Err(LoginError::Overloaded | LoginError::Stale) => return Err(Problem::busy()),
         Err(LoginError::Refused | LoginError::LoopbackOnly) => false,
     };
     Ok(Json(Authenticated { ok }))

@@ -56,6 +56,10 @@ impl Stream {
         })
     }
 
+    pub(crate) const fn is_tls(&self) -> bool {
+        self.socket().is_tls()
+    }
+
     /// The peer's address, if it can be used for access control. `None` for an untrusted web page.
     pub(crate) fn trusted_addr(&self) -> Option<SocketAddr> {
         match self {

@@ -15,8 +15,8 @@ mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
-use tanda_engine::{Event, Millis, Request};
-use tanda_session::{Buffers, Session, earlier, login::Authentication};
+use tanda_engine::{ClusterView, Event, Millis, Request};
+use tanda_session::{Buffers, Session, earlier, login::{Authentication, LoginError}};
 use tokio::{
     sync::watch,
     task::block_in_place,
@@ -58,10 +58,12 @@ pub(super) struct Connection<P: Protocol> {
     handshake_done: Option<Busy>,
     session: P::Session,
     mailbox: Arc<Mailbox>,
-    /// Wakes the task when one of the four watch channels below changes.
+    /// Wakes the task when one of the watch channels below changes.
     _broadcasts: BroadcastGuard,
     /// The current API keys and users.
     principals: watch::Receiver<Principals>,
+    /// `None` on a single node.
+    cluster: Option<watch::Receiver<Arc<ClusterView>>>,
     /// Deleted virtual hosts.
     deleted_vhosts: watch::Receiver<DeletedVhosts>,
     /// The deleted virtual hosts that this task has already seen.
@@ -128,6 +130,8 @@ impl<P: Protocol> Connection<P> {
         let mut session = service.protocol.session(conn, now, &stream);
         session.use_quotas(service.shard.quotas());
         session.on_keys(now, &keys);
+        let mut cluster = service.shard.cluster();
+        cluster.iter_mut().for_each(watch::Receiver::mark_changed);
         let mut deleted_vhosts = service.shard.deleted_vhosts();
         let gone = Arc::clone(&deleted_vhosts.borrow_and_update());
         let mut alarms = service.shard.alarms().subscribe();
@@ -150,6 +154,7 @@ impl<P: Protocol> Connection<P> {
             mailbox,
             _broadcasts: listener,
             principals,
+            cluster,
             deleted_vhosts,
             gone,
             alarms,
@@ -253,7 +258,9 @@ impl<P: Protocol> Connection<P> {
     }
 
     fn on_login(&mut self, now: Millis, answer: login::Answer) {
-        self.service.authenticator.attempts.count(P::NAME, &answer);
+        if !matches!(answer, Err(LoginError::Stale)) {
+            self.service.authenticator.attempts.count(P::NAME, &answer);
+        }
         let identity = answer.map(|admitted| {
             let identity = Arc::clone(&admitted.identity);
             self.presence.is_user = admitted.user().is_some();
@@ -362,7 +369,8 @@ impl<P: Protocol> Connection<P> {
             if let Some(login) = self.session.take_login() {
                 let peer = self.stream.trusted_addr();
                 let authenticator = Arc::clone(&self.service.authenticator);
-                self.login.begin(authenticator, login, peer);
+                self.login
+                    .begin(authenticator, self.cluster.clone(), login, peer);
             }
             let sent = self.send_requests();
             self.presence.follow(&self.session, self.now);

@@ -16,7 +16,8 @@ impl Protocol for Fila {
 
     const NAME: &'static str = "Fila";
 
-    fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> FilaSession {
-        FilaSession::new(conn, self.configs.current(), now)
+    fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> FilaSession {
+        let listener = if stream.is_tls() { "fila tls" } else { "fila" };
+        FilaSession::new(conn, self.configs.current(), now).at_listener(listener)
     }
 }

@@ -5,12 +5,20 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
+use tanda_engine::{ClusterView, OwnState};
 use tanda_session::login::{Login, LoginError};
-use tokio::sync::oneshot;
+use tokio::{
+    sync::{oneshot, watch},
+    time::timeout,
+};
 
 use crate::users::{Authenticated, Authenticator};
+
+/// How long a login waits for its node to become current; longer than an election.
+const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) type Answer = Result<Authenticated, LoginError>;
 
@@ -24,13 +32,20 @@ impl LoginCheck {
     pub(super) fn begin(
         &mut self,
         authenticator: Arc<Authenticator>,
+        cluster: Option<watch::Receiver<Arc<ClusterView>>>,
         login: Login,
         peer: Option<SocketAddr>,
     ) {
         let (mut sender, answer) = oneshot::channel();
         tokio::spawn(async move {
+            let check = async {
+                if let Some(cluster) = cluster {
+                    until_current(cluster).await?;
+                }
+                authenticator.admit(&login, peer).await
+            };
             let admitted = tokio::select! {
-                admitted = authenticator.admit(&login, peer) => admitted,
+                admitted = check => admitted,
                 // The connection has closed; make way for other waiting logins.
                 () = sender.closed() => return,
             };
@@ -46,5 +61,27 @@ impl LoginCheck {
         let answer = ready!(Pin::new(answer).poll(cx));
         self.answer = None;
         Poll::Ready(answer.unwrap_or(Err(LoginError::Overloaded)))
+    }
+}
+
+/// Waits until the node's users and keys include every confirmed change.
+async fn until_current(mut cluster: watch::Receiver<Arc<ClusterView>>) -> Result<(), LoginError> {
+    let current = cluster.wait_for(|view| view.own_state == OwnState::Current);
+    let is_current = matches!(timeout(CURRENT_TIMEOUT, current).await, Ok(Ok(_)));
+    is_current.then_some(()).ok_or(LoginError::Stale)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_waits_for_its_node_to_become_current_but_not_for_ever() {
+        let (view, cluster) = watch::channel(Arc::<ClusterView>::default());
+        assert_eq!(until_current(cluster.clone()).await, Err(LoginError::Stale));
+        let waiting = tokio::spawn(until_current(cluster));
+        tokio::task::yield_now().await;
+        view.send_modify(|view| Arc::make_mut(view).own_state = OwnState::Current);
+        assert_eq!(waiting.await.unwrap(), Ok(()));
     }
 }

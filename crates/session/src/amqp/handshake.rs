@@ -21,7 +21,7 @@ use super::open::bad_method;
 use super::pending::Waiting;
 use super::sasl;
 use crate::lifecycle::{self, HandshakeState};
-use crate::login::{Identity, LoginError};
+use crate::login::{Identity, LoginError, STALE_NODE};
 use crate::status::client_properties;
 
 /// The lowest valid `channel_max`.
@@ -204,6 +204,10 @@ impl HandshakeState<Amqp> for Handshake {
         }
         match answer {
             Ok(identity) => link.identity = identity,
+            // Clients retry after this code, but not after a refused password.
+            Err(LoginError::Stale) => {
+                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, STALE_NODE));
+            }
             Err(error) => {
                 link.on_login_error(&self.account, error);
                 return Self::refuse(link);

@@ -20,7 +20,7 @@ use super::link::Link;
 use super::pending::Waiting;
 use super::topology::arguments;
 use crate::lifecycle::{self, HandshakeState};
-use crate::login::{Identity, Login, LoginError, Password, Proof};
+use crate::login::{Identity, Login, LoginError, Password, Proof, STALE_NODE};
 use crate::status::client_properties;
 
 const USER_BYTES_MAX: usize = 255;
@@ -135,6 +135,10 @@ impl HandshakeState<Fire> for Handshake {
                 link.connect(Waiting::Vhost);
                 self.step = Step::Vhost;
                 Turn::Continue
+            }
+            // Clients retry after this code, but not after a refused password.
+            Err(LoginError::Stale) => {
+                Turn::Failed(Fault::new(ReplyCode::ConnectionForced, STALE_NODE))
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);

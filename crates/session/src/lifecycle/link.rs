@@ -126,6 +126,7 @@ impl<P: Protocol> Link<P> {
         let reason = match error {
             LoginError::Refused => "wrong user or password",
             LoginError::LoopbackOnly => "this user may connect only from loopback",
+            LoginError::Stale => crate::login::STALE_NODE,
             LoginError::Overloaded => "too many logins are being checked",
         };
         self.audit_denial(account, reason);

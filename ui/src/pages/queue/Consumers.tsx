@@ -20,11 +20,12 @@ export function Consumers({ queue }: { queue: QueueId }) {
         {({ consumers }) => (
           <Table
             rows={consumers}
-            rowKey={(it) => JSON.stringify([it.channel_details.name, it.consumer_tag])}
+            rowKey={(it) => String(consumers.indexOf(it))}
             columns={[
               {
                 label: "Connection",
-                cell: (it) => <Link to={["connections", it.channel_details.connection_name]} />,
+                cell: ({ channel_details: { connection_name: name } }) =>
+ name ? <Link to={["connections", name]} /> : <span class="muted">on another node</span>,
               },
               { label: "Tag", minor: true, cell: (it) => <p>{it.consumer_tag}</p> },
               {

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     http::{
         auth::AuthContext,
-        overview::NODE,
         pagination::{LIST_OPTIONS, Row, SortKey},
         problem::Problem,
         routes::Routes,
@@ -114,12 +113,17 @@ impl Row for ChannelRow {
     }
 
     fn json(&self) -> Channel {
-        let ConnectionRow { entry, status, now } = &self.connection;
+        let ConnectionRow {
+            entry,
+            status,
+            node,
+            now,
+        } = &self.connection;
         let (channel, meters) = self.status();
         Channel {
             name: self.name.clone(),
             number: channel.number,
-            node: NODE.to_owned(),
+            node: node.to_string(),
             user: status.session.user.clone(),
             vhost: status.session.vhost.clone(),
             state: if channel.is_closing {

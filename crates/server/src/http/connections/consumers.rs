@@ -1,5 +1,7 @@
 //! Lists consumers: the engine describes them, and the registry names their connections.
 
+use std::{collections::BTreeMap, sync::Arc};
+
 use axum::{
     extract::{Path, RawQuery, State},
     response::Response,
@@ -12,7 +14,7 @@ use tanda_api::{
     topology::Listing,
 };
 use tanda_engine::{
-    LeaseMode, QueueNotFound, VhostId,
+    LeaseMode, Millis, QueueNotFound, VhostId,
     manage::consumers::{
         CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfQueue, Cursor, ListConsumers,
     },
@@ -23,11 +25,12 @@ use crate::http::{
     ApiState,
     auth::AuthContext,
     body::Json,
-    overview::NODE,
+    cluster,
     pagination::{LIST_OPTIONS, Query, Row, SortKey, bad_query},
     problem::Problem,
     routes::Routes,
 };
+use crate::listing;
 
 /// Consumers of a queue that are returned by default.
 const LIMIT_DEFAULT: usize = 100;
@@ -55,9 +58,9 @@ pub(in crate::http) async fn of_queue(
         .ask(ConsumersOfQueue { vhost, queue, max })
         .await?;
     let found = found.map_err(|QueueNotFound| Problem::queue_not_found(name))?;
-    let rows = with_connections(state, found.consumers);
+    let rows = with_connections(state, found.consumers).await?;
     Ok(QueueConsumers {
-        consumers: rows.map(|it| it.json()).collect(),
+        consumers: rows.iter().map(Row::json).collect(),
         total: found.total,
     })
 }
@@ -73,14 +76,18 @@ async fn list(
         Some(Path(name)) => Some(find_vhost(&state, &auth, &name).await?),
         None => None,
     };
-    let mut rows = Vec::new();
+    let mut consumers = Vec::new();
     let mut next = Some(Cursor::default());
     while let Some(from) = next {
         let slice = state.admin.ask(ListConsumers { vhost, from }).await?;
-        let all = with_connections(&state, slice.consumers);
-        rows.extend(all.filter(|it| it.connection.is_visible_to(&auth.principal)));
+        consumers.extend(slice.consumers);
         next = slice.next;
     }
+    let mut rows = with_connections(&state, consumers).await?;
+    rows.retain(|it| match &it.connection {
+        Some(connection) => connection.is_visible_to(&auth.principal),
+        None => auth.principal.can_monitor_vhost(&it.vhost),
+    });
     respond_with_list(&query, move || rows).await
 }
 
@@ -102,35 +109,69 @@ async fn list_of_queue(
     Ok(Json(of_queue(&state, vhost, &name, limit).await?))
 }
 
-/// Omits the consumers whose connections are closing.
-fn with_connections(
+/// A single node omits the consumers whose connections are closing. In a cluster, a connection that
+/// is not registered here belongs to another node.
+async fn with_connections(
     state: &ApiState,
     consumers: Vec<ConsumerInfo>,
-) -> impl Iterator<Item = ConsumerRow> {
-    let now = state.clock.now();
-    consumers.into_iter().filter_map(move |info| {
-        let connection = ConnectionRow::new(state.registry.find(info.conn)?, now);
-        Some(ConsumerRow::new(connection, info))
-    })
+) -> Result<Vec<ConsumerRow>, Problem> {
+    let vhosts = match state.shard.cluster() {
+        Some(_) => listing::vhosts(&state.admin).await?,
+        None => Vec::new(),
+    };
+    let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect();
+    let (node, now) = (Arc::from(cluster::own_name(state)), state.clock.now());
+    let rows = consumers.into_iter().filter_map(|info| {
+        Some(match state.registry.find(info.conn) {
+            Some(entry) => ConsumerRow::new(ConnectionRow::new(entry, &node, now), info),
+            None => ConsumerRow {
+                connection: None,
+                vhost: vhosts.get(&info.vhost)?.clone(),
+                now,
+                info,
+            },
+        })
+    });
+    Ok(rows.collect())
 }
 
 pub(super) struct ConsumerRow {
-    connection: ConnectionRow,
+    /// `None` if the consumer is connected to another node.
+    connection: Option<ConnectionRow>,
+    vhost: String,
+    now: Millis,
     info: ConsumerInfo,
 }
 
 impl ConsumerRow {
-    pub(super) const fn new(connection: ConnectionRow, info: ConsumerInfo) -> Self {
-        Self { connection, info }
+    pub(super) fn new(connection: ConnectionRow, info: ConsumerInfo) -> Self {
+        Self {
+            vhost: connection.status.session.vhost.clone(),
+            now: connection.now,
+            connection: Some(connection),
+            info,
+        }
     }
 
     fn channel_details(&self) -> ChannelDetails {
-        let ConnectionRow { entry, status, .. } = &self.connection;
+        let number = self.info.channel;
+        let Some(connection) = &self.connection else {
+            return ChannelDetails {
+                number,
+                ..ChannelDetails::default()
+            };
+        };
+        let ConnectionRow {
+            entry,
+            status,
+            node,
+            ..
+        } = connection;
         ChannelDetails {
-            name: self.connection.channel_name(self.info.channel),
-            number: self.info.channel,
+            name: connection.channel_name(number),
+            number,
             connection_name: entry.name.clone(),
-            node: NODE.to_owned(),
+            node: node.to_string(),
             peer_host: entry.transport.peer.ip().to_string(),
             peer_port: entry.transport.peer.port(),
             user: status.session.user.clone(),
@@ -147,17 +188,21 @@ impl Row for ConsumerRow {
     }
 
     fn json(&self) -> Consumer {
-        let (info, connection) = (&self.info, &self.connection);
+        let info = &self.info;
+        let protocol = self
+            .connection
+            .as_ref()
+            .map(|it| it.entry.transport.protocol);
         let is_standby = info.status == ConsumerStatus::Standby;
         let priority = (info.priority != 0).then(|| ("x-priority".into(), info.priority.into()));
         Consumer {
             consumer_tag: info.tag.to_string(),
             queue: ConsumedQueue {
                 name: info.queue.to_string(),
-                vhost: connection.status.session.vhost.clone(),
+                vhost: self.vhost.clone(),
             },
             channel_details: self.channel_details(),
-            protocol: connection.entry.transport.protocol.to_owned(),
+            protocol: protocol.unwrap_or_default().to_owned(),
             ack_required: info.lease != LeaseMode::NoAck,
             exclusive: info.exclusive,
             active: !is_standby,
@@ -182,18 +227,18 @@ impl Row for ConsumerRow {
             messages_unacknowledged: info.unacked,
             oldest_unacknowledged: info.oldest_unacked.map(|it| OldestUnacknowledged {
                 id: it.id.to_string(),
-                age_ms: it.since.until(connection.now),
+                age_ms: it.since.until(self.now),
             }),
             unacknowledged_is_partial: info.is_partial,
         }
     }
 
     fn sort_key(&self, path: &str) -> Option<SortKey<'_>> {
-        let (info, connection) = (&self.info, &self.connection);
+        let info = &self.info;
         Some(match path {
             "consumer_tag" => (&*info.tag).into(),
             "queue.name" => (&*info.queue).into(),
-            "queue.vhost" => connection.status.session.vhost.as_str().into(),
+            "queue.vhost" => self.vhost.as_str().into(),
             "messages_unacknowledged" => u64::from(info.unacked).into(),
             _ => return None,
         })

@@ -146,7 +146,8 @@ fn visible(state: &ApiState, auth: &AuthContext) -> Result<Vec<ConnectionRow>, P
     auth.check(auth.principal.can_manage(), "connections", "")?;
     let now = state.clock.now();
     let entries = state.registry.entries().into_iter();
-    let rows = entries.map(|entry| ConnectionRow::new(entry, now));
+    let node = Arc::from(super::cluster::own_name(state));
+    let rows = entries.map(move |entry| ConnectionRow::new(entry, &node, now));
     Ok(rows
         .filter(|it| it.is_visible_to(&auth.principal))
         .collect())

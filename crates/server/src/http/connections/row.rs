@@ -13,7 +13,6 @@ use tokio_rustls::rustls::ProtocolVersion;
 use crate::{
     definitions::arguments_json,
     http::{
-        overview::NODE,
         pagination::{Row, SortKey},
         principal::Principal,
     },
@@ -24,14 +23,21 @@ use crate::{
 pub(super) struct ConnectionRow {
     pub(super) entry: Arc<Entry>,
     pub(super) status: Arc<Snapshot>,
+    /// The name of this node.
+    pub(super) node: Arc<str>,
     /// The time of the request.
     pub(super) now: Millis,
 }
 
 impl ConnectionRow {
-    pub(super) fn new(entry: Arc<Entry>, now: Millis) -> Self {
+    pub(super) fn new(entry: Arc<Entry>, node: &Arc<str>, now: Millis) -> Self {
         let status = entry.status();
-        Self { entry, status, now }
+        Self {
+            entry,
+            status,
+            node: Arc::clone(node),
+            now,
+        }
     }
 
     pub(super) fn is_visible_to(&self, principal: &Principal) -> bool {
@@ -75,7 +81,7 @@ impl Row for ConnectionRow {
         Connection {
             name: self.entry.name.clone(),
             user_provided_name: given_name.and_then(Value::as_str).map(str::to_owned),
-            node: NODE.to_owned(),
+            node: self.node.to_string(),
             kind: "network".to_owned(),
             state: if self.status.is_blocked {
                 ConnectionState::Blocked

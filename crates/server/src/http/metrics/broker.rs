@@ -6,21 +6,21 @@ use tanda_engine::manage::monitor::{BrokerReadings, Counter};
 use super::families::Families;
 use crate::{
     definitions::RABBITMQ_VERSION,
-    http::{alerts, overview::NODE, principal::Principal},
+    http::{alerts, principal::Principal},
     registry::Totals,
     shard::ShardStatus,
 };
 
-pub(super) fn identity(out: &mut Families, cluster: &str) {
-    let labels = vec![
-        ("rabbitmq_node", NODE.to_owned()),
-        ("rabbitmq_cluster", cluster.to_owned()),
-    ];
+pub(super) fn identity(out: &mut Families, node: String, cluster: String) {
+    let labels = vec![("rabbitmq_node", node), ("rabbitmq_cluster", cluster)];
     out.family(
         "rabbitmq_identity_info",
         "Names of the node and the cluster",
     )
     .add(labels, 1.0);
+}
+
+pub(super) fn build(out: &mut Families) {
     let labels = vec![("rabbitmq_version", RABBITMQ_VERSION.to_owned())];
     out.family(
         "rabbitmq_build_info",

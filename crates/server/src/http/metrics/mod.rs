@@ -1,11 +1,12 @@
 //! `/metrics`, in the text format of Prometheus. Documented in `docs/monitoring.md`.
 
 mod broker;
+mod cluster;
 mod families;
 mod queues;
 mod quotas;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     extract::State,
@@ -13,14 +14,17 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use prometheus_client::{encoding::prometheus_text, registry::Registry};
-use tanda_engine::manage::monitor::ReadBroker;
-use tokio::task::spawn_blocking;
+use tanda_engine::{ClusterView, OwnState, manage::monitor::ReadBroker};
+use tokio::{task::spawn_blocking, time::timeout};
 
 use self::{families::Families, queues::TopQueues};
 use super::{
     ApiState, auth::AuthContext, census, nodes, parameters, problem::Problem, routes::Routes,
 };
 use crate::{listing, settings};
+
+/// How long a scrape waits for a leader that may just have failed.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get("/metrics", "Scrape Prometheus metrics", scrape);
@@ -38,16 +42,17 @@ async fn scrape(
     broker::memory_parts(&mut families, &status);
     broker::restrictions(&mut families, &status, &auth.principal);
     broker::connections(&mut families, &state.registry.totals());
-    // A failed log refuses requests, and its alert needs the scrape to succeed.
-    let mut top = None;
-    if status.failed.is_none() {
-        broker::identity(&mut families, &parameters::cluster_name(&state).await?);
-        broker::messages(&mut families, &*state.admin.ask(ReadBroker {}).await?);
-        let limits_max = settings::count(state.config.metrics_queues_max);
-        let visible = super::quotas::visible(&state, &auth).await?;
-        quotas::add(&mut families, &visible, limits_max);
-        top = Some(top_queues(&state, &auth).await?);
-    }
+    broker::build(&mut families);
+    let view = super::cluster::view(&state);
+    // A failed log or a lost quorum refuses requests, and its alert needs the scrape to succeed.
+    let top = match view {
+        None if status.failed.is_some() => None,
+        None => {
+            identity(&mut families, &state).await?;
+            Some(engine(&mut families, &state, &auth).await?)
+        }
+        Some(view) => member(&mut families, &state, &auth, &view).await,
+    };
     let text = spawn_blocking(move || {
         if let Some(top) = top {
             top.add_to(&mut families);
@@ -65,6 +70,45 @@ async fn scrape(
         .and_then(Result::ok)
         .ok_or_else(Problem::stopped)?;
     Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response())
+}
+
+/// Only the leader reports queues and messages, so that a sum over all nodes counts them once.
+async fn member(
+    families: &mut Families,
+    state: &ApiState,
+    auth: &AuthContext,
+    view: &ClusterView,
+) -> Option<TopQueues> {
+    cluster::add(families, view);
+    if view.own_state != OwnState::Current || view.leader.is_none() {
+        return None;
+    }
+    timeout(LEADER_TIMEOUT, identity(families, state))
+        .await
+        .ok()?
+        .ok()?;
+    if !view.is_leader() {
+        return None;
+    }
+    engine(families, state, auth).await.ok()
+}
+
+async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Problem> {
+    let cluster = parameters::cluster_name(state).await?;
+    broker::identity(families, super::cluster::own_name(state), cluster);
+    Ok(())
+}
+
+async fn engine(
+    families: &mut Families,
+    state: &ApiState,
+    auth: &AuthContext,
+) -> Result<TopQueues, Problem> {
+    broker::messages(families, &*state.admin.ask(ReadBroker {}).await?);
+    let limits_max = settings::count(state.config.metrics_queues_max);
+    let visible = super::quotas::visible(state, auth).await?;
+    quotas::add(families, &visible, limits_max);
+    top_queues(state, auth).await
 }
 
 async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, Problem> {

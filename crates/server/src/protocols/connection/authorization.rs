@@ -1,4 +1,5 @@
-//! Re-checks a connection's authorization when users, API keys or virtual hosts change.
+//! Re-checks a connection's authorization when users, API keys, virtual hosts or the cluster
+//! change.
 
 use std::{mem, sync::Arc};
 
@@ -35,6 +36,13 @@ impl<P: Protocol> Connection<P> {
     /// Call this before any action that a key change could forbid: the change may have happened
     /// before the event that woke the task.
     pub(super) fn check_principals(&mut self, now: Millis) {
+        // The view goes first: the keys must be at least as new as a view that calls them current.
+        if let Some(cluster) = &mut self.cluster
+            && cluster.has_changed().unwrap_or(false)
+        {
+            let view = Arc::clone(&cluster.borrow_and_update());
+            self.session.on_cluster(now, &view);
+        }
         if self.principals.has_changed().unwrap_or(false) {
             self.on_principals(now);
         }

@@ -4,7 +4,10 @@ use tanda_engine::{Event, Outcome, QueueEvent};
 use tanda_wire::amqp::{basic, queue, tx};
 
 use super::confirms::nack;
-use super::{Peer, deliveries, line, plain, short};
+use super::{Peer, START, client_properties, connection_close, deliveries, line, plain, short};
+use crate::Session;
+use crate::amqp::AmqpConfig;
+use crate::login::{LoginError, STALE_NODE};
 
 const OUTCOMES: [Outcome; 2] = [Outcome::NotExecuted, Outcome::Unknown];
 
@@ -90,4 +93,12 @@ fn a_cancel_succeeds_without_the_leader() {
     );
     fail(&mut peer, Outcome::Unknown);
     assert_eq!(peer.lines(), [line(1, basic::CancelOk { consumer_tag })]);
+}
+
+#[test]
+fn a_stale_node_does_not_blame_the_password() {
+    let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
+    peer.session.on_login(START, Err(LoginError::Stale));
+    let text = format!("CONNECTION_FORCED - {STALE_NODE}");
+    assert_eq!(peer.lines(), [connection_close(320, &text, (0, 0))]);
 }

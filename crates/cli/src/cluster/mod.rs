@@ -1,0 +1,147 @@
+//! `tanda cluster`: shows the nodes, drains or removes one, and moves the leadership.
+
+mod status;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tanda_api::cluster::{RebalancingMode, SetRebalancing};
+
+use crate::{
+    confirm::ConfirmArgs, failure::Failure, http_client::queue_path, output::done,
+    target::TargetArgs,
+};
+
+const PATH: &str = "/api/tanda/cluster";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Show the nodes as one of them sees them; this needs no quorum.
+    Status(TargetArgs),
+    /// Move the leadership off a node and keep it away, before you stop the node.
+    Drain(DrainArgs),
+    /// Move the leadership of a queue, and with it that of all others, to a node.
+    Move(MoveArgs),
+    /// Store the rebalancing mode; it has no effect while all queues share one leader.
+    #[command(subcommand)]
+    Rebalance(RebalanceCommand),
+    /// Remove a node for good; it can rejoin only with an empty data directory.
+    Remove(RemoveArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DrainArgs {
+    /// Node ID, as printed by `cluster status`
+    node: u64,
+    /// End the drain, so that the node may lead again
+    #[arg(long)]
+    cancel: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct MoveArgs {
+    /// Queue name
+    queue: String,
+    /// Node ID, as printed by `cluster status`
+    node: u64,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RebalanceCommand {
+    /// Enable rebalancing.
+    On(TargetArgs),
+    /// Disable rebalancing until it is enabled again.
+    Off(TargetArgs),
+    /// Disable rebalancing for a time.
+    Pause {
+        /// Length of the pause, such as 30m
+        #[arg(value_parser = tanda_text::parse_duration)]
+        duration: Duration,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct RemoveArgs {
+    /// Node ID, as printed by `cluster status`
+    node: u64,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        ClusterCommand::Status(args) => status::run(&args.or(before)).await,
+        ClusterCommand::Drain(args) => drain(args, before).await,
+        ClusterCommand::Move(args) => move_leader(args, before).await,
+        ClusterCommand::Rebalance(command) => rebalance(command, before).await,
+        ClusterCommand::Remove(args) => remove(args, before).await,
+    }
+}
+
+async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (target, node) = (args.target.or(before), args.node);
+    let (api, path) = (
+        target.http_of_same_broker()?,
+        format!("{PATH}/nodes/{node}/drain"),
+    );
+    let sentence = if args.cancel {
+        api.delete(&path).await?;
+        format!("node {node} may lead again")
+    } else {
+        api.put(&path, &json!({})).await?;
+        format!("drained node {node}; undo this with `tanda cluster drain {node} --cancel`")
+    };
+    let document = json!({"node": node, "draining": !args.cancel});
+    done(target.json, &document, &sentence)
+}
+
+async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (mut target, node) = (args.target.or(before), args.node);
+    let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
+    let api = target.http_of_same_broker()?;
+    api.read(&queue).await?;
+    api.put(&format!("{PATH}/leader/{node}"), &json!({}))
+        .await?;
+    let sentence = format!("node {node} leads {} and all other queues", args.queue);
+    let document = json!({"queue": args.queue, "leader": node});
+    done(target.json, &document, &sentence)
+}
+
+async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), Failure> {
+    let (target, mode, pause) = match command {
+        RebalanceCommand::On(target) => (target, RebalancingMode::Enabled, None),
+        RebalanceCommand::Off(target) => (target, RebalancingMode::Disabled, None),
+        RebalanceCommand::Pause { duration, target } => {
+            (target, RebalancingMode::Paused, Some(duration))
+        }
+    };
+    let target = target.or(before);
+    let sentence =
+        format!("rebalancing is {mode}; this has no effect while all queues share one leader");
+    let pause_ms = pause.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    let body = SetRebalancing { mode, pause_ms };
+    let path = format!("{PATH}/rebalancing");
+    target.http_of_same_broker()?.put(&path, &body).await?;
+    done(target.json, &json!(body), &sentence)
+}
+
+async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (target, node) = (args.target.or(before), args.node);
+    let api = target.http_of_same_broker()?;
+    args.confirm.ask(
+        &format!("remove node {node}"),
+        &format!("Permanently remove node {node} from the cluster?"),
+    )?;
+    api.delete(&format!("{PATH}/nodes/{node}")).await?;
+    let document = json!({"node": node, "removed": true});
+    done(target.json, &document, &format!("removed node {node}"))
+}

@@ -1,0 +1,66 @@
+//! `tanda cluster status`.
+
+use tanda_api::cluster::{Cluster, Member};
+use tanda_text::escape_controls;
+
+use crate::{
+    failure::Failure,
+    http_client::decode,
+    output::Output,
+    table::{Table, grouped},
+    target::Target,
+};
+
+pub(super) async fn run(target: &Target) -> Result<(), Failure> {
+    let response = target.http_of_same_broker()?.read(super::PATH).await?;
+    let cluster: Cluster = decode(&response)?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&response)?;
+    } else if cluster.clustered {
+        out.line(summary(&cluster))?;
+        if let Some(problem) = &cluster.problem {
+            out.line(escape_controls(problem))?;
+        }
+        let mut table = Table::new(
+            &["NODE", "ADDRESS", "ROLE", "MEMBERSHIP", "STATE"],
+            &["LAG", "CLOCK SKEW"],
+        );
+        cluster.nodes.iter().for_each(|it| table.row(row(it)));
+        out.table(&table)?;
+    } else {
+        out.line("this broker is a single node, not a cluster")?;
+    }
+    out.flush()
+}
+
+fn summary(cluster: &Cluster) -> String {
+    let node = |id: Option<u64>| id.map(|id| format!("node {id}"));
+    format!(
+        "{} is {}; {} leads in term {}",
+        node(cluster.node_id).as_deref().unwrap_or("this node"),
+        escape_controls(&cluster.state.to_string().replace('_', " ")),
+        node(cluster.leader).as_deref().unwrap_or("no known node"),
+        cluster.term,
+    )
+}
+
+fn row(node: &Member) -> [String; 7] {
+    // What an unreachable node reported last may be long outdated.
+    let reported = |text| if node.reachable { text } else { "-".to_owned() };
+    let state = match (node.reachable, node.draining) {
+        (true, false) => "up",
+        (true, true) => "drained",
+        (false, false) => "unreachable",
+        (false, true) => "unreachable, drained",
+    };
+    [
+        node.id.to_string(),
+        node.address.clone(),
+        reported(node.role.to_string().replace('_', " ")),
+        node.membership.to_string(),
+        state.to_owned(),
+        reported(grouped(node.lag_entries)),
+        reported(format!("{} ms", node.clock_skew_ms)),
+    ]
+}

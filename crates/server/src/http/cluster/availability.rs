@@ -1,0 +1,148 @@
+//! Why a node cannot serve requests, and which requests it answers nevertheless.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    extract::{Request, State},
+    http::{Method, StatusCode},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use tanda_api::health::Alert;
+use tanda_engine::{ClusterView, NodeView, OwnState};
+use tokio::time::timeout;
+
+use crate::http::{ApiState, auth, login, problem::Problem};
+
+/// How long a request waits for its node to become current; longer than an election.
+const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a node cannot serve requests. The texts name nodes only by ID, because anyone may see them.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::http) struct Outage {
+    pub(super) code: &'static str,
+    pub(in crate::http) cause: String,
+    advice: &'static str,
+}
+
+impl Outage {
+    pub(in crate::http) fn of(view: &ClusterView) -> Option<Self> {
+        let elsewhere = "use another node; `tanda cluster status` lists them";
+        let (code, cause, advice) = match &view.own_state {
+            OwnState::Current if view.leader.is_some() || view.has_quorum() => return None,
+            OwnState::Joining(text) => {
+                let cause = format!("this node has not joined a cluster yet: {text}");
+                ("starting", cause, "this node's log has the details")
+            }
+            OwnState::Stopped(text) => {
+                let cause = format!("this node has left the cluster: {text}");
+                ("stopped", cause, elsewhere)
+            }
+            OwnState::CatchingUp => {
+                let cause = "this node has no complete copy of the cluster's state yet";
+                ("catching_up", cause.to_owned(), elsewhere)
+            }
+            OwnState::Stale if view.has_quorum() => {
+                let cause = "no leader has confirmed that this node's state is current";
+                ("no_leader", cause.to_owned(), elsewhere)
+            }
+            OwnState::Stale | OwnState::Current => {
+                let (voters, missing) = (view.voters().count(), missing(view.voters()));
+                let cause = format!(
+                    "the quorum is lost: this node needs {} of the {voters} voters, and does not \
+                     reach {}",
+                    voters / 2 + 1,
+                    missing.unwrap_or_default(),
+                );
+                let advice = "start the missing nodes or repair the network; `tanda cluster \
+                              status` shows their addresses";
+                ("no_quorum", cause, advice)
+            }
+        };
+        Some(Self {
+            code,
+            cause,
+            advice,
+        })
+    }
+}
+
+impl IntoResponse for Outage {
+    fn into_response(self) -> Response {
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        Problem::new(status, self.code, self.cause, self.advice).into_response()
+    }
+}
+
+/// An alert if the node cannot serve requests, or serves them without some of its peers.
+pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
+    let (resource, cause, advice) = match Outage::of(view) {
+        Some(outage) => ("cluster", outage.cause, outage.advice),
+        None => (
+            "peer",
+            format!("this node does not reach {}", missing(view.nodes.iter())?),
+            "start a missing node, or remove one that is gone with `tanda cluster remove`",
+        ),
+    };
+    Some(Alert {
+        resource: resource.to_owned(),
+        cause: sentence(&cause),
+        advice: sentence(advice),
+        ..Alert::default()
+    })
+}
+
+/// Whether the cluster would lose its quorum without this node.
+pub(in crate::http) fn is_quorum_critical(view: &ClusterView) -> bool {
+    let is_other = |node: &&NodeView| Some(node.id) != view.own_id;
+    let voters = view.voters().count();
+    let others = view.voters().filter(is_other);
+    let is_voter = view.voters().any(|node| !is_other(&node));
+    is_voter && 2 * others.filter(|node| node.is_reachable).count() <= voters
+}
+
+/// Refuses requests while the node's users and keys may be outdated or it reaches no quorum. It
+/// runs before authentication, so that permissions are checked against current tables.
+pub(in crate::http) async fn require(
+    State(state): State<Arc<ApiState>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_read = request.method() == Method::GET;
+    let cluster = state.shard.cluster();
+    let Some(mut cluster) = cluster.filter(|_| !is_local(request.uri().path(), is_read)) else {
+        return next.run(request).await;
+    };
+    let is_settled =
+        |view: &Arc<ClusterView>| view.own_state != OwnState::Stale || !view.has_quorum();
+    drop(timeout(CURRENT_TIMEOUT, cluster.wait_for(is_settled)).await);
+    let outage = || Outage::of(&cluster.borrow());
+    if let Some(outage) = outage() {
+        return outage.into_response();
+    }
+    let response = next.run(request).await;
+    // The quorum may have been lost meanwhile. A write keeps its error, which states its outcome.
+    let has_failed = is_read && response.status() == StatusCode::SERVICE_UNAVAILABLE;
+    let outage = has_failed.then(outage).flatten();
+    outage.map_or(response, Outage::into_response)
+}
+
+/// Whether the node answers from what it knows itself, and with the last known credentials.
+pub(super) fn is_local(path: &str, is_read: bool) -> bool {
+    let is_check = path.starts_with("/api/health") && !path.ends_with("/virtual-hosts");
+    let is_status = [super::PATH, auth::OPEN_PATH, "/api/tanda/node", "/metrics"].contains(&path);
+    path == login::PATH || is_read && (is_check || is_status || path.starts_with("/api/nodes"))
+}
+
+/// `node 2` or `nodes 2, 3`; `None` if all are reachable.
+fn missing<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
+    let ids = nodes.filter(|it| !it.is_reachable);
+    let ids: Vec<_> = ids.map(|it| it.id.to_string()).collect();
+    let plural = if ids.len() == 1 { "" } else { "s" };
+    (!ids.is_empty()).then(|| format!("node{plural} {}", ids.join(", ")))
+}
+
+fn sentence(text: &str) -> String {
+    let (first, rest) = text.split_at_checked(1).unwrap_or(("", text));
+    format!("{}{rest}.", first.to_uppercase())
+}

@@ -1,0 +1,124 @@
+//! Drains and removes nodes, moves the leadership, and sets the rebalancing mode.
+
+use std::sync::Arc;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+};
+use tanda_api::cluster::{RebalancingMode, SetRebalancing};
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, ClusterChange, ClusterChangeError, NodeId, Rebalancing,
+    admin_call::ChangeCluster,
+};
+
+use super::PATH;
+use crate::http::{
+    ApiState,
+    auth::AuthContext,
+    body::{bad, object},
+    problem::Problem,
+    routes::Routes,
+};
+
+type Api = State<Arc<ApiState>>;
+type Done = Result<StatusCode, Problem>;
+
+pub(super) fn routes(routes: &mut Routes) {
+    let node = format!("{PATH}/nodes/{{id}}");
+    routes.delete(&node, "Remove a node for good", remove);
+    let path = format!("{node}/drain");
+    routes.put(&path, "Keep the leadership off a node", drain);
+    routes.delete(&path, "Cancel a drain", cancel_drain);
+    let path = format!("{PATH}/leader/{{id}}");
+    routes.put(&path, "Move the leadership to a node", move_leader);
+    let path = format!("{PATH}/rebalancing");
+    let route = routes.put(&path, "Set the rebalancing mode", set_rebalancing);
+    route.body::<SetRebalancing>();
+}
+
+async fn remove(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+    change(&state, &auth, "RemoveNode", &id, ClusterChange::Remove).await
+}
+
+async fn drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+    change(&state, &auth, "DrainNode", &id, ClusterChange::Drain).await
+}
+
+async fn cancel_drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+    change(
+        &state,
+        &auth,
+        "CancelDrain",
+        &id,
+        ClusterChange::CancelDrain,
+    )
+    .await
+}
+
+async fn move_leader(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+    change(&state, &auth, "MoveLeader", &id, ClusterChange::MoveLeader).await
+}
+
+async fn change(
+    state: &ApiState,
+    auth: &AuthContext,
+    action: &str,
+    id: &str,
+    change: fn(NodeId) -> ClusterChange,
+) -> Done {
+    auth.require_superadmin(action)?;
+    let Ok(number) = id.parse() else {
+        return Err(bad(format!("{id:?} is not a node's ID, such as 2")));
+    };
+    let change = change(NodeId(number));
+    let (status, code, message) = match state.admin.ask(ChangeCluster { change }).await? {
+        Ok(()) => {
+            auth.audit_success(action, id);
+            return Ok(StatusCode::NO_CONTENT);
+        }
+        Err(ClusterChangeError::NodeNotFound) => {
+            let message = match super::view(state) {
+                Some(_) => format!("the cluster has no node {number}"),
+                None => "this broker is a single node, not a cluster".to_owned(),
+            };
+            (StatusCode::NOT_FOUND, "node_not_found", message)
+        }
+        Err(ClusterChangeError::Refused(text)) => (StatusCode::CONFLICT, "change_refused", text),
+    };
+    let hint = "`tanda cluster status` lists the nodes";
+    Err(Problem::new(status, code, message, hint))
+}
+
+async fn set_rebalancing(State(state): Api, auth: AuthContext, body: Bytes) -> Done {
+    auth.require_superadmin("SetRebalancing")?;
+    let body: SetRebalancing = object(&body)?;
+    let mode = match (&body.mode, body.pause_ms) {
+        (RebalancingMode::Enabled, None) => Rebalancing::Enabled,
+        (RebalancingMode::Disabled, None) => Rebalancing::Disabled,
+        (RebalancingMode::Paused, Some(pause_ms)) => Rebalancing::Paused { pause_ms },
+        _ => {
+            return Err(bad(
+                "mode must be enabled, disabled, or paused with pause_ms",
+            ));
+        }
+    };
+    state.admin.ask(SetMode(mode)).await?;
+    auth.audit_success("SetRebalancing", &body.mode.to_string());
+    Ok(StatusCode::NO_CONTENT)
+}
+
+struct SetMode(Rebalancing);
+
+impl AdminCall for SetMode {
+    type Reply = ();
+
+    fn into_request(self) -> AdminRequest {
+        AdminRequest::SetRebalancing(self.0)
+    }
+
+    fn from_reply(reply: AdminReply) -> Option<()> {
+        (reply == AdminReply::RebalancingSet).then_some(())
+    }
+}

@@ -1,0 +1,103 @@
+//! `/api/tanda/cluster`: the members, and an operator's changes. Documented in `docs/http-api.md`.
+
+pub(super) mod availability;
+mod changes;
+#[cfg(test)]
+pub(super) mod tests;
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use tanda_api::cluster::{self as api, Cluster, Member};
+use tanda_engine::{ClusterView, Membership, NodeId, NodeRole, NodeView, OwnState};
+
+use self::availability::Outage;
+use super::{ApiState, auth::AuthContext, body::Json, problem::Problem, routes::Routes};
+
+const PATH: &str = "/api/tanda/cluster";
+
+/// The name of a single node, and the default name of a cluster.
+pub(super) const DEFAULT_NAME: &str = "tanda";
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get(PATH, "Show the cluster's members", show);
+    changes::routes(routes);
+}
+
+/// This node's view of its cluster; `None` on a single node.
+pub(super) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
+    Some(Arc::clone(&state.shard.cluster()?.borrow()))
+}
+
+/// The name of the node that answers.
+pub(super) fn own_name(state: &ApiState) -> String {
+    name(view(state).and_then(|it| it.own_id))
+}
+
+/// The name of the node that leads every queue.
+pub(super) fn leader_name(state: &ApiState) -> String {
+    name(view(state).and_then(|it| it.leader))
+}
+
+pub(super) fn name(id: Option<NodeId>) -> String {
+    id.map_or_else(
+        || DEFAULT_NAME.to_owned(),
+        |id| format!("{DEFAULT_NAME}@{id}"),
+    )
+}
+
+async fn show(
+    State(state): State<Arc<ApiState>>,
+    auth: AuthContext,
+) -> Result<Json<Cluster>, Problem> {
+    auth.require_monitoring("GetClusterStatus")?;
+    let single = || Cluster {
+        state: api::NodeState::Current,
+        has_quorum: true,
+        ..Cluster::default()
+    };
+    Ok(Json(view(&state).map_or_else(single, |it| describe(&it))))
+}
+
+fn describe(view: &ClusterView) -> Cluster {
+    Cluster {
+        clustered: true,
+        cluster_id: (view.cluster_id != 0).then(|| format!("{:032x}", view.cluster_id)),
+        node_id: view.own_id.map(|id| id.0),
+        state: match view.own_state {
+            OwnState::Joining(_) => api::NodeState::Joining,
+            OwnState::CatchingUp => api::NodeState::CatchingUp,
+            OwnState::Stale => api::NodeState::Stale,
+            OwnState::Current => api::NodeState::Current,
+            OwnState::Stopped(_) => api::NodeState::Stopped,
+        },
+        problem: Outage::of(view).map(|it| it.cause),
+        leader: view.leader.map(|id| id.0),
+        term: view.term,
+        has_quorum: view.has_quorum(),
+        commit_index: view.commit_index,
+        nodes: view.nodes.iter().map(member).collect(),
+    }
+}
+
+fn member(node: &NodeView) -> Member {
+    Member {
+        id: node.id.0,
+        name: name(Some(node.id)),
+        address: node.info.address.clone(),
+        listeners: node.info.listeners.iter().cloned().collect(),
+        membership: match node.membership {
+            Membership::Voter => api::Membership::Voter,
+            Membership::Learner => api::Membership::Learner,
+        },
+        role: match node.role {
+            NodeRole::Leader => api::Role::Leader,
+            NodeRole::Follower => api::Role::Follower,
+            NodeRole::CatchingUp => api::Role::CatchingUp,
+        },
+        reachable: node.is_reachable,
+        draining: node.is_draining,
+        lag_entries: node.lag_entries,
+        clock_skew_ms: node.clock_skew_ms,
+    }
+}

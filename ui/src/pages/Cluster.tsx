@@ -1,0 +1,130 @@
+import { type Schemas, send } from "../api/client";
+import { useApi } from "../api/polling";
+import { Action } from "../components/dialog";
+import { Input } from "../components/fields";
+import type { Values } from "../components/form";
+import { Card, Page } from "../components/layout";
+import { Empty, Loaded } from "../components/status";
+import { Table } from "../components/Table";
+import { Badge, Count, Stat } from "../components/values";
+import * as format from "../format";
+import { account } from "../state/session";
+
+type Member = Schemas["Member"];
+
+export function Cluster() {
+  const cluster = useApi("/api/tanda/cluster", {});
+  const own = cluster.data?.node_id;
+  return (
+    <Page title="Cluster" subtitle={own != null && `As node ${own} sees it`}>
+      <Loaded from={cluster}>
+        {(data) =>
+          data.clustered ? (
+            <Members cluster={data} />
+          ) : (
+            <Empty icon="cluster" title="This broker is a single node">
+              The options that start with <code>--cluster</code> join brokers into a cluster.
+            </Empty>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
+  const voters = cluster.nodes.filter((it) => it.membership === "voter");
+  const reachable = voters.filter((it) => it.reachable);
+  // What an unreachable node reported last may be long outdated.
+  const reported = <T,>(node: Member, value: T) => (node.reachable ? value : "–");
+  return (
+    <>
+      <div class="card stats">
+        <Stat label="Leader" value={cluster.leader == null ? "none" : `Node ${cluster.leader}`} />
+        <Stat label="Reachable voters" value={`${reachable.length} of ${voters.length}`} />
+        <Stat label="This node" value={format.words(cluster.state)} />
+        <Stat label="Term" value={format.count(cluster.term)} />
+        <Stat label="Committed entries" value={format.count(cluster.commit_index)} />
+      </div>
+      <Card title="Nodes" flush>
+        <Table
+          rows={cluster.nodes}
+          rowKey={(it) => it.name}
+          columns={[
+            {
+              label: "Node",
+              cell: (it) => (
+                <>
+                  <span class="name">Node {it.id}</span>
+                  <p class="muted small">{it.address}</p>
+                </>
+              ),
+            },
+            { label: "State", cell: (it) => <State node={it} /> },
+            { label: "Role", cell: (it) => reported(it, format.words(it.role)) },
+            { label: "Membership", minor: true, cell: (it) => it.membership },
+            {
+              label: "Lag in entries",
+              numeric: true,
+              minor: true,
+              cell: (it) => reported(it, <Count value={it.lag_entries} />),
+            },
+            {
+              label: "Clock skew",
+              numeric: true,
+              minor: true,
+              cell: (it) => reported(it, `${it.clock_skew_ms} ms`),
+            },
+            account().is_administrator &&
+              !cluster.problem && {
+                label: "",
+                cell: (it) => (
+                  <>
+                    <Drain node={it} />
+                    <Remove id={String(it.id)} />
+                  </>
+                ),
+              },
+          ]}
+          empty={<Empty icon="cluster" title="This node has not joined a cluster yet" />}
+        />
+      </Card>
+    </>
+  );
+}
+
+function State({ node }: { node: Member }) {
+  if (!node.reachable) return <Badge tone="critical">unreachable</Badge>;
+  return node.draining ? <Badge tone="warning">drained</Badge> : <Badge tone="ok">up</Badge>;
+}
+
+function Drain({ node: { id, draining } }: { node: Member }) {
+  const run = async () => {
+    const path = "/api/tanda/cluster/nodes/{id}/drain";
+    await send(draining ? "delete" : "put", path, { id: String(id) });
+    return draining ? `Node ${id} may lead again.` : `Node ${id} is drained.`;
+  };
+  const title = draining ? `Let node ${id} lead again?` : `Drain node ${id}?`;
+  return (
+    <Action label={draining ? "End drain" : "Drain"} title={title} run={run}>
+      <p>
+        A drained node hands the leadership over, and leads only if no other node can. It still
+        stores messages and serves clients.
+      </p>
+    </Action>
+  );
+}
+
+function Remove({ id }: { id: string }) {
+  const run = async (values: Values) => {
+    if (values.text("id") !== id) throw new Error(`Type “${id}” to confirm.`);
+    await send("delete", "/api/tanda/cluster/nodes/{id}", { id });
+    return `Node ${id} was removed.`;
+  };
+  return (
+    <Action label="Remove" title={`Remove node ${id}?`} run={run} danger>
+      <p>A removed node stops serving clients. It can rejoin only with an empty data directory.</p>
+      <Input name="id" label="Type its number to confirm" required />
+    </Action>
+  );
+}
