@@ -145,40 +145,12 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let does_nothing = match self.canary {
-            Canary::SyncLies => true,
-            Canary::UnsyncedPages => self.content == Content::Pages,
-            Canary::UnsyncedSnapshots => self.content == Content::Snapshot,
-            Canary::None
-            | Canary::LostWrites
-            | Canary::ForgottenAcks
-            | Canary::ForgottenMessages
-            | Canary::RepeatedDelivery
-            | Canary::ReusedSlot
-            | Canary::DrainedEarly
-            | Canary::ForgottenPurges
-            | Canary::BackupGaps
-            | Canary::SortedDeliveries
-            | Canary::TurnedBits
-            | Canary::KeptFiles
-            | Canary::ForgottenThrottles
-            | Canary::IgnoredScripts
-            | Canary::ForgottenDecisions
-            | Canary::NoTimers
-            | Canary::StaleKeys
-            | Canary::ForgottenRevocations
-            | Canary::FreedSegment
-            | Canary::ForgottenBindings
-            | Canary::LostDeadLetters
-            | Canary::EarlyConfirms
-            | Canary::DoubleRequeues
-            | Canary::ForgottenAlternates
-            | Canary::TransientFire
-            | Canary::FreshFire
-            | Canary::ImmortalQueues
-            | Canary::ForgottenAdditions
-            | Canary::DoubleItems => false,
-        };
+        let does_nothing = matches!(
+            (self.canary, self.content),
+            (Canary::SyncLies, _)
+                | (Canary::UnsyncedPages, Content::Pages)
+                | (Canary::UnsyncedSnapshots, Content::Snapshot)
+        );
         if does_nothing {
             return Ok(());
         }

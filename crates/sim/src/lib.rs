@@ -17,6 +17,7 @@
 //! seed.
 
 mod clients;
+mod cluster;
 mod disk;
 mod failure;
 mod faults;
@@ -27,6 +28,7 @@ mod random;
 mod trace;
 mod world;
 
+pub use cluster::ClusterCounts;
 pub use failure::Failure;
 pub use history::Counts;
 pub use history::amaquet::AmaquetCounts;
@@ -42,6 +44,8 @@ pub struct Options {
     pub canary: Canary,
     /// Keeps a line per event, for [`Failure::log`].
     pub keeps_log: bool,
+    /// Runs a cluster instead of a single node.
+    pub is_cluster: bool,
 }
 
 impl Default for Options {
@@ -50,6 +54,7 @@ impl Default for Options {
             steps: 6_000,
             canary: Canary::None,
             keeps_log: false,
+            is_cluster: false,
         }
     }
 }
@@ -122,4 +127,14 @@ pub enum Canary {
     ForgottenAdditions,
     /// One popped item in five is also put back in its list.
     DoubleItems,
+    /// A fairness key changes in the records that one follower receives.
+    AlteredRecords,
+    /// A leader confirms messages before they are committed.
+    UncommittedConfirms,
+    /// A node answers reads of keys from its own cache.
+    StaleReads,
+    /// The leader's clock runs too fast.
+    FastClock,
+    /// A drain kills the leader instead of handing its leadership over.
+    AbruptDrain,
 }

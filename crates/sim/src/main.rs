@@ -1,6 +1,6 @@
 //! Runs simulator seeds and reports those that fail.
 //!
-//! `tanda-sim [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
+//! `tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
 
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use tanda_sim::{Canary, Options, run};
 
 const USAGE: &str = "\
-usage: tanda-sim [--seeds A..B | --seed N] [--steps N] [--log]
+usage: tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log]
                  [--canary sync-lies|lost-writes|forgotten-acks|forgotten-messages|
                            repeated-delivery|unsynced-pages|unsynced-snapshots|reused-slot|
                            drained-early|no-timers|forgotten-purges|
@@ -19,8 +19,11 @@ usage: tanda-sim [--seeds A..B | --seed N] [--steps N] [--log]
                            forgotten-bindings|lost-dead-letters|early-confirms|
                            double-requeues|forgotten-alternates|
                            transient-fire|fresh-fire|immortal-queues|
-                           forgotten-additions|double-items]
+                           forgotten-additions|double-items|
+                           altered-records|uncommitted-confirms|stale-reads|
+                           fast-clock|abrupt-drain]
 
+  --cluster     runs clusters instead of single nodes
   --seeds A..B  runs the seeds from A up to B, B left out (default 0..100)
   --seed N      runs one seed
   --steps N     steps of the phase with faults (default 6000)
@@ -90,45 +93,53 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
                 parsed.to = parsed.from + 1;
             }
             "--steps" => parsed.options.steps = arguments.next()?.parse().ok()?,
+            "--cluster" => parsed.options.is_cluster = true,
             "--log" => parsed.options.keeps_log = true,
-            "--canary" => {
-                parsed.options.canary = match arguments.next()?.as_str() {
-                    "sync-lies" => Canary::SyncLies,
-                    "lost-writes" => Canary::LostWrites,
-                    "forgotten-acks" => Canary::ForgottenAcks,
-                    "forgotten-messages" => Canary::ForgottenMessages,
-                    "repeated-delivery" => Canary::RepeatedDelivery,
-                    "unsynced-pages" => Canary::UnsyncedPages,
-                    "unsynced-snapshots" => Canary::UnsyncedSnapshots,
-                    "reused-slot" => Canary::ReusedSlot,
-                    "drained-early" => Canary::DrainedEarly,
-                    "forgotten-purges" => Canary::ForgottenPurges,
-                    "backup-gaps" => Canary::BackupGaps,
-                    "sorted-deliveries" => Canary::SortedDeliveries,
-                    "turned-bits" => Canary::TurnedBits,
-                    "kept-files" => Canary::KeptFiles,
-                    "ignored-scripts" => Canary::IgnoredScripts,
-                    "forgotten-decisions" => Canary::ForgottenDecisions,
-                    "forgotten-throttles" => Canary::ForgottenThrottles,
-                    "stale-keys" => Canary::StaleKeys,
-                    "forgotten-revocations" => Canary::ForgottenRevocations,
-                    "no-timers" => Canary::NoTimers,
-                    "freed-segment" => Canary::FreedSegment,
-                    "forgotten-bindings" => Canary::ForgottenBindings,
-                    "lost-dead-letters" => Canary::LostDeadLetters,
-                    "early-confirms" => Canary::EarlyConfirms,
-                    "double-requeues" => Canary::DoubleRequeues,
-                    "forgotten-alternates" => Canary::ForgottenAlternates,
-                    "transient-fire" => Canary::TransientFire,
-                    "fresh-fire" => Canary::FreshFire,
-                    "immortal-queues" => Canary::ImmortalQueues,
-                    "forgotten-additions" => Canary::ForgottenAdditions,
-                    "double-items" => Canary::DoubleItems,
-                    _ => return None,
-                };
-            }
+            "--canary" => parsed.options.canary = canary(&arguments.next()?)?,
             _ => return None,
         }
     }
     Some(parsed)
+}
+
+fn canary(name: &str) -> Option<Canary> {
+    Some(match name {
+        "sync-lies" => Canary::SyncLies,
+        "lost-writes" => Canary::LostWrites,
+        "forgotten-acks" => Canary::ForgottenAcks,
+        "forgotten-messages" => Canary::ForgottenMessages,
+        "repeated-delivery" => Canary::RepeatedDelivery,
+        "unsynced-pages" => Canary::UnsyncedPages,
+        "unsynced-snapshots" => Canary::UnsyncedSnapshots,
+        "reused-slot" => Canary::ReusedSlot,
+        "drained-early" => Canary::DrainedEarly,
+        "forgotten-purges" => Canary::ForgottenPurges,
+        "backup-gaps" => Canary::BackupGaps,
+        "sorted-deliveries" => Canary::SortedDeliveries,
+        "turned-bits" => Canary::TurnedBits,
+        "kept-files" => Canary::KeptFiles,
+        "ignored-scripts" => Canary::IgnoredScripts,
+        "forgotten-decisions" => Canary::ForgottenDecisions,
+        "forgotten-throttles" => Canary::ForgottenThrottles,
+        "stale-keys" => Canary::StaleKeys,
+        "forgotten-revocations" => Canary::ForgottenRevocations,
+        "no-timers" => Canary::NoTimers,
+        "freed-segment" => Canary::FreedSegment,
+        "forgotten-bindings" => Canary::ForgottenBindings,
+        "lost-dead-letters" => Canary::LostDeadLetters,
+        "early-confirms" => Canary::EarlyConfirms,
+        "double-requeues" => Canary::DoubleRequeues,
+        "forgotten-alternates" => Canary::ForgottenAlternates,
+        "transient-fire" => Canary::TransientFire,
+        "fresh-fire" => Canary::FreshFire,
+        "immortal-queues" => Canary::ImmortalQueues,
+        "forgotten-additions" => Canary::ForgottenAdditions,
+        "double-items" => Canary::DoubleItems,
+        "altered-records" => Canary::AlteredRecords,
+        "uncommitted-confirms" => Canary::UncommittedConfirms,
+        "stale-reads" => Canary::StaleReads,
+        "fast-clock" => Canary::FastClock,
+        "abrupt-drain" => Canary::AbruptDrain,
+        _ => return None,
+    })
 }

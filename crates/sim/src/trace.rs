@@ -1,6 +1,7 @@
 //! The event trace of a run: a digest, and optionally text.
 
 use sha2::{Digest, Sha256};
+use tanda_cluster::Lane;
 use tanda_engine::Millis;
 
 /// Hashes every event so that two runs can be compared. Also keeps readable lines if requested.
@@ -30,6 +31,14 @@ impl Trace {
         if let Some(lines) = &mut self.lines {
             lines.push(line(now, name, subject, bytes));
         }
+    }
+
+    /// Records a packet between members. Its length is enough to tell two runs apart.
+    pub(crate) fn packet(&mut self, now: Millis, to: usize, lane: Lane, bytes: &[u8]) {
+        self.hasher.update(bytes.len().to_be_bytes());
+        self.note(now, || {
+            format!("  h{to} receives {} bytes on {lane:?}", bytes.len())
+        });
     }
 
     /// Adds a line that is not part of the digest.

@@ -16,7 +16,10 @@ mod waiting;
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_engine::{ClusterView, Event, Millis, Request};
-use tanda_session::{Buffers, Session, earlier, login::{Authentication, LoginError}};
+use tanda_session::{
+    Buffers, Session, earlier,
+    login::{Authentication, LoginError},
+};
 use tokio::{
     sync::watch,
     task::block_in_place,

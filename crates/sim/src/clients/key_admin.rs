@@ -68,8 +68,7 @@ impl KeyAdmin {
     }
 
     fn create(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
-        let expires_at = random
-            .one_in(8)
+        let expires_at = (random.one_in(8) && cx.history.keys.may_expire)
             .then(|| cx.now.after_ms(random.between(1, 20_000)));
         let name = cx.history.keys.on_creation_sent();
         let id = peer.request(&CreateApiKey {

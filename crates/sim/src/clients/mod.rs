@@ -13,7 +13,7 @@ mod producer;
 mod settle;
 
 use tanda_engine::Millis;
-use tanda_wire::fila::error::ErrorFrame;
+use tanda_wire::fila::error::{ErrorFrame, META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
 use crate::failure::{Check, Violation};
@@ -47,10 +47,13 @@ pub(crate) enum Role {
 
 impl Role {
     /// Handles an error frame.
-    fn on_error(&mut self, peer: &Peer, frame: &Incoming, cx: &mut Cx<'_>) -> Check {
-        let request_id = frame.request_id;
-        let error = ErrorFrame::decode(&frame.body)
-            .map_err(|error| protocol::bad_body(frame.opcode, error))?;
+    fn on_error(
+        &mut self,
+        peer: &Peer,
+        request_id: u32,
+        error: &ErrorFrame<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Check {
         cx.trace
             .note(cx.now, || format!("  {error:?} for {request_id}"));
         if error.error_code == ErrorCode::Unauthorized {
@@ -63,12 +66,12 @@ impl Role {
         if request_id == 0 && is_end {
             return Ok(());
         }
-        refusal(&error)?;
+        refusal(error, cx.history)?;
         match self {
-            Self::Producer(producer) => producer.on_error(request_id, &error, cx),
-            Self::Consumer(consumer) => consumer.on_error(request_id, &error, cx),
+            Self::Producer(producer) => producer.on_error(request_id, error, cx),
+            Self::Consumer(consumer) => consumer.on_error(request_id, error, cx),
             Self::Admin(admin) => {
-                admin.on_error(request_id, &error, cx);
+                admin.on_error(request_id, error, cx);
                 Ok(())
             }
             Self::Amqp(_) | Self::Amaquet(_) => Ok(()),
@@ -92,6 +95,8 @@ pub(crate) struct Client {
     pub(crate) random: Random,
     /// The client sends no new requests.
     pub(crate) is_resting: bool,
+    /// The client must connect to this node, or to any other if it is empty.
+    pub(crate) redirect: Option<String>,
 }
 
 impl Client {
@@ -101,6 +106,7 @@ impl Client {
             peer: None,
             random,
             is_resting: false,
+            redirect: None,
         }
     }
 
@@ -205,7 +211,15 @@ impl Client {
         peer.receive(bytes);
         while let Some(frame) = peer.next_frame()? {
             if frame.opcode == Opcode::Error {
-                self.role.on_error(peer, &frame, cx)?;
+                let error = ErrorFrame::decode(&frame.body)
+                    .map_err(|error| protocol::bad_body(frame.opcode, error))?;
+                self.role.on_error(peer, frame.request_id, &error, cx)?;
+                // Some clients stay, and send their settlements through a follower.
+                if let Some(address) = redirect(&error)
+                    && (self.role.is_root() || self.random.one_in(2))
+                {
+                    self.redirect = Some(address.to_owned());
+                }
                 continue;
             }
             match &mut self.role {
@@ -247,8 +261,13 @@ impl Client {
 }
 
 /// Accepts the errors that a correct client may receive.
-fn refusal(error: &ErrorFrame<'_>) -> Result<(), Violation> {
-    if is_refusal(error) || error.error_code == ErrorCode::StorageError {
+fn refusal(error: &ErrorFrame<'_>, history: &History) -> Result<(), Violation> {
+    let is_expected = if is_of_cluster(error) {
+        history.leaders.exist
+    } else {
+        is_refusal(error) || error.error_code == ErrorCode::StorageError
+    };
+    if is_expected {
         return Ok(());
     }
     Err(protocol::unexpected(error.message, error.error_code))
@@ -262,5 +281,18 @@ fn is_refusal(error: &ErrorFrame<'_>) -> bool {
             | ErrorCode::QueueNotFound
             | ErrorCode::Unauthorized
             | ErrorCode::Forbidden
+    ) || is_of_cluster(error) && error.meta(META_OUTCOME) != Some(OUTCOME_UNKNOWN)
+}
+
+fn is_of_cluster(error: &ErrorFrame<'_>) -> bool {
+    matches!(
+        error.error_code,
+        ErrorCode::NotLeader | ErrorCode::NodeNotReady | ErrorCode::AuthStateStale
     )
+}
+
+/// The node that an error sends the client to; empty for any other node.
+fn redirect<'a>(error: &ErrorFrame<'a>) -> Option<&'a str> {
+    let is_stale = error.error_code == ErrorCode::AuthStateStale;
+    error.meta(META_LEADER_ADDR).or(is_stale.then_some(""))
 }

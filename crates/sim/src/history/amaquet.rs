@@ -6,12 +6,15 @@ use tanda_engine::Millis;
 
 use crate::failure::Check;
 use crate::invariants::amaquet as invariant;
+use crate::invariants::linearizable::Register;
 use crate::random::Random;
 
 /// Keys that all clients share.
 pub(crate) const COUNTERS: [&str; 2] = ["counter-a", "counter-b"];
 pub(crate) const LISTS: [&str; 2] = ["list-a", "list-b"];
 pub(crate) const LOCKS: [&str; 2] = ["lock-a", "lock-b"];
+/// Keys that all clients of a cluster read and write.
+pub(crate) const REGISTERS: [&str; 2] = ["register-a", "register-b"];
 /// The shared queue and topic exchange.
 pub(crate) const QUEUE: &str = "of-amaquet";
 pub(crate) const TOPIC: &str = "bus";
@@ -107,6 +110,8 @@ pub(crate) struct Queued {
 pub(crate) struct Amaquet {
     pub(crate) exists: bool,
     pub(crate) written: BTreeMap<String, Written>,
+    /// Empty on a single node.
+    pub(crate) registers: BTreeMap<&'static str, Register>,
     pub(crate) added: BTreeMap<&'static str, Added>,
     pub(crate) lists: BTreeMap<&'static str, Listed>,
     pub(crate) locks: BTreeMap<&'static str, Vec<Granted>>,
@@ -130,6 +135,19 @@ impl Amaquet {
             exists,
             ..Self::default()
         }
+    }
+
+    /// Half of the clusters without AMQP have Amaquet clients, which also use registers.
+    pub(crate) fn draw_for_cluster(seed: u64, is_free: bool) -> Self {
+        Self {
+            exists: is_free && Random::stream(seed, "amaquet?").one_in(2),
+            registers: REGISTERS.map(|key| (key, Register::default())).into(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn register(&mut self, key: &'static str) -> &mut Register {
+        self.registers.entry(key).or_default()
     }
 
     /// Records a confirmed addition that was sent when the counter was at least `floor`.

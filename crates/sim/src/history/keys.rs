@@ -123,6 +123,10 @@ pub(crate) enum Need<'a> {
 pub(crate) struct Keys {
     /// Whether authentication is required.
     pub(crate) are_required: bool,
+    /// A new cluster has not confirmed the configured key yet.
+    pub(crate) lack_root: bool,
+    /// Keys may have an expiry. In a cluster, each node would judge it by its own clock.
+    pub(crate) may_expire: bool,
     pub(crate) known: Vec<KeyFacts>,
     /// Names of keys that may exist but whose secret no client received.
     pub(crate) unanswered: BTreeSet<String>,

@@ -5,6 +5,7 @@
 pub(crate) mod amaquet;
 pub(crate) mod amqp;
 mod keys;
+mod leaders;
 mod message;
 mod order;
 mod purge;
@@ -98,6 +99,7 @@ pub(crate) struct History {
     /// Sorted lease times, by throttle name and bucket key.
     pub(crate) throttled: BTreeMap<(String, String), Vec<u64>>,
     pub(crate) keys: Keys,
+    pub(crate) leaders: leaders::Leaders,
     pub(crate) amqp: amqp::Amqp,
     pub(crate) amaquet: amaquet::Amaquet,
     /// Keep contents small, because the largest record counts toward the memory limit.
@@ -220,6 +222,7 @@ impl History {
         invariants::throttles::on_delivery(self, message)?;
         invariants::authority::on_message(self, tag)?;
         self.hold(id, message)?;
+        invariants::leases::on_delivery(self, id)?;
         invariants::one_per_group::on_delivery(self, id)?;
         self.counts.delivered += 1;
         if self.is_draining {
@@ -241,8 +244,24 @@ impl History {
     /// Records a crash, in which fast queues may lose their leases.
     pub(crate) fn on_crash(&mut self, now: Millis, death: Death) {
         self.amqp.on_crash(death);
-        self.decided.clear();
         self.keys.on_crash();
+        self.forget_fast_leases(now);
+    }
+
+    /// Records that a leader took over from one that may have failed.
+    pub(crate) fn on_failover(&mut self, now: Millis) {
+        self.leaders.failovers.push(now);
+        self.forget_fast_leases(now);
+    }
+
+    /// Records that a leader took over from a healthy one.
+    pub(crate) fn on_handover(&mut self, now: Millis) {
+        self.leaders.handover_at.get_or_insert(now);
+        self.decided.clear();
+    }
+
+    fn forget_fast_leases(&mut self, now: Millis) {
+        self.decided.clear();
         let Self {
             queues,
             sent,
@@ -285,13 +304,17 @@ impl History {
 
     fn hold(&mut self, id: u128, message: &DeliveryMessage<'_>) -> Check {
         let is_draining = self.is_draining;
+        let leased_at = Millis(message.meta.leased_at_ms);
+        // A former leader's delivery can arrive after the failover.
+        let is_fast = !self.queue(message.queue)?.is_committed();
+        let forgotten_at = self.leaders.failover_after(leased_at).filter(|_| is_fast);
         let facts = self.messages.get_mut(&id).ok_or_else(|| unsent(0))?;
         facts.was_drained |= is_draining;
         self.counts.inherited += u64::from(core::mem::take(&mut facts.is_orphan));
         facts.holdings.push(Holding {
-            leased_at: Millis(message.meta.leased_at_ms),
+            leased_at,
             expires_at: Millis(message.meta.lease_expires_at_ms),
-            forgotten_at: None,
+            forgotten_at,
             redrives: message.meta.redrive_count,
             is_main: !main_of(message.queue).1,
         });

@@ -95,7 +95,7 @@ impl Host {
         now: Millis,
         session: impl FnOnce(ConnId) -> (Box<dyn Session>, Bounds),
     ) -> Option<u64> {
-        self.node.as_ref()?;
+        self.process.as_ref()?;
         self.next_conn += 1;
         let (mut session, bounds) = session(ConnId(self.next_conn));
         session.use_quotas(&self.quotas.ledger);

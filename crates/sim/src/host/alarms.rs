@@ -10,7 +10,7 @@ use super::Host;
 impl Host {
     /// The alarm reason reported to peers.
     fn shortage(&self) -> Option<&'static str> {
-        let node = self.node.as_ref()?;
+        let node = self.node()?;
         match (node.memory_short(), node.storage_full()) {
             (true, true) => Some("memory & disk"),
             (true, false) => Some("memory"),
@@ -24,8 +24,9 @@ impl Host {
     pub(super) fn squeeze_memory(&mut self) {
         self.passes = self.passes.map(|it| it + 1);
         let is_squeezed = self.passes.is_some_and(|it| it / 64 % 4 == 3);
-        if let Some(node) = &mut self.node {
-            node.reserve_memory(u64::from(is_squeezed) * self.config.memory_limit_bytes);
+        let bytes = u64::from(is_squeezed) * self.config.memory_limit_bytes;
+        if let Some(node) = self.node_mut() {
+            node.reserve_memory(bytes);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use tanda_node::{BackupError, BackupSource, StreamWriter};
 
-use super::Host;
+use super::{Host, Process};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
@@ -65,10 +65,10 @@ impl Host {
     }
 
     pub(crate) fn begin_backup(&mut self) -> BackupStep {
-        let Some(node) = self.node.as_mut() else {
+        let Some(process) = &mut self.process else {
             return BackupStep::Nothing;
         };
-        match node.store_mut().begin_backup() {
+        match process.begin_backup() {
             Ok(()) => {
                 self.backup = Backup::Asked;
                 BackupStep::Asked
@@ -82,10 +82,7 @@ impl Host {
         match core::mem::take(&mut self.backup) {
             Backup::None => BackupStep::Nothing,
             Backup::Asked => {
-                let taken = self
-                    .node
-                    .as_mut()
-                    .and_then(|node| node.store_mut().take_backup());
+                let taken = self.process.as_mut().and_then(Process::take_backup);
                 match taken {
                     None => {
                         self.backup = Backup::Asked;
@@ -96,10 +93,7 @@ impl Host {
                 }
             }
             Backup::Abandoned => {
-                let taken = self
-                    .node
-                    .as_mut()
-                    .and_then(|node| node.store_mut().take_backup());
+                let taken = self.process.as_mut().and_then(Process::take_backup);
                 match taken {
                     None => {
                         self.backup = Backup::Abandoned;

@@ -7,6 +7,7 @@ use tanda_engine::{
 };
 
 use crate::Canary;
+use crate::invariants::commit_first::CONN_BITS;
 
 /// One request in this many is dropped.
 const FORGOTTEN_OF: u64 = 20;
@@ -161,6 +162,21 @@ pub(super) fn spoil(canary: Canary, event: &mut Event) {
         }
         *chunk = bytes.into();
     }
+}
+
+/// Returns a leader's reply to a publish that has not been committed yet.
+pub(super) fn confirm_early(canary: Canary, request: &Request) -> Option<(ConnId, Event)> {
+    let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
+        return None;
+    };
+    (canary == Canary::UncommittedConfirms).then(|| {
+        let results = batch
+            .items
+            .iter()
+            .map(|_| PublishResult::Stored(MessageId(0)));
+        let event = Event::Queue(reply.token, QueueEvent::Published(results.collect()));
+        (ConnId(reply.conn.0 & CONN_BITS), event)
+    })
 }
 
 /// Returns a request that puts back an item that the client also receives.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use tanda_engine::{
-    ApiKeyTable, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent, QueueRequest, Request,
-    WatchEvent,
+    ApiKeyTable, ClusterView, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent,
+    QueueRequest, Request, WatchEvent,
 };
 use tanda_session::Session;
 
@@ -32,6 +32,8 @@ pub(crate) struct Conn {
     pub(crate) sent_bytes: u64,
     /// The API key table that the session last received.
     pub(super) keys: Option<Arc<ApiKeyTable>>,
+    /// The view of the cluster that the session last received.
+    pub(super) view: Option<Arc<ClusterView>>,
     /// The alarm that the session last received.
     pub(super) alarm: Option<&'static str>,
     pub(super) hears_alarms: bool,
@@ -98,6 +100,7 @@ impl Conn {
             window_bytes,
             sent_bytes: 0,
             keys: None,
+            view: None,
             alarm: None,
             hears_alarms: false,
             has_pings: true,

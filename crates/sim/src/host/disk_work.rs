@@ -1,10 +1,10 @@
 //! The flush and background threads, paced by the disk's speed.
 
 use tanda_engine::Millis;
-use tanda_node::{BackgroundJob, BackgroundOutcome, Node};
+use tanda_node::{BackgroundJob, BackgroundOutcome};
 use tanda_wal::{DiskCall, FlushJob, FlushOutcome};
 
-use super::Host;
+use super::{Host, Process};
 use crate::disk::SimDisk;
 
 /// Disk latencies. With zero, only the order of steps matters.
@@ -48,7 +48,7 @@ impl Host {
         if self.work.flush.is_some() || self.work.flushed.is_some() {
             return false;
         }
-        self.work.flush = self.node.as_mut().and_then(Node::take_flush);
+        self.work.flush = self.process.as_mut().and_then(Process::take_flush);
         self.work.flush_until = now.after_ms(self.pace.flush_ms);
         self.work.flush.is_some()
     }
@@ -69,10 +69,10 @@ impl Host {
     /// Passes the flush outcome to the node.
     pub(crate) fn finish_flush(&mut self, now: Millis) -> bool {
         let now = self.clock.local(now);
-        let (Some(node), Some(outcome)) = (&mut self.node, self.work.flushed.take()) else {
+        let (Some(process), Some(outcome)) = (&mut self.process, self.work.flushed.take()) else {
             return false;
         };
-        node.on_flushed(now, outcome);
+        process.on_flushed(now, outcome);
         true
     }
 
@@ -81,7 +81,7 @@ impl Host {
         if self.work.background.is_some() || self.work.done.is_some() {
             return false;
         }
-        self.work.background = self.node.as_mut().and_then(Node::take_background);
+        self.work.background = self.process.as_mut().and_then(Process::take_background);
         self.work.background_until = now.after_ms(self.pace.background_ms);
         self.work.background.is_some()
     }
@@ -102,10 +102,10 @@ impl Host {
     /// Passes the job's outcome to the node.
     pub(crate) fn finish_background(&mut self, now: Millis) -> bool {
         let now = self.clock.local(now);
-        let (Some(node), Some(outcome)) = (&mut self.node, self.work.done.take()) else {
+        let (Some(process), Some(outcome)) = (&mut self.process, self.work.done.take()) else {
             return false;
         };
-        node.on_background(now, outcome);
+        process.on_background(now, outcome);
         true
     }
 

@@ -4,8 +4,10 @@ use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
 
 use super::{CHANNEL_MAX, Host};
 
-/// The connection ID of the HTTP API, above all others.
+/// The connection ID of the HTTP API. It is the same on all hosts, so the IDs of a cluster collide.
 pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);
+/// The connection ID of a cluster's operator, who does not wait for replies.
+pub(super) const OPERATOR_CONN: ConnId = ConnId(u64::MAX - 1);
 
 /// The pending request and its response.
 #[derive(Default)]
@@ -24,8 +26,7 @@ pub(crate) enum Answer {
 impl Host {
     /// Sends a request. Returns `false` if one is pending or the channel is full.
     pub(crate) fn send_http(&mut self, request: AdminRequest) -> bool {
-        let is_free = !self.http.is_asked && self.http.answer.is_none();
-        if !is_free || self.node.is_none() || self.channel.len() >= CHANNEL_MAX {
+        if !self.is_http_idle() || self.process.is_none() || self.channel.len() >= CHANNEL_MAX {
             return false;
         }
         self.http.is_asked = true;
@@ -35,6 +36,20 @@ impl Host {
         };
         self.channel.push_back(Request::Admin { reply, request });
         true
+    }
+
+    /// Sends a request of the cluster's operator, if the process runs.
+    pub(crate) fn send_for_operator(&mut self, token: u32, request: AdminRequest) {
+        if self.process.is_some() {
+            let conn = OPERATOR_CONN;
+            let reply = ReplyTo { conn, token };
+            self.channel.push_back(Request::Admin { reply, request });
+        }
+    }
+
+    /// Whether no request is pending and no response is unread.
+    pub(crate) const fn is_http_idle(&self) -> bool {
+        !self.http.is_asked && self.http.answer.is_none()
     }
 
     /// Takes the response, if it has arrived.

@@ -10,7 +10,7 @@ use tanda_node::{Node, OpenError};
 use tanda_session::fila::Authentication;
 use tanda_session::secret::Entropy;
 
-use super::Host;
+use super::{Host, Process};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
@@ -28,6 +28,7 @@ const NOBODY: ReplyTo = ReplyTo {
 #[derive(Debug)]
 pub(crate) enum StartError {
     Open(OpenError),
+    Member(tanda_cluster::OpenError),
     /// The configured key could not be stored.
     Keys,
 }
@@ -36,6 +37,7 @@ impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Open(error) => error.fmt(f),
+            Self::Member(error) => error.fmt(f),
             Self::Keys => f.write_str("the configured key could not be stored"),
         }
     }
@@ -46,8 +48,8 @@ impl fmt::Display for StartError {
 pub(super) struct SimEntropy(AtomicU64);
 
 impl SimEntropy {
-    pub(super) fn new(random: &mut Random) -> Self {
-        Self(AtomicU64::new(random.draw()))
+    pub(super) fn new(random: &mut Random, host: usize) -> Self {
+        Self(AtomicU64::new(random.draw() ^ (host as u64) << 32))
     }
 }
 
@@ -63,13 +65,15 @@ impl Entropy for SimEntropy {
     }
 }
 
+pub(crate) fn bootstrap_request() -> AdminRequest {
+    let hash = ApiKeyHash::of(ROOT_SECRET.as_bytes());
+    AdminRequest::Bootstrap { hash }
+}
+
 /// Creates the configured key unless it exists.
 pub(super) fn bootstrap(node: &mut Node<SimDisk>) -> Result<(), StartError> {
     let now = node.clock_floor();
-    let request = AdminRequest::Bootstrap {
-        hash: ApiKeyHash::of(ROOT_SECRET.as_bytes()),
-    };
-    let reply = NOBODY;
+    let (reply, request) = (NOBODY, bootstrap_request());
     node.handle(now, Request::Admin { reply, request });
     while let Some(job) = node.take_flush() {
         let outcome = job.run();
@@ -93,16 +97,36 @@ impl Host {
         self.session_config.authentication == Authentication::On
     }
 
-    /// Passes the newest key table to a session that lacks it. Must precede anything that a change
-    /// may forbid.
+    /// Passes the newest view of the cluster and key table to a session that lacks them. Must
+    /// precede anything that a change may forbid.
     pub(super) fn sync_keys(&mut self, number: u64, now: Millis) -> bool {
+        self.paused_until.is_none() && (self.sync_view(number, now) | self.sync_table(number, now))
+    }
+
+    fn sync_view(&mut self, number: u64, now: Millis) -> bool {
+        let (Some(Process::Member(member)), Some(conn)) =
+            (&self.process, self.conns.get_mut(&number))
+        else {
+            return false;
+        };
+        let view = member.view();
+        if conn.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, view)) {
+            return false;
+        }
+        conn.view = Some(Arc::clone(view));
+        conn.session.on_cluster(now, view);
+        self.pump(number);
+        true
+    }
+
+    fn sync_table(&mut self, number: u64, now: Millis) -> bool {
         if !self.requires_keys() {
             return false;
         }
-        let (Some(node), Some(conn)) = (&self.node, self.conns.get_mut(&number)) else {
+        let (Some(process), Some(conn)) = (&self.process, self.conns.get_mut(&number)) else {
             return false;
         };
-        let keys = node.keys();
+        let keys = process.keys();
         let knows = |known: &Arc<_>| Arc::ptr_eq(known, keys) || self.canary == Canary::StaleKeys;
         if conn.keys.as_ref().is_some_and(knows) {
             return false;

@@ -13,16 +13,19 @@ mod disk_work;
 mod hosts;
 mod http;
 mod keys;
+mod member;
+mod process;
 pub(crate) mod quotas;
+mod read_cache;
 mod scripts;
 mod settings;
+mod shard;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tanda_engine::{
-    ConnId, ConnRequest, Event, Millis, QueueEvent, QueueRequest, Request, WatchEvent,
-};
+use tanda_cluster::{Member, Probe};
+use tanda_engine::{ConnId, ConnRequest, Event, Millis, Request};
 use tanda_node::{Node, NodeConfig, OpenError};
 use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;
@@ -36,7 +39,6 @@ use crate::disk::SimDisk;
 use crate::failure::Check;
 use crate::invariants::bounded_memory;
 use crate::random::Random;
-use crate::trace::Trace;
 
 use backup::Backup;
 pub(crate) use backup::BackupStep;
@@ -47,16 +49,16 @@ use disk_work::DiskWork;
 pub(crate) use disk_work::Pace;
 pub(crate) use hosts::Hosts;
 pub(crate) use http::Answer;
-use http::{HTTP_CONN, HttpApi};
-pub(crate) use keys::{ROOT_SECRET, StartError};
+use http::{HTTP_CONN, HttpApi, OPERATOR_CONN};
+pub(crate) use keys::{ROOT_SECRET, StartError, bootstrap_request};
+pub(crate) use member::{MemberSettings, host_of};
+pub(crate) use process::Process;
+use read_cache::ReadCache;
 use scripts::Scripts;
 use settings::Settings;
 
 /// Capacity of the command channel.
 const CHANNEL_MAX: usize = 64;
-/// Above this backlog the node gets no requests while a flush is in flight.
-const BACKLOG_BYTES_MAX: usize = 256 << 10;
-
 /// The connections of a host are numbered from its index times this.
 const CONNS_PER_HOST: u64 = 1_000_000;
 
@@ -70,23 +72,30 @@ pub(crate) enum Death {
 }
 
 pub(crate) struct Host {
+    index: usize,
+    /// `None` while the host runs a single node.
+    pub(crate) member_settings: Option<MemberSettings>,
     pub(crate) disk: MemDisk,
     pub(crate) clock: Clock,
     /// The earliest next start while the process is down, by its clock.
     pub(crate) down_until: Millis,
+    /// The process is stopped, and continues at this time of its clock.
+    pub(crate) paused_until: Option<Millis>,
     canary: Canary,
     pub(crate) config: NodeConfig,
     pub(crate) session_config: Arc<SessionConfig>,
     amqp_config: Arc<AmqpConfig>,
     fire_config: Arc<FireConfig>,
     amaquet_config: Arc<AmaquetConfig>,
-    pub(crate) node: Option<Node<SimDisk>>,
+    pub(crate) process: Option<Process>,
     pub(crate) channel: VecDeque<Request>,
     pub(crate) conns: BTreeMap<u64, Conn>,
     /// The current disk latencies.
     pub(crate) pace: Pace,
     work: DiskWork,
     http: HttpApi,
+    /// The replies to the cluster's operator.
+    pub(crate) operator_mail: Vec<Event>,
     pub(crate) quotas: quotas::Quotas,
     scripts: Scripts,
     backup: Backup,
@@ -96,6 +105,7 @@ pub(crate) struct Host {
     next_conn: u64,
     pub(crate) pages_written: Arc<crate::disk::PageCounts>,
     canary_counters: CanaryCounters,
+    read_cache: ReadCache,
     /// Connections that the engine has blocked for the memory of their queues.
     pub(crate) blocks: u64,
     /// Passes of the node so far; `None` once faults have stopped.
@@ -105,13 +115,14 @@ pub(crate) struct Host {
 impl Host {
     fn new(seed: u64, index: usize, canary: Canary) -> Self {
         let Settings {
-            config,
+            mut config,
             session,
             amqp,
             fire,
             amaquet,
             window_bytes,
-        } = Settings::draw(seed);
+        } = Settings::draw(seed, index);
+        config.log.log_id += (index as u128) << 64;
         Self {
             disk: MemDisk::new(Random::stream(seed, "disk").draw() ^ index as u64),
             clock: Clock::default(),
@@ -122,7 +133,12 @@ impl Host {
             amqp_config: Arc::new(amqp),
             fire_config: Arc::new(fire),
             amaquet_config: Arc::new(amaquet),
-            node: None,
+            process: None,
+            index,
+            member_settings: None,
+            paused_until: None,
+            operator_mail: Vec::new(),
+            read_cache: ReadCache::default(),
             blocks: 0,
             passes: Some(0),
             channel: VecDeque::new(),
@@ -146,17 +162,62 @@ impl Host {
         self.config.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
         let disk = SimDisk::new(self.disk.clone(), self.canary);
         let disk = Arc::new(disk.counting(Arc::clone(&self.pages_written)));
+        if let Some(settings) = self.member_settings {
+            let config = settings.config(self.index, self.config.clone(), random.draw());
+            let member = Member::open(disk, config, self.clock.local(wall), &mut |_| ());
+            let member = member.map_err(StartError::Member)?;
+            self.process = Some(Process::Member(Box::new(member)));
+            return Ok(());
+        }
         let mut node = Node::open(disk, self.config.clone(), wall).map_err(StartError::Open)?;
         if self.requires_keys() {
             keys::bootstrap(&mut node)?;
         }
-        self.node = Some(node);
+        self.process = Some(Process::Single(Box::new(node)));
         Ok(())
+    }
+
+    /// The node that runs an engine. A member has one only while it leads.
+    pub(crate) fn node(&self) -> Option<&Node<SimDisk>> {
+        self.process.as_ref()?.node()
+    }
+
+    pub(crate) fn node_mut(&mut self) -> Option<&mut Node<SimDisk>> {
+        self.process.as_mut()?.node_mut()
+    }
+
+    pub(crate) fn member(&self) -> Option<&Member<SimDisk>> {
+        match self.process.as_ref()? {
+            Process::Member(member) => Some(member),
+            Process::Single(_) => None,
+        }
+    }
+
+    pub(crate) fn member_mut(&mut self) -> Option<&mut Member<SimDisk>> {
+        match self.process.as_mut()? {
+            Process::Member(member) => Some(member),
+            Process::Single(_) => None,
+        }
+    }
+
+    pub(crate) fn probe(&mut self) -> Option<Probe<'_, SimDisk>> {
+        Some(self.member_mut()?.probe())
+    }
+
+    /// Replaces the disk of a host that is down with an empty one.
+    pub(crate) fn wipe(&mut self, random: &mut Random) {
+        self.disk = MemDisk::new(random.draw());
+        self.config.log.log_id += 1 << 96;
+        if let Some(settings) = &mut self.member_settings {
+            // Without peers to ask, it would found a second cluster.
+            settings.is_founder &= settings.founder_asks;
+        }
     }
 
     /// Ends the process and returns the clients that lost their connection.
     pub(crate) fn die(&mut self, death: Death) -> Vec<usize> {
-        self.node = None;
+        self.process = None;
+        self.paused_until = None;
         self.work = DiskWork::default();
         self.released.clear();
         self.lose_http();
@@ -204,9 +265,7 @@ impl Host {
     /// Passes up to `most` bytes from the network to the session.
     pub(crate) fn receive(&mut self, number: u64, most: usize, now: Millis) -> usize {
         let now = self.clock.local(now);
-        self.sync_keys(number, now);
-        self.sync_alarm(number, now);
-        let Some(conn) = self.conns.get_mut(&number) else {
+        let Some(conn) = self.wake(number, now) else {
             return 0;
         };
         if !conn.session.wants_read() {
@@ -224,9 +283,7 @@ impl Host {
     /// Passes up to `most` bytes from the session to the network.
     pub(crate) fn transmit(&mut self, number: u64, most: usize, now: Millis) -> usize {
         let now = self.clock.local(now);
-        self.sync_keys(number, now);
-        self.sync_alarm(number, now);
-        let Some(conn) = self.conns.get_mut(&number) else {
+        let Some(conn) = self.wake(number, now) else {
             return 0;
         };
         let room = conn.window_bytes.saturating_sub(conn.to_client.len());
@@ -247,9 +304,7 @@ impl Host {
     /// Passes up to `most` events from the node to the session.
     pub(crate) fn deliver_mail(&mut self, number: u64, most: usize, now: Millis) -> usize {
         let now = self.clock.local(now);
-        self.sync_keys(number, now);
-        self.sync_alarm(number, now);
-        let Some(conn) = self.conns.get_mut(&number) else {
+        let Some(conn) = self.wake(number, now) else {
             return 0;
         };
         let count = most.min(conn.mail.len());
@@ -261,10 +316,20 @@ impl Host {
         count
     }
 
+    /// Passes the node's news to a session that is about to run; `None` if it cannot run.
+    fn wake(&mut self, number: u64, now: Millis) -> Option<&mut Conn> {
+        if self.paused_until.is_some() {
+            return None;
+        }
+        self.sync_keys(number, now);
+        self.sync_alarm(number, now);
+        self.conns.get_mut(&number)
+    }
+
     /// Fires the due session and socket timers.
     pub(crate) fn session_timers(&mut self, now: Millis) -> usize {
         let now = self.clock.local(now);
-        if self.canary == Canary::NoTimers {
+        if self.canary == Canary::NoTimers || self.paused_until.is_some() {
             return 0;
         }
         let due: Vec<u64> = self
@@ -323,100 +388,9 @@ impl Host {
         self.conns.remove(&number);
     }
 
-    /// Passes up to `most` requests from the channel to the node.
-    pub(crate) fn handle(&mut self, most: usize, now: Millis) -> usize {
-        let now = self.clock.local(now);
-        let Some(node) = &self.node else { return 0 };
-        if self.work.is_flushing() && node.backlog_bytes() > BACKLOG_BYTES_MAX {
-            return 0;
-        }
-        let count = most.min(self.channel.len());
-        for _ in 0..count {
-            let Some(mut request) = self.channel.pop_front() else {
-                break;
-            };
-            canary::strip(self.canary, &mut request);
-            let binding = self.canary_counters.forget_binding(self.canary, &request);
-            let forgotten =
-                binding.or_else(|| self.canary_counters.forget(self.canary, now, &request));
-            match forgotten {
-                None => {
-                    if let Some(node) = &mut self.node {
-                        plan_routes(node, &request);
-                        node.handle(now, request);
-                    }
-                }
-                Some((conn, event)) if conn == HTTP_CONN.0 => self.on_http_event(event),
-                Some((conn, event)) => {
-                    if let Some(conn) = self.conns.get_mut(&conn) {
-                        conn.mail.push_back(event);
-                    }
-                }
-            }
-        }
-        self.take_script_jobs(now);
-        count
-    }
-
-    /// Runs one pass of the node. Returns `true` if it has more work.
-    pub(crate) fn run_node(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        self.squeeze_memory();
-        let more = self.node.as_mut().is_some_and(|node| node.run(now));
-        self.take_script_jobs(now);
-        more
-    }
-
-    /// Moves the released events into the connections' mailboxes.
-    pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
-        let Some(node) = &mut self.node else { return 0 };
-        self.quotas.follow(node.quotas());
-        node.drain_released(&mut self.released);
-        for (_, event) in &mut self.released {
-            canary::spoil(self.canary, event);
-        }
-        let count = self.released.len();
-        let mut released = core::mem::take(&mut self.released);
-        for (conn, event) in released.drain(..) {
-            trace.note(now, || {
-                format!("  released to c{}: {}", conn.0, name_of(&event))
-            });
-            if let Event::Queue(_, QueueEvent::Committed(published, settled)) = &event {
-                trace.note(now, || format!("  {published:?}, {settled:?}"));
-            }
-            self.blocks += u64::from(matches!(event, Event::Blocked(Some(_))));
-            if conn == HTTP_CONN {
-                self.on_http_event(event);
-                continue;
-            }
-            let conn_number = conn.0;
-            let Some(conn) = self.conns.get_mut(&conn_number) else {
-                continue;
-            };
-            conn.load_with(&event);
-            if self.canary == Canary::DrainedEarly
-                && let Event::Queue(_, QueueEvent::Delivery(batch)) = &event
-            {
-                let bytes = batch.budget_bytes();
-                let conn = ConnId(conn_number);
-                self.channel
-                    .push_back(Request::Conn(conn, ConnRequest::Drained(bytes)));
-            }
-            if let Some(request) = canary::taken_back(self.canary, conn_number, &event) {
-                self.channel.push_back(request);
-            }
-            if self.canary_counters.repeats(self.canary, &event) {
-                conn.mail.push_back(event.clone());
-            }
-            conn.mail.push_back(event);
-        }
-        self.released = released;
-        count
-    }
-
     /// The next deadline of the node or a session.
     fn next_deadline(&self) -> Option<Millis> {
-        let node = self.node.as_ref().and_then(Node::next_deadline);
+        let node = self.node().and_then(Node::next_deadline);
         let sessions = self
             .conns
             .values()
@@ -435,44 +409,12 @@ impl Host {
         Ok(())
     }
 
-    pub(crate) fn assert_invariants(&self) {
-        if let Some(node) = &self.node {
-            node.assert_invariants();
+    pub(crate) fn assert_invariants(&mut self) {
+        if let Some(process) = &mut self.process {
+            process.assert_invariants();
         }
         for conn in self.conns.values() {
             conn.session.assert_invariants();
         }
-    }
-}
-
-const fn name_of(event: &Event) -> &'static str {
-    match event {
-        Event::Queue(_, QueueEvent::Published(_)) => "published",
-        Event::Queue(_, QueueEvent::Reasons(_)) => "reasons",
-        Event::Queue(_, QueueEvent::Settled(_)) => "settled",
-        Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
-        Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "subscribe failed",
-        Event::Queue(_, QueueEvent::Delivery(_)) => "delivery",
-        Event::Queue(_, QueueEvent::SubscriptionEnded(_)) => "subscription ended",
-        Event::Queue(_, QueueEvent::Committed(..)) => "committed",
-        Event::Queue(_, QueueEvent::Got(_)) => "got",
-        Event::Kv { .. } => "keys",
-        Event::Watch(_, WatchEvent::Started(_)) => "watching",
-        Event::Watch(_, WatchEvent::Message(_)) => "watched",
-        Event::Watch(_, WatchEvent::Ended) => "watch ended",
-        Event::Admin { .. } => "admin",
-        Event::Blocked(_) => "blocked",
-        Event::StorageFailed { .. } => "storage failed",
-        Event::Unavailable { .. } => "unavailable",
-    }
-}
-
-/// Routes a batch before it is handled, as the shard does. The budget is so small that some batches
-/// are planned only in part.
-fn plan_routes(node: &mut Node<SimDisk>, request: &Request) {
-    if let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
-        request
-    {
-        let _planned = node.items_within(batch, &batch.items, 128);
     }
 }

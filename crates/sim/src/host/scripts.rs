@@ -1,6 +1,7 @@
 //! A fake script host. It returns results after a random delay and in any order, and fails at
 //! seeded rates.
 
+use tanda_cluster::Member;
 use tanda_engine::{
     CallContent, Classification, Content, Decision, FailureCall, Form, Millis, Request,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
@@ -20,6 +21,8 @@ pub(super) struct Scripts {
     takes_ms_max: u64,
     /// Scripts succeed without delay.
     is_reliable: bool,
+    /// Identifies the engine that the jobs belong to.
+    engine_epoch: u64,
     /// Pending jobs with their completion times.
     jobs: Vec<(Millis, ScriptJob)>,
     /// Decisions about failed messages that were sent to the engine.
@@ -34,6 +37,7 @@ impl Scripts {
             times_out: random.below(30),
             takes_ms_max: *random.pick(&[1, 50, 3_000]).unwrap_or(&1),
             is_reliable: false,
+            engine_epoch: 0,
             jobs: Vec::new(),
             decided: Vec::new(),
             random,
@@ -126,11 +130,24 @@ fn classify(canary: Canary, content: &CallContent) -> Result<Classification, Scr
 }
 
 impl Host {
+    /// Drops the script jobs of an engine that has ended.
+    pub(super) fn follow_engine(&mut self) {
+        let epoch = self.member().map_or(0, Member::engine_epoch);
+        if core::mem::replace(&mut self.scripts.engine_epoch, epoch) != epoch {
+            self.scripts.lose();
+            self.channel
+                .retain(|it| !matches!(it, Request::ScriptDone { .. }));
+        }
+    }
+
     /// Collects new script jobs from the node.
     pub(super) fn take_script_jobs(&mut self, now: Millis) {
-        let Some(node) = &mut self.node else { return };
+        self.follow_engine();
+        let Some(process) = &mut self.process else {
+            return;
+        };
         let mut jobs = Vec::new();
-        node.take_script_jobs(&mut jobs);
+        process.take_script_jobs(&mut jobs);
         for job in jobs {
             let takes_ms = if self.scripts.is_reliable {
                 0

@@ -27,7 +27,7 @@ const KEYS_BYTES: u64 = 20_000;
 /// Maximum memory of a drained broker with small messages, excluding the log's caches.
 const EMPTY_BYTES: u64 = 80_000;
 
-fn amqp(seed: u64) -> AmqpConfig {
+fn amqp(seed: u64, host: usize) -> AmqpConfig {
     let mut random = Random::stream(seed, "amqp settings");
     AmqpConfig {
         frame_max: *random.pick(&[4096, 131_072]).unwrap_or(&4096),
@@ -37,7 +37,7 @@ fn amqp(seed: u64) -> AmqpConfig {
         reply_bytes_max: *random.pick(&[64, 2048, 4 << 20]).unwrap_or(&64),
         requests_in_flight_max: random.length(64),
         publish_bytes_in_flight_max: 16 << 10,
-        entropy: Some(Arc::new(SimEntropy::new(&mut random))),
+        entropy: Some(Arc::new(SimEntropy::new(&mut random, host))),
         ..AmqpConfig::default()
     }
 }
@@ -108,7 +108,7 @@ fn amaquet(seed: u64) -> AmaquetConfig {
 }
 
 impl Settings {
-    pub(super) fn draw(seed: u64) -> Self {
+    pub(super) fn draw(seed: u64, host: usize) -> Self {
         let mut random = Random::stream(seed, "settings");
         let mut config = NodeConfig::new(u128::from(seed));
         config.log = tanda_wal::Config::small(u128::from(seed), 0);
@@ -160,13 +160,13 @@ impl Settings {
             } else {
                 Authentication::Off
             },
-            entropy: Some(Arc::new(SimEntropy::new(&mut keys))),
+            entropy: Some(Arc::new(SimEntropy::new(&mut keys, host))),
             ..SessionConfig::default()
         };
         Self {
             config,
             session,
-            amqp: amqp(seed),
+            amqp: amqp(seed, host),
             fire: fire(seed),
             amaquet: amaquet(seed),
             window_bytes: *random.pick(&[100, 2000, 64 << 10]).unwrap_or(&1),

@@ -136,6 +136,9 @@ impl World {
             return Ok(());
         }
         self.check_ephemeral()?;
+        if self.history.leaders.exist {
+            self.compare_cluster_topology()?;
+        }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         while self.dead_lettering()? > 0 {
             ensure(self.now < until, recovers::NAME, || {

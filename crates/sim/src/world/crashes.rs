@@ -51,13 +51,14 @@ impl World {
         if host.disk.is_down() {
             return self.die(index, Death::PowerLoss);
         }
-        let Some(node) = &host.node else {
-            if host.clock.local(self.now) >= host.down_until && self.process.one_in(5) {
-                return self.start(index, false);
+        let Some(process) = &host.process else {
+            let is_due = host.clock.local(self.now) >= host.down_until;
+            if self.is_healed || is_due && self.process.one_in(5) {
+                return self.start(index, self.is_healed);
             }
             return Ok(());
         };
-        if node.failed().is_some() && self.process.one_in(60) {
+        if process.has_failed().is_some() && !self.is_healed && self.process.one_in(60) {
             let death = self.draw_death();
             return self.die(index, death);
         }
@@ -76,8 +77,15 @@ impl World {
         self.trace.event(self.now, "die", death as u64, &[]);
         self.history.amqp.on_time(self.now);
         self.lose_wires(index)?;
+        self.trace.note(self.now, || format!("  h{index} ends"));
+        let view = self.hosts[index].member().map(|it| it.view());
+        self.cluster.counts.snapshots += view.map_or(0, |it| it.snapshots_received);
+        self.cluster.links.drop_packets_for(index);
         let lost = self.hosts[index].die(death);
-        self.history.on_crash(self.now, death);
+        let is_single = !self.history.leaders.exist;
+        if is_single {
+            self.history.on_crash(self.now, death);
+        }
         for client in lost {
             self.lose(client)?;
         }
@@ -88,7 +96,7 @@ impl World {
         };
         let host = &mut self.hosts[index];
         host.down_until = host.clock.local(self.now).after_ms(pause_ms);
-        if self.process.one_in(2) {
+        if is_single && self.process.one_in(2) {
             self.now = self.now.after_ms(pause_ms);
         }
         Ok(())
@@ -98,9 +106,14 @@ impl World {
     pub(super) fn start(&mut self, index: usize, disk_is_sound: bool) -> Check {
         // Undo bit rot, which would require a manual repair.
         self.hosts[index].disk.mend();
-        self.examine()?;
+        let is_single = !self.history.leaders.exist;
+        if is_single {
+            self.examine()?;
+        } else {
+            self.hosts[index].clock.ahead_ms = self.draw_clock(index);
+        }
         // The wall clock may have been set back while the process was down, or the start is slow.
-        let back_ms = if self.clock.one_in(4) {
+        let back_ms = if is_single && self.clock.one_in(4) {
             self.clock.below(10_000)
         } else {
             0
@@ -111,16 +124,35 @@ impl World {
             .event(self.now, "start", u64::from(opened.is_ok()), &[]);
         let Err(error) = opened else {
             self.starts += 1;
-            return self.on_node_started(index);
+            self.trace.note(self.now, || format!("  h{index} starts"));
+            return if is_single {
+                self.on_node_started(index)
+            } else {
+                Ok(())
+            };
         };
         self.trace.note(self.now, || format!("  {error}"));
-        recovers::on_start_failed(&error, disk_is_sound)?;
+        if !self.cluster.operator.replaces(index) {
+            recovers::on_start_failed(&error, disk_is_sound)?;
+        }
         let death = self.draw_death();
         self.die(index, death)
     }
 
+    /// How far the clock of a starting member is ahead of the run's time.
+    fn draw_clock(&mut self, index: usize) -> i64 {
+        // The first leader's clock becomes the run's.
+        let is_first = index == 0 && self.cluster.leader.is_none();
+        let skew_ms = if is_first {
+            0
+        } else {
+            self.cluster.plan.skew_ms()
+        };
+        skew_ms - self.cluster.ahead_ms
+    }
+
     fn on_node_started(&mut self, index: usize) -> Check {
-        let Some(node) = &mut self.hosts[index].node else {
+        let Some(node) = self.hosts[index].node_mut() else {
             return Ok(());
         };
         let (floor, now) = (node.clock_floor(), self.now);

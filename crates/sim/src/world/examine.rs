@@ -18,6 +18,8 @@ use super::emptied::{Emptied, empty};
 
 /// Maximum messages looked up.
 const SAMPLE_MAX: usize = 40;
+/// The same in a cluster, where each lookup takes a commit.
+const CLUSTER_SAMPLE_MAX: usize = 8;
 /// An offset past every record, so that leases that end at startup have ended in every copy.
 const LATER_MS: u64 = 10;
 /// Pass limit for a node that only looks up messages.
@@ -38,8 +40,30 @@ impl World {
         Ok(())
     }
 
+    /// Checks where the leader of an idle cluster has some of the messages.
+    pub(super) fn locate_in_cluster(&mut self) -> Check {
+        let mut locations = Locations::new();
+        for id in self.sample(CLUSTER_SAMPLE_MAX) {
+            let [main, dead_letters] = self.lookups(id)?;
+            let replies = [self.admin_request(main)?, self.admin_request(dead_letters)?];
+            locations.insert(id, replies.map(status_in));
+        }
+        one_place::when_opened(&self.history, &locations)
+    }
+
+    /// The requests that look for a message in its queue and in the dead-letter queue.
+    fn lookups(&self, id: u128) -> Result<[AdminRequest; 2], Violation> {
+        let queue = &self.history.sent(self.history.message(id)?.tag)?.queue;
+        let lookup = |name| AdminRequest::Explain {
+            vhost: VhostId::DEFAULT,
+            name,
+            message: Some(MessageId(id)),
+        };
+        Ok([queue.clone(), format!("{queue}.dlq")].map(lookup))
+    }
+
     fn open_twice(&mut self) -> Check {
-        let ids = self.sample();
+        let ids = self.sample(SAMPLE_MAX);
         let first = copy_of(&self.hosts.operated().disk);
         let second = copy_of(&self.hosts.operated().disk);
         let locations = self.locations_on(&first, &ids)?;
@@ -84,7 +108,7 @@ impl World {
         let offset = self.looks.index(len);
         let newest = newest_segment(&copy);
         copy.damage(&name, offset);
-        let ids = self.sample();
+        let ids = self.sample(SAMPLE_MAX);
         let mut node = match self.hosts.operated().open_copy(&copy, self.now) {
             Ok(node) => node,
             Err(error) => return damage_is_told::on_refused(&error),
@@ -103,9 +127,9 @@ impl World {
     }
 
     /// Samples known messages evenly across the run.
-    fn sample(&mut self) -> Vec<u128> {
+    fn sample(&mut self, count_max: usize) -> Vec<u128> {
         let known = self.history.messages.len();
-        let step = known.div_ceil(SAMPLE_MAX).max(1);
+        let step = known.div_ceil(count_max).max(1);
         let from = self.looks.index(step);
         let ids = self.history.messages.keys().copied();
         ids.skip(from).step_by(step).collect()
@@ -132,16 +156,8 @@ impl World {
         answers(node, now, 0)?;
         let mut asked = Vec::new();
         for id in ids {
-            let tag = self.history.message(*id)?.tag;
-            let queue = &self.history.sent(tag)?.queue;
-            for name in [queue.clone(), format!("{queue}.dlq")] {
+            for request in self.lookups(*id)? {
                 let token = u32::try_from(asked.len()).unwrap_or(u32::MAX);
-                let message = Some(MessageId(*id));
-                let request = AdminRequest::Explain {
-                    vhost: VhostId::DEFAULT,
-                    name,
-                    message,
-                };
                 let conn = ConnId(0);
                 let reply = ReplyTo { conn, token };
                 node.handle(now, Request::Admin { reply, request });
@@ -180,18 +196,21 @@ fn answers(
             let Event::Admin { token, reply } = event else {
                 continue;
             };
-            let place = if let AdminReply::Explained(Ok(it)) = *reply {
-                it.message.unwrap_or(MessageStatus::Unknown)
-            } else {
-                MessageStatus::Unknown
-            };
-            found.push((token, place));
+            found.push((token, status_in(*reply)));
         }
         if found.len() == count && !more {
             return Ok(found);
         }
     }
     Err(recovers::stuck("a copy of the disk does not answer"))
+}
+
+fn status_in(reply: AdminReply) -> MessageStatus {
+    if let AdminReply::Explained(Ok(it)) = reply {
+        it.message.unwrap_or(MessageStatus::Unknown)
+    } else {
+        MessageStatus::Unknown
+    }
 }
 
 /// Copies the disk's files without its planned faults.

@@ -36,6 +36,9 @@ impl World {
         self.time_out_amqp()?;
         self.finish_requests()?;
         self.end_leases()?;
+        if self.history.leaders.exist {
+            self.locate_in_cluster()?;
+        }
         let mut counted = self.count()?;
         for (queue, counted) in &counted {
             statistics::before_drain(&self.history, queue, *counted)?;
@@ -54,7 +57,10 @@ impl World {
         }
         nothing_lost::when_drained(&self.history)?;
         fair_in_windows::when_drained(&self.history, self.hosts.operated().config.engine.quantum)?;
-        self.shrink()?;
+        // A cluster sends heartbeats all the while, so the wait is expensive.
+        if !self.history.leaders.exist || self.placement.one_in(8) {
+            self.shrink()?;
+        }
         self.restart()?;
         self.run_until_idle()?;
         self.check_zero()
@@ -74,7 +80,10 @@ impl World {
             // Paused publishers notice within this time.
             self.now = self.now.after_ms(250);
         }
-        let node = self.hosts.operated().node.as_ref();
+        if self.history.leaders.exist {
+            return self.heal_cluster();
+        }
+        let node = self.hosts.operated().node();
         let is_ill = node.is_none_or(|node| node.failed().is_some());
         // A restart cancels planned faults that have not triggered yet.
         if is_ill || self.plan.has_disk_faults() || self.process.one_in(2) {
@@ -84,6 +93,9 @@ impl World {
     }
 
     fn restart(&mut self) -> Check {
+        if self.history.leaders.exist {
+            return self.restart_cluster();
+        }
         let death = self.draw_death();
         self.die(0, death)?;
         self.now = self.now.max(self.hosts[0].down_until);
@@ -95,7 +107,7 @@ impl World {
         let last = self.clients.len().saturating_sub(1);
         if self.process.one_in(3) && self.clients.get(last).is_some_and(Client::is_away) {
             // Add a client that only completes its handshake.
-            self.act_as(last);
+            self.act_as(last)?;
             self.run_until_idle()?;
         }
         if self.process.one_in(2) {
@@ -208,9 +220,10 @@ impl World {
             self.wait()?;
             self.run_until_idle()?;
         }
+        self.hosts.operated_index = self.leading_host().unwrap_or(0);
         self.renew_snapshot()?;
         let host = self.hosts.operated();
-        let Some(node) = &host.node else {
+        let Some(node) = host.node() else {
             return Ok(());
         };
         let files = host.disk.names().into_iter().map(|name| {
@@ -229,12 +242,12 @@ impl World {
     /// Takes a final snapshot, which holds only settings.
     fn renew_snapshot(&mut self) -> Check {
         let sequence = |world: &Self| {
-            let node = world.hosts.operated().node.as_ref();
+            let node = world.hosts.operated().node();
             node.and_then(|node| node.store().published_snapshot())
                 .map_or(0, |published| published.sequence)
         };
         let before = sequence(self);
-        if let Some(node) = &mut self.hosts.operated_mut().node {
+        if let Some(node) = self.hosts.operated_mut().node_mut() {
             node.store_mut().want_snapshot();
         }
         let until = self.now.after_ms(SNAPSHOT_MS_MAX);

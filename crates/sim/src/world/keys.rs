@@ -14,6 +14,8 @@ use super::World;
 pub(super) fn hello(keys: &Keys, client: &mut Client, now: Millis) -> Option<Hello> {
     let (holder, secret) = if !keys.are_required {
         (Holder::Anyone, None)
+    } else if keys.lack_root {
+        return None;
     } else if client.role.is_root() {
         (Holder::Anyone, Some(ROOT_SECRET.to_owned()))
     } else {
@@ -68,8 +70,8 @@ impl World {
 
     /// Checks the recovered keys against the confirmed ones.
     pub(super) fn compare_keys(&self, host: usize) -> Check {
-        match &self.hosts[host].node {
-            Some(node) => authority::when_started(&self.history.keys, node.keys()),
+        match &self.hosts[host].process {
+            Some(process) => authority::when_started(&self.history.keys, process.keys()),
             None => Ok(()),
         }
     }

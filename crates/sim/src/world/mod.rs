@@ -4,12 +4,16 @@ mod amaquet;
 mod amqp;
 mod backup;
 mod browse;
+mod cluster_faults;
+mod connections;
+mod converge;
 mod crashes;
 mod emptied;
 mod examine;
 mod heal;
 mod keys;
 mod lives;
+mod members;
 mod network;
 mod participants;
 mod policies;
@@ -25,8 +29,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tanda_engine::Millis;
 
-use crate::Options;
-use crate::clients::{Client, Cx, Role};
+use crate::clients::Client;
+use crate::cluster::{Cluster, ClusterCounts};
 use crate::failure::{Check, Failure, Violation};
 use crate::faults::Plan;
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
@@ -36,11 +40,13 @@ use crate::host::{Death, Hosts};
 use crate::invariants::one_moment::Span;
 use crate::random::Random;
 use crate::trace::Trace;
+use crate::{Canary, Options, invariants};
 
 pub(crate) use emptied::Emptied;
 pub(crate) use examine::Locations;
+use members::Effort;
 use participants::{clients, queues};
-use step::{DRAWS_MAX, STEPS, Step};
+use step::{DRAWS_MAX, Step, Weights};
 
 /// The result of a successful run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +71,8 @@ pub struct Report {
     pub amqp: AmqpCounts,
     /// Counters of the Amaquet clients.
     pub amaquet: AmaquetCounts,
+    /// Counters of the cluster, if the run had one.
+    pub cluster: ClusterCounts,
 }
 
 /// Runs one seed to completion.
@@ -73,7 +81,7 @@ pub struct Report {
 /// A violated invariant or a panic. The failure includes the seed.
 pub fn run(seed: u64, options: &Options) -> Result<Report, Box<Failure>> {
     let mut world = World::new(seed, options);
-    let outcome = catch_unwind(AssertUnwindSafe(|| world.live(options.steps)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| world.live(options)));
     let (invariant, detail) = match outcome {
         Ok(Ok(())) => return Ok(world.report(seed)),
         Ok(Err(violation)) => (violation.invariant, violation.detail),
@@ -97,11 +105,19 @@ fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
 /// Unix milliseconds at which every run begins.
 const EPOCH: Millis = Millis(1_700_000_000_000);
 
+/// A cluster's nodes and sessions check themselves once in this many steps.
+const CHECK_EVERY: u64 = 32;
+
 struct World {
     now: Millis,
     step: u64,
     starts: u64,
     hosts: Hosts,
+    /// Unused until `history.leaders.exist`.
+    cluster: Cluster,
+    canary: Canary,
+    /// No disk has a fault any more.
+    is_healed: bool,
     clients: Vec<Client>,
     history: History,
     trace: Trace,
@@ -127,25 +143,30 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
-    /// How often each kind of step is drawn.
-    weights: Vec<(Step, u64)>,
-    weight_sum: u64,
+    weights: Weights,
 }
 
 impl World {
     fn new(seed: u64, options: &Options) -> Self {
         let mut schedule = Random::stream(seed, "schedule");
-        // Some seeds starve a part of the broker.
-        let weights: Vec<(Step, u64)> = STEPS
-            .iter()
-            .map(|(step, weight)| (*step, weight * schedule.between(1, 6)))
-            .collect();
-        let hosts = Hosts::new(seed, 1, options.canary);
+        let weights = Weights::for_single_node(&mut schedule);
+        let cluster = Cluster::new(seed);
+        let count = if options.is_cluster {
+            cluster.settings.hosts
+        } else {
+            1
+        };
+        let hosts = Hosts::new(seed, count, options.canary);
         let host = hosts.operated();
         let is_small = host.config.memory_limit_bytes > 0;
-        let keys = Keys::new(host.requires_keys());
+        let mut keys = Keys::new(host.requires_keys());
+        keys.may_expire = !options.is_cluster;
         let mut amqp = Amqp::draw(seed);
-        let amaquet = Amaquet::draw(seed, !amqp.exists());
+        let amaquet = if options.is_cluster {
+            Amaquet::draw_for_cluster(seed, !amqp.exists())
+        } else {
+            Amaquet::draw(seed, !amqp.exists())
+        };
         // The checks of restored backups do not cover Amaquet keys.
         let has_keys = amaquet.exists;
         let plan = Plan::draw(seed);
@@ -155,6 +176,9 @@ impl World {
             step: 0,
             starts: 0,
             hosts,
+            cluster,
+            canary: options.canary,
+            is_healed: false,
             clients: clients(seed, &amqp, &amaquet),
             history: History {
                 queues: queues(seed),
@@ -166,7 +190,6 @@ impl World {
             },
             trace: Trace::new(options.keeps_log),
             plan,
-            weight_sum: weights.iter().map(|(_, weight)| weight).sum(),
             weights,
             purges: schedule.one_in(4),
             backups: schedule.one_in(3) && !has_keys,
@@ -196,12 +219,13 @@ impl World {
                 .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
             blocks: self.hosts.iter().map(|host| host.blocks).sum(),
             counts: self.history.counts,
+            cluster: self.cluster.counts,
             amqp: self.history.amqp.counts,
             amaquet: self.history.amaquet.counts,
         }
     }
 
-    fn live(&mut self, steps: u64) -> Check {
+    fn live(&mut self, options: &Options) -> Check {
         for (name, facts) in &self.history.queues {
             self.trace
                 .note(self.now, || format!("  {name}: {:?}", facts.draw));
@@ -210,38 +234,63 @@ impl World {
             self.trace
                 .note(self.now, || format!("  {name}: {:?}", queue.draw));
         }
-        while self.step < steps {
-            self.step += 1;
+        let mut steps = options.steps;
+        if options.is_cluster {
+            // Some clusters are founded on the directory of a single node.
+            if self.placement.one_in(4) {
+                self.run_faults(steps / 4)?;
+                steps -= steps / 4;
+            }
+            self.found_cluster()?;
+        }
+        self.run_faults(steps)?;
+        self.heal()
+    }
+
+    fn run_faults(&mut self, steps: u64) -> Check {
+        for _ in 0..steps {
             if let Some(strike) = self.plan.next() {
                 self.strike(strike)?;
             }
-            for host in 0..self.hosts.len() {
+            if self.history.leaders.exist {
+                self.strike_cluster()?;
+            }
+            self.run_steps(1)?;
+        }
+        Ok(())
+    }
+
+    fn run_steps(&mut self, steps: u64) -> Check {
+        for _ in 0..steps {
+            self.step += 1;
+            if self.history.leaders.exist {
+                self.operate()?;
+            }
+            for host in 0..self.host_count() {
                 self.keep_process(host)?;
             }
             for _ in 0..DRAWS_MAX {
-                let step = self.draw_step();
+                let step = self.weights.draw(&mut self.schedule);
                 if self.do_step(step)? {
                     break;
                 }
             }
             self.after_step()?;
         }
-        self.heal()
+        Ok(())
     }
 
-    fn draw_step(&mut self) -> Step {
-        let mut draw = self.schedule.below(self.weight_sum);
-        for (step, weight) in &self.weights {
-            if draw < *weight {
-                return *step;
-            }
-            draw -= weight;
+    /// The hosts in use. All but the first wait until the cluster is founded.
+    const fn host_count(&self) -> usize {
+        if self.history.leaders.exist {
+            self.hosts.len()
+        } else {
+            1
         }
-        Step::Clock
     }
 
     fn draw_host(&mut self) -> usize {
-        self.placement.index(self.hosts.len())
+        self.placement.index(self.host_count())
     }
 
     /// Returns `false` if there was nothing to do.
@@ -250,7 +299,7 @@ impl World {
         let index = self.draw_host();
         let host = &mut self.hosts[index];
         let count = match step {
-            Step::Act => self.act(),
+            Step::Act => self.act()?,
             Step::ToBroker => self.arrive_at_broker()?,
             Step::Transmit => self.transmit(),
             Step::ToClient => self.arrive_at_client()?,
@@ -272,7 +321,10 @@ impl World {
             Step::FinishBackground => usize::from(host.finish_background(now)),
             Step::Release => host.release(now, &mut self.trace),
             Step::Timers => host.session_timers(now),
+            Step::Clock if self.history.leaders.exist => self.pass_cluster_time().map(|()| 1)?,
             Step::Clock => self.pass_time(),
+            Step::Turn => self.turn(index, Effort::Random)?,
+            Step::Compare => self.compare_replicas().map(|()| 0)?,
             Step::Http => self.step_http()?,
             Step::Backup => self.back_up()?,
             Step::Script => self.finish_script(index),
@@ -304,56 +356,27 @@ impl World {
         1
     }
 
-    /// Lets a random client act.
-    fn act(&mut self) -> usize {
-        let index = self.schedule.index(self.clients.len());
-        self.act_as(index)
-    }
-
-    /// Returns the number of bytes that the client sent.
-    fn act_as(&mut self, index: usize) -> usize {
-        let host = self.draw_host();
-        let Some(client) = self.clients.get_mut(index) else {
-            return 0;
-        };
-        if matches!(client.role, Role::Amqp(_)) && client.is_away() {
-            self.connect_amqp(index, host);
-        } else if matches!(client.role, Role::Amaquet(_)) && client.is_away() {
-            self.connect_amaquet(index, host);
-        } else if client.is_away() {
-            let hello = keys::hello(&self.history.keys, client, self.now);
-            if let Some(hello) = hello
-                && let Some(conn) = self.hosts[host].accept(index, self.now)
-            {
-                client.connect(conn, &hello);
-                self.trace.event(self.now, "connect", conn, &[]);
-                self.trace
-                    .note(self.now, || format!("  as {:?}", hello.holder));
-            }
-        } else {
-            client.act(&mut Cx {
-                now: self.now,
-                history: &mut self.history,
-                trace: &mut self.trace,
-            });
-        }
-        self.collect(index)
-    }
-
     fn after_step(&mut self) -> Check {
-        for index in 0..self.hosts.len() {
+        // With several nodes, the internal checks would take most of the time.
+        let is_cluster = self.history.leaders.exist;
+        for index in 0..self.host_count() {
             let host = &mut self.hosts[index];
             // Nothing that happened after a power loss may be observed.
             if host.disk.is_down() {
                 self.die(index, Death::PowerLoss)?;
                 continue;
             }
-            // Reads block, so they advance the clock.
-            self.now = self.now.after_ms(host.reads_took_ms());
+            if !is_cluster {
+                // Reads block, so they advance the clock.
+                self.now = self.now.after_ms(host.reads_took_ms());
+                invariants::quotas::when_serving(host, self.quotas.confirmed)?;
+            }
             self.history.amqp.on_time(self.now);
-            host.assert_invariants();
-            crate::invariants::quotas::after_step(host, self.quotas.confirmed)?;
-            host.check_loads()?;
+            if !is_cluster || self.step.is_multiple_of(CHECK_EVERY) {
+                host.assert_invariants();
+                invariants::quotas::after_step(host)?;
+                host.check_loads()?;
+            }
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use tanda_engine::manage::Reply;
 use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicy};
 use tanda_engine::manage::quotas::ChangeQuota;
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, VhostId};
+use tanda_engine::{AdminCall, AdminReply, AdminRequest, Millis, VhostId};
 
 use crate::failure::{Check, Violation};
 use crate::host::Answer;
@@ -28,11 +28,20 @@ impl World {
                 self.quotas.on_confirmed();
                 return Ok(1);
             }
+            if self.history.leaders.exist && matches!(answer, Answer::Unknown) {
+                // The request may still be on its way to the leader.
+                self.quotas.on_unknown();
+                self.history.on_purge_ended(Millis::NEVER);
+            }
             self.history.on_purge_ended(self.now);
             let deleted = deleted(&answer)?;
             self.trace
                 .event(self.now, "purged", deleted.unwrap_or(u64::MAX), &[]);
             return Ok(1);
+        }
+        let host = self.hosts.operated();
+        if host.is_http_idle() && !host.is_backing_up() {
+            self.hosts.operated_index = self.draw_host();
         }
         if (self.policies.next_request()).is_some_and(|it| self.hosts.operated_mut().send_http(it))
         {

@@ -20,6 +20,8 @@ pub(super) struct QuotaOperator {
     sent: i64,
     /// The `max-queues` of the last confirmed request.
     pub(super) confirmed: Option<i64>,
+    /// The `max-queues` of the first request that a leader may still execute at any time.
+    delayed: Option<i64>,
 }
 
 impl QuotaOperator {
@@ -30,6 +32,7 @@ impl QuotaOperator {
             random,
             sent: UNREACHABLE,
             confirmed: None,
+            delayed: None,
         }
     }
 
@@ -56,7 +59,12 @@ impl QuotaOperator {
         is_sent
     }
 
-    pub(super) const fn on_confirmed(&mut self) {
-        self.confirmed = Some(self.sent);
+    /// A node of a cluster does not know the outcome of the last HTTP request.
+    pub(super) fn on_unknown(&mut self) {
+        self.delayed.get_or_insert(self.sent);
+    }
+
+    pub(super) fn on_confirmed(&mut self) {
+        self.confirmed = self.delayed.or(Some(self.sent));
     }
 }

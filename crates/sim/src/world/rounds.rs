@@ -1,7 +1,8 @@
 //! Runs a world without faults: every component in turn, and time only when all are idle.
 
-use super::World;
+use super::{CHECK_EVERY, World};
 use crate::failure::{Check, Violation, ensure};
+use crate::host::Process;
 use crate::invariants::recovers;
 
 /// Limit on rounds until the system is idle.
@@ -13,6 +14,10 @@ impl World {
     /// Advances time to the next deadline.
     pub(super) fn wait(&mut self) -> Check {
         let next = self.hosts.next_deadline();
+        if self.history.leaders.exist {
+            let ms = next.map_or(u64::MAX, |at| self.now.until(at));
+            return self.run_members_for(ms.clamp(1, 1_000));
+        }
         let is_ahead = next.is_none_or(|at| at > self.now);
         ensure(is_ahead, recovers::NAME, || {
             format!("idle at {:?}, but work is due at {next:?}", self.now)
@@ -46,7 +51,7 @@ impl World {
             let client = self.clients.get(index);
             // The administrator and the draining clients reconnect.
             if client.is_some_and(|c| index == 0 || !c.is_resting || !c.is_away()) {
-                self.act_as(index);
+                self.act_as(index)?;
             }
         }
         for host in self.hosts.iter_mut() {
@@ -60,13 +65,20 @@ impl World {
                 .of_conn(*number)
                 .receive(*number, usize::MAX, now);
         }
-        moved += self.run_single_node()?;
+        if self.history.leaders.exist {
+            moved += self.run_members()?;
+            moved += self.leading_host().map_or(0, |it| self.finish_script(it));
+        } else {
+            moved += self.run_single_node()?;
+        }
         for number in numbers {
             moved += self.serve(number)?;
         }
-        for host in self.hosts.iter() {
-            host.assert_invariants();
-            let failed = host.node.as_ref().and_then(|node| node.failed());
+        for host in self.hosts.iter_mut() {
+            if !self.history.leaders.exist || self.step.is_multiple_of(CHECK_EVERY) {
+                host.assert_invariants();
+            }
+            let failed = host.process.as_ref().and_then(Process::has_failed);
             ensure(failed.is_none(), recovers::NAME, || {
                 format!("the node failed without a fault: {failed:?}")
             })?;

@@ -14,7 +14,10 @@ impl World {
     /// Returns one job to the engine and records its decisions.
     pub(super) fn finish_script(&mut self, host: usize) -> usize {
         let count = self.hosts[host].finish_script(self.now);
-        for (call, decision) in self.hosts[host].decisions() {
+        // A deposed leader commits nothing.
+        let is_leader = !self.history.leaders.exist || self.leading_host() == Some(host);
+        let decisions = self.hosts[host].decisions().into_iter();
+        for (call, decision) in decisions.filter(|_| is_leader) {
             let decided = Decided::new(self.now, &call, decision);
             self.trace
                 .note(self.now, || format!("  {:032x}: {decided:?}", call.id.0));

@@ -1,5 +1,7 @@
 //! The kinds of step and their weights.
 
+use crate::random::Random;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
     Act,
@@ -22,6 +24,9 @@ pub(super) enum Step {
     Backup,
     Script,
     Keys,
+    /// One iteration of a member's threads, in place of the steps from `Handle` to `Release`.
+    Turn,
+    Compare,
 }
 
 impl Step {
@@ -47,6 +52,8 @@ impl Step {
             Self::Backup => "back up",
             Self::Script => "script",
             Self::Keys => "keys",
+            Self::Turn => "turn",
+            Self::Compare => "compare",
         }
     }
 }
@@ -54,7 +61,58 @@ impl Step {
 /// Attempts per step to pick one that has work.
 pub(super) const DRAWS_MAX: usize = 5;
 
-pub(super) const STEPS: &[(Step, u64)] = &[
+/// How often each kind of step is drawn.
+pub(super) struct Weights {
+    weights: Vec<(Step, u64)>,
+    sum: u64,
+}
+
+impl Weights {
+    pub(super) fn for_single_node(random: &mut Random) -> Self {
+        // Some seeds starve a part of the broker.
+        Self::vary(STEPS, 1, random)
+    }
+
+    pub(super) fn for_cluster(random: &mut Random) -> Self {
+        Self::vary(CLUSTER_STEPS, 2, random)
+    }
+
+    fn vary(steps: &[(Step, u64)], factor_min: u64, random: &mut Random) -> Self {
+        let weights = (steps.iter()).map(|(step, it)| (*step, it * random.between(factor_min, 6)));
+        let weights: Vec<_> = weights.collect();
+        let sum = weights.iter().map(|(_, weight)| weight).sum();
+        Self { weights, sum }
+    }
+
+    pub(super) fn draw(&self, random: &mut Random) -> Step {
+        let mut draw = random.below(self.sum);
+        for (step, weight) in &self.weights {
+            if draw < *weight {
+                return *step;
+            }
+            draw -= weight;
+        }
+        Step::Clock
+    }
+}
+
+const CLUSTER_STEPS: &[(Step, u64)] = &[
+    (Step::Act, 24),
+    (Step::ToBroker, 24),
+    (Step::Transmit, 16),
+    (Step::ToClient, 24),
+    (Step::Turn, 100),
+    (Step::Mail, 20),
+    (Step::Timers, 4),
+    (Step::Clock, 12),
+    (Step::Http, 4),
+    (Step::Backup, 4),
+    (Step::Script, 24),
+    (Step::Keys, 8),
+    (Step::Compare, 1),
+];
+
+const STEPS: &[(Step, u64)] = &[
     (Step::Act, 6),
     (Step::ToBroker, 6),
     (Step::Transmit, 4),

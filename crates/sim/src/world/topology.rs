@@ -29,32 +29,43 @@ impl World {
         let found = find(&mut node, now)?;
         topology::when_started(&self.history.amqp, &found)
     }
+
+    /// Compares the topology of an idle cluster with what was declared.
+    pub(super) fn compare_cluster_topology(&mut self) -> Check {
+        let mut found = list(|request| self.admin_request(request))?;
+        // `lives` checks the server-named queues that no client knows.
+        let queues = &self.history.amqp.queues;
+        (found.queues)
+            .retain(|(name, ..)| !name.starts_with("amq.gen-") || queues.contains_key(name));
+        topology::when_started(&self.history.amqp, &found)
+    }
 }
 
 /// Lists all exchanges, queues and bindings.
 pub(super) fn find(node: &mut Node<SimDisk>, now: Millis) -> Result<Found, Violation> {
+    list(|request| ask(node, now, request))
+}
+
+fn list(
+    mut ask: impl FnMut(AdminRequest) -> Result<AdminReply, Violation>,
+) -> Result<Found, Violation> {
     let vhost = VhostId::DEFAULT;
     let mut found = Found::default();
-    if let AdminReply::Exchanges(Ok(all)) = ask(node, now, AdminRequest::ListExchanges { vhost })? {
+    if let AdminReply::Exchanges(Ok(all)) = ask(AdminRequest::ListExchanges { vhost })? {
         found.exchanges = all;
     }
-    if let AdminReply::Bindings(Ok(all)) = ask(node, now, AdminRequest::ListBindings { vhost })? {
+    if let AdminReply::Bindings(Ok(all)) = ask(AdminRequest::ListBindings { vhost })? {
         found.bindings = all;
     }
-    let AdminReply::Queues(all) = ask(node, now, AdminRequest::ListQueues(VhostId::DEFAULT))?
-    else {
+    let AdminReply::Queues(all) = ask(AdminRequest::ListQueues(VhostId::DEFAULT))? else {
         return Ok(found);
     };
     for queue in all {
         let name = queue.name;
-        let inspected = ask(
-            node,
-            now,
-            AdminRequest::InspectQueue {
-                vhost: VhostId::DEFAULT,
-                name,
-            },
-        )?;
+        let inspected = ask(AdminRequest::InspectQueue {
+            vhost: VhostId::DEFAULT,
+            name,
+        })?;
         // Fila queues are checked elsewhere.
         if let AdminReply::Inspected(Ok(it)) = inspected
             && let Some(policy) = it.config.amqp

@@ -47,6 +47,14 @@ fn on_result(line: &mut Connection, asked: Pending, result: &str, cx: &mut Cx<'_
             let found = field(result, "value").and_then(|it| number(it.text(), "data"));
             read_value(amaquet, key, *floor, found.ok_or_else(missing)?)?;
         }
+        Pending::WriteRegister { key, value } => amaquet.register(key).on_written(*value),
+        Pending::ReadRegister { key, start } => {
+            let found = field(result, "value").and_then(|it| number(it.text(), "data"));
+            let found = found
+                .and_then(|it| it.try_into().ok())
+                .ok_or_else(missing)?;
+            amaquet.register(key).on_read(key, *start, found)?;
+        }
         Pending::Add { key, floor } => {
             let value = number(result, "value").ok_or_else(missing)?;
             amaquet.on_added(key, *floor, value)?;
@@ -150,10 +158,16 @@ fn on_failure(asked: &Pending, code: &str, cx: &mut Cx<'_>) -> Check {
         if let Pending::Ack(texts) = asked {
             not_acked(amaquet, texts);
         }
+        if let Pending::WriteRegister { key, value } = asked {
+            return amaquet.register(key).on_write_refused(key, *value);
+        }
         return Ok(());
     }
     match (asked, code) {
         (Pending::Get { key, floor }, "NOT_FOUND") => read_value(amaquet, key, *floor, 0),
+        (Pending::ReadRegister { key, start }, "NOT_FOUND") => {
+            amaquet.register(key).on_read(key, *start, 0)
+        }
         (Pending::Count { key, floor }, "NOT_FOUND") => read_counter(amaquet, key, *floor, 0),
         (Pending::Pop { .. }, "NOT_FOUND" | "TIMEOUT")
         | (Pending::Acquire { .. }, "CONFLICT" | "TIMEOUT")

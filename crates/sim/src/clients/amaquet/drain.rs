@@ -29,7 +29,11 @@ pub(super) enum Step {
 pub(super) fn steps(amaquet: &Amaquet) -> Vec<Step> {
     let mut steps = vec![Step::Scan];
     let keys = amaquet.written.keys().cloned();
-    let shared = COUNTERS.iter().chain(&LOCKS).map(|it| (*it).to_owned());
+    let shared = COUNTERS
+        .iter()
+        .chain(&LOCKS)
+        .chain(amaquet.registers.keys());
+    let shared = shared.map(|it| (*it).to_owned());
     steps.extend(keys.chain(shared).map(Step::Delete));
     steps.extend([Step::Remove, Step::Take]);
     steps.extend(LISTS.map(|list| Step::Pop(list, Vec::new())));

@@ -14,7 +14,7 @@ use tanda_wire::amaquet::Opcode;
 use super::Cx;
 use crate::failure::Check;
 use crate::history::amaquet::{
-    Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, Presence, QUEUE, Queued, TOPIC,
+    Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, Presence, QUEUE, Queued, REGISTERS, TOPIC,
 };
 use crate::random::Random;
 
@@ -35,6 +35,14 @@ enum Pending {
     Get {
         key: String,
         floor: u64,
+    },
+    WriteRegister {
+        key: &'static str,
+        value: usize,
+    },
+    ReadRegister {
+        key: &'static str,
+        start: u64,
     },
     Add {
         key: &'static str,
@@ -126,6 +134,9 @@ impl AmaquetClient {
             return;
         }
         let amaquet = &mut cx.history.amaquet;
+        if !amaquet.registers.is_empty() && random.one_in(3) {
+            return use_register(line, amaquet, random);
+        }
         match random.below(24) {
             0..=2 => set(line, amaquet),
             3..=4 => get(line, amaquet, random),
@@ -203,6 +214,26 @@ fn get(line: &mut Connection, amaquet: &Amaquet, random: &mut Random) {
         let (key, floor) = (key.clone(), written.floor);
         let arguments = format!(r#""key":"{key}""#);
         line.command(Pending::Get { key, floor }, "value.get", &arguments);
+    }
+}
+
+fn use_register(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
+    let key = *random.pick(&REGISTERS).unwrap_or(&REGISTERS[0]);
+    let register = amaquet.register(key);
+    if random.one_in(3) {
+        let value = register.on_write_sent();
+        let arguments = format!(r#""key":"{key}","value":{value}"#);
+        line.command(
+            Pending::WriteRegister { key, value },
+            "value.set",
+            &arguments,
+        );
+    } else {
+        let asked = Pending::ReadRegister {
+            key,
+            start: register.tick(),
+        };
+        line.command(asked, "value.get", &format!(r#""key":"{key}""#));
     }
 }
 

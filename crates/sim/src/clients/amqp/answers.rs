@@ -24,6 +24,8 @@ impl AmqpClient {
             } => {
                 let outcome = if is_taken {
                     Outcome::Confirmed(cx.now)
+                } else if cx.history.amqp.disturbed.contains(&self.conn) {
+                    Outcome::Unknown
                 } else {
                     Outcome::Refused
                 };
@@ -51,10 +53,15 @@ impl AmqpClient {
             BrokerMessage::ChannelClosed(code, text) => {
                 cx.trace
                     .note(cx.now, || format!("  channel closed: {text}"));
-                if !self.was_refused(code, cx)? {
+                let outcome = unexpected::unavailable(&text).filter(|_| cx.history.leaders.exist);
+                if outcome.is_none() && !self.was_refused(code, cx)? {
                     unexpected::on_close(code, &text)?;
                 }
-                self.on_channel_closed(cx);
+                if outcome == Some(tanda_engine::Outcome::Unknown) {
+                    self.forget(cx);
+                } else {
+                    self.on_channel_closed(cx);
+                }
                 link.reopen();
                 Ok(())
             }
@@ -244,6 +251,7 @@ impl AmqpClient {
         }
         let call = self.channel.call.take().ok_or_else(stray)?;
         let asked = self.channel.asked;
+        let is_disturbed = cx.history.amqp.disturbed.contains(&self.conn);
         match (call, done) {
             (Call::Change(Change::Queue(name)), Done::Declared(declared)) => {
                 ensure(name == *declared, unexpected::NAME, || {
@@ -278,6 +286,7 @@ impl AmqpClient {
             (Call::Get(queue), Done::Empty) => cx.history.amqp.on_used(&queue, asked)?,
             (Call::Purge, Done::Purged) => {}
             (Call::Recover, Done::Recovered) => self.channel.is_stale = false,
+            (Call::Barrier(_), Done::Declared(_)) if is_disturbed => {}
             (Call::Barrier(acked), Done::Declared(_)) => {
                 for id in acked {
                     cx.history.amqp.on_ack_taken(&id, self.channel.epoch);

@@ -91,6 +91,7 @@ impl AmqpClient {
             .take()
             .filter(|_| matches!(said, BrokerMessage::Goodbye));
         if let Some(asked) = left
+            && !cx.history.amqp.disturbed.contains(&self.conn)
             && cx.now < asked.at.after_ms(CLOSE_MS_MAX)
         {
             cx.history.amqp.on_clean_close(asked);

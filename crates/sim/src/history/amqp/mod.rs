@@ -16,7 +16,7 @@ mod seen;
 mod settled;
 mod topology;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::Millis;
 
@@ -83,6 +83,9 @@ pub(crate) struct Amqp {
     pub(crate) drained: BTreeMap<String, Vec<usize>>,
     /// Channels that published so far.
     pub(crate) streams: u64,
+    /// Connections that a cluster has failed to serve in time. They may have lost their deliveries
+    /// and settlements without knowing, and a nack on them leaves the outcome open.
+    pub(crate) disturbed: BTreeSet<u64>,
     /// Whether clients use several protocols.
     pub(crate) is_mixed: bool,
     /// Whether the run has ephemeral queues.
@@ -168,6 +171,11 @@ impl Amqp {
             is_mixed,
             ..Self::default()
         }
+    }
+
+    /// Whether the broker may have taken the delivery back without the client knowing yet.
+    pub(crate) fn is_unsure(&self, holder: &Holder) -> bool {
+        holder.is_unsure || self.disturbed.contains(&holder.conn)
     }
 
     /// Whether the run has AMQP clients.

@@ -34,7 +34,7 @@ impl Amqp {
         let copy = self.copies.entry(id.clone()).or_default().clone();
         stays_gone::on_delivery(message, &copy)?;
         lives::on_delivery(message, &copy)?;
-        redelivered::on_delivery(message, &copy)?;
+        redelivered::on_delivery(self, message, &copy)?;
         one_place::on_delivery(self, now, message, &copy)?;
         refused::on_delivery(self, message)?;
         self.note_tx(message, copy.tx);

@@ -11,7 +11,7 @@ pub(crate) const NAME: &str = "one AMQP message, one place";
 pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived, copy: &Copy) -> Check {
     let facts = history.queue(&message.queue)?;
     let is_sure = |copy: &Copy, holder: &Holder| {
-        !holder.is_unsure && !history.may_have_timed_out(now, &copy.place, *holder)
+        !history.is_unsure(holder) && !history.may_have_timed_out(now, &copy.place, *holder)
     };
     let holder = copy.holder.filter(|holder| is_sure(copy, holder));
     ensure(holder.is_none() || facts.draw.is_scratch, NAME, || {

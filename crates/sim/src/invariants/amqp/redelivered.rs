@@ -5,16 +5,16 @@
 //! Source: `firemq.md`, `deliver`.
 
 use crate::failure::{Check, ensure};
-use crate::history::amqp::{Arrived, Copy};
+use crate::history::amqp::{Amqp, Arrived, Copy};
 
 pub(crate) const NAME: &str = "redelivered is never missing";
 
-pub(crate) fn on_delivery(message: &Arrived, copy: &Copy) -> Check {
+pub(crate) fn on_delivery(history: &Amqp, message: &Arrived, copy: &Copy) -> Check {
     let visit = (message.queue.clone(), message.deaths());
     let was_here = copy.delivered.contains_key(&visit);
     // The channel may have closed after this delivery was sent, and the redelivery to another
     // consumer may have arrived first.
-    let is_late = message.holder.is_some_and(|holder| holder.is_unsure);
+    let is_late = message.holder.is_some_and(|it| history.is_unsure(&it));
     ensure(!was_here || message.is_redelivered || is_late, NAME, || {
         format!(
             "message {} from {:?} was delivered before, but is not marked as redelivered",

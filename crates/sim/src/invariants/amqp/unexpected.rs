@@ -4,6 +4,8 @@
 //! Source: the AMQP 0-9-1 specification, `amqp0-9-1.pdf`; `docs/amqp.md`, "Errors"; `firemq.md`,
 //! "Replies" and "Publishing".
 
+use tanda_engine::Outcome;
+
 use crate::failure::{Check, Violation, ensure};
 
 pub(crate) const NAME: &str = "the broker speaks AMQP";
@@ -13,6 +15,12 @@ pub(crate) fn of(detail: String) -> Violation {
         invariant: NAME,
         detail,
     }
+}
+
+/// The outcome that an error reports, if its cause is that the node reaches no leader.
+pub(crate) fn unavailable(text: &str) -> Option<Outcome> {
+    let mut outcomes = [Outcome::NotExecuted, Outcome::Unknown].into_iter();
+    outcomes.find(|it| text.contains(&it.to_string()))
 }
 
 /// Checks the reason for which the broker closed a channel or connection.

@@ -1,0 +1,96 @@
+//! The network between the members: it loses, repeats, delays and reorders packets.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use tanda_cluster::Lane;
+
+use crate::random::Random;
+
+/// Times are those of [`super::Cluster::elapsed_ms`].
+pub(crate) struct Links {
+    /// Packets in flight by receiver, arrival time and sequence number.
+    packets: BTreeMap<(usize, u64, u64), (Lane, Bytes)>,
+    sent: u64,
+    cuts: Vec<Cut>,
+    noise: Noise,
+    random: Random,
+}
+
+/// One direction of a link that drops everything, on one lane or on all.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cut {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) lane: Option<Lane>,
+    pub(crate) until_ms: u64,
+}
+
+/// Random faults on all links.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Noise {
+    pub(crate) lost_percent: u64,
+    pub(crate) repeated_percent: u64,
+    pub(crate) delayed_percent: u64,
+    pub(crate) delay_ms_max: u64,
+    pub(crate) until_ms: u64,
+}
+
+impl Links {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            packets: BTreeMap::new(),
+            sent: 0,
+            cuts: Vec::new(),
+            noise: Noise::default(),
+            random: Random::stream(seed, "links"),
+        }
+    }
+
+    pub(crate) fn cut(&mut self, cut: Cut) {
+        self.cuts.push(cut);
+    }
+
+    pub(crate) const fn disturb(&mut self, noise: Noise) {
+        self.noise = noise;
+    }
+
+    /// Ends all faults. Delayed packets still arrive late.
+    pub(crate) fn heal(&mut self) {
+        self.cuts.clear();
+        self.noise = Noise::default();
+    }
+
+    /// A process has ended, and with it the connections of its links.
+    pub(crate) fn drop_packets_for(&mut self, host: usize) {
+        self.packets.retain(|(to, ..), _| *to != host);
+    }
+
+    pub(crate) fn send(&mut self, now_ms: u64, (from, to): (usize, usize), packet: (Lane, Bytes)) {
+        self.cuts.retain(|cut| cut.until_ms > now_ms);
+        let drops = |cut: &Cut| {
+            (cut.from, cut.to) == (from, to) && cut.lane.is_none_or(|lane| lane == packet.0)
+        };
+        if self.noise.until_ms <= now_ms {
+            self.noise = Noise::default();
+        }
+        let (noise, random) = (self.noise, &mut self.random);
+        if self.cuts.iter().any(drops) || random.percent(noise.lost_percent) {
+            return;
+        }
+        for _ in 0..=u8::from(random.percent(noise.repeated_percent)) {
+            let is_delayed = random.percent(noise.delayed_percent);
+            let delay_ms = u64::from(is_delayed) * random.below(noise.delay_ms_max);
+            self.sent += 1;
+            self.packets
+                .insert((to, now_ms + delay_ms, self.sent), packet.clone());
+        }
+    }
+
+    /// The next packet that has arrived at a host.
+    pub(crate) fn receive(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
+        let mut arrived = self.packets.range((to, 0, 0)..=(to, now_ms, u64::MAX));
+        let key = *arrived.next()?.0;
+        self.packets.remove(&key)
+    }
+}

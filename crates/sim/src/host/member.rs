@@ -1,0 +1,67 @@
+//! The settings of a cluster's members, generated from the seed.
+
+use tanda_cluster::MemberConfig;
+use tanda_engine::NodeInfo;
+use tanda_node::NodeConfig;
+
+use crate::random::Random;
+
+/// The options of one member's command line.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberSettings {
+    pub(crate) hosts: usize,
+    pub(crate) voters_max: usize,
+    /// The host creates the cluster.
+    pub(crate) is_founder: bool,
+    /// The founder also names its peers, so it waits for all of them.
+    pub(crate) founder_asks: bool,
+    log_retention_bytes: u64,
+    transfer_bytes_per_second: u64,
+}
+
+/// The cluster address of a host. Its Fila listener has the same.
+pub(crate) fn address_of(host: usize) -> String {
+    format!("h:{host}")
+}
+
+pub(crate) fn host_of(address: &str) -> Option<usize> {
+    address.strip_prefix("h:")?.parse().ok()
+}
+
+impl MemberSettings {
+    pub(crate) fn draw(seed: u64) -> Self {
+        let mut random = Random::stream(seed, "members");
+        let (hosts, voters_max) = match random.below(8) {
+            0 => (5, 5),
+            1 => (4, 3),
+            _ => (3, 3),
+        };
+        Self {
+            hosts,
+            voters_max,
+            is_founder: false,
+            founder_asks: random.one_in(2),
+            // Mostly so small that a node needs a snapshot after a short outage.
+            log_retention_bytes: *random.pick(&[4 << 10, 16 << 10, 64 << 20]).unwrap_or(&0),
+            transfer_bytes_per_second: *random.pick(&[256 << 10, 64 << 20]).unwrap_or(&0),
+        }
+    }
+
+    pub(super) fn config(&self, host: usize, node: NodeConfig, seed: u64) -> MemberConfig {
+        let info = NodeInfo {
+            address: address_of(host),
+            listeners: vec![("fila".to_owned(), address_of(host))],
+        };
+        let mut config = MemberConfig::new(node, info);
+        config.init = self.is_founder;
+        if !self.is_founder || self.founder_asks {
+            let peers = (0..self.hosts).filter(|it| *it != host);
+            config.join = peers.map(address_of).collect();
+        }
+        config.seed = seed;
+        config.voters_max = self.voters_max;
+        config.log_retention_bytes = self.log_retention_bytes;
+        config.transfer_bytes_per_second = self.transfer_bytes_per_second;
+        config
+    }
+}

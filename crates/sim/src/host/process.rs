@@ -1,0 +1,103 @@
+//! The broker in a process: a single node, or a member of a cluster.
+
+use std::sync::Arc;
+
+use tanda_cluster::Member;
+use tanda_engine::{ApiKeyTable, ConnId, Event, Millis, QuotaTable, ScriptJob};
+use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Node};
+use tanda_wal::{FlushJob, FlushOutcome};
+
+use crate::disk::SimDisk;
+
+pub(crate) enum Process {
+    Single(Box<Node<SimDisk>>),
+    Member(Box<Member<SimDisk>>),
+}
+
+/// Makes a call that both kinds have.
+macro_rules! either {
+    ($process:expr, $it:ident => $call:expr) => {
+        match $process {
+            Process::Single($it) => $call,
+            Process::Member($it) => $call,
+        }
+    };
+}
+
+impl Process {
+    /// The node that runs an engine. A member has one only while it leads.
+    pub(crate) fn node(&self) -> Option<&Node<SimDisk>> {
+        match self {
+            Self::Single(node) => Some(node),
+            Self::Member(member) => member.node(),
+        }
+    }
+
+    pub(crate) fn node_mut(&mut self) -> Option<&mut Node<SimDisk>> {
+        match self {
+            Self::Single(node) => Some(node),
+            Self::Member(member) => member.node_mut(),
+        }
+    }
+
+    pub(crate) fn has_failed(&self) -> Option<&str> {
+        either!(self, it => it.failed())
+    }
+
+    pub(crate) fn keys(&self) -> &Arc<ApiKeyTable> {
+        either!(self, it => it.keys())
+    }
+
+    pub(crate) fn quotas(&self) -> &Arc<QuotaTable> {
+        either!(self, it => it.quotas())
+    }
+
+    pub(super) fn run(&mut self, now: Millis) -> bool {
+        either!(self, it => it.run(now))
+    }
+
+    pub(super) fn take_flush(&mut self) -> Option<FlushJob<SimDisk>> {
+        either!(self, it => it.take_flush())
+    }
+
+    pub(super) fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<SimDisk>) {
+        either!(self, it => it.on_flushed(now, outcome));
+    }
+
+    pub(super) fn take_background(&mut self) -> Option<BackgroundJob<SimDisk>> {
+        either!(self, it => it.take_background())
+    }
+
+    pub(super) fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<SimDisk>) {
+        either!(self, it => it.on_background(now, outcome));
+    }
+
+    pub(super) fn drain_released(&mut self, out: &mut Vec<(ConnId, Event)>) {
+        either!(self, it => it.drain_released(out));
+    }
+
+    pub(super) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+        either!(self, it => it.take_script_jobs(out));
+    }
+
+    pub(super) fn begin_backup(&mut self) -> Result<(), BackupRefused> {
+        match self {
+            Self::Single(node) => node.store_mut().begin_backup(),
+            Self::Member(member) => member.begin_backup(),
+        }
+    }
+
+    pub(super) fn take_backup(&mut self) -> Option<Result<BackupSource<SimDisk>, BackupRefused>> {
+        match self {
+            Self::Single(node) => node.store_mut().take_backup(),
+            Self::Member(member) => member.take_backup(),
+        }
+    }
+
+    pub(super) fn assert_invariants(&mut self) {
+        match self {
+            Self::Single(node) => node.assert_invariants(),
+            Self::Member(member) => member.probe().assert_invariants(),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Founds a cluster, and injects the faults and operations that only a cluster has.
+
+use tanda_engine::ClusterChange;
+
+use super::World;
+use crate::Canary;
+use crate::clients::Role;
+use crate::cluster::{ClusterFault, Operator};
+use crate::failure::Check;
+use crate::host::{Death, MemberSettings};
+
+impl World {
+    /// Makes every later start that of a member. A single node that runs is stopped first.
+    pub(super) fn found_cluster(&mut self) -> Check {
+        let has_data = self.starts > 0;
+        if has_data {
+            let death = self.draw_death();
+            self.die(0, death)?;
+        }
+        self.trace
+            .note(self.now, || format!("  {:?}", self.cluster.settings));
+        self.cluster.counts.conversions += u64::from(has_data);
+        self.cluster.operator.has_root_key = has_data || !self.history.keys.are_required;
+        self.history.keys.lack_root = !self.cluster.operator.has_root_key;
+        self.history.leaders.exist = true;
+        self.weights = super::step::Weights::for_cluster(&mut self.schedule);
+        for (index, host) in self.hosts.iter_mut().enumerate() {
+            let mut settings: MemberSettings = self.cluster.settings;
+            settings.is_founder = index == 0;
+            host.member_settings = Some(settings);
+        }
+        Ok(())
+    }
+
+    /// Usually lets little time pass, but more while the cluster has no leader.
+    pub(super) fn pass_cluster_time(&mut self) -> Check {
+        let is_serving = self.leading_host().is_some() && !self.history.keys.lack_root;
+        if self.clock.one_in(if is_serving { 20 } else { 2 }) {
+            let ms = self.clock.below(1_500);
+            return self.run_members_for(ms);
+        }
+        self.now = self.now.after_ms(self.clock.length(16) as u64 - 1);
+        if self.canary == Canary::FastClock
+            && let Some(leader) = self.leading_host()
+        {
+            self.hosts[leader].clock.ahead_ms += 10;
+        }
+        Ok(())
+    }
+
+    /// Injects the fault of this step, if any. Half of the faults hit the leader.
+    pub(super) fn strike_cluster(&mut self) -> Check {
+        let Some(fault) = self.cluster.plan.next() else {
+            return Ok(());
+        };
+        let leader = self.leading_host().filter(|_| self.placement.one_in(2));
+        let target = leader.unwrap_or_else(|| self.draw_host());
+        let (cluster, count) = (&mut self.cluster, self.hosts.len());
+        let (now_ms, ms) = (cluster.elapsed_ms(self.now), cluster.plan.duration_ms());
+        self.trace
+            .event(self.now, "cluster fault", fault as u64, &[]);
+        self.trace
+            .note(self.now, || format!("  {fault:?} on h{target}, {ms} ms"));
+        // A cluster survives the loss of one disk only if the others are complete.
+        let may_wipe = cluster.operator.is_idle()
+            && Operator::is_complete(&self.hosts, cluster.settings.voters_max);
+        let host = &mut self.hosts[target];
+        let local = host.clock.local(self.now);
+        let id = host.member().and_then(|it| it.view().own_id);
+        let mut change = |change| cluster.operator.change(&mut self.hosts, change);
+        match (fault, id) {
+            (ClusterFault::Drain, Some(id)) => change(ClusterChange::Drain(id)),
+            (ClusterFault::CancelDrain, Some(id)) => change(ClusterChange::CancelDrain(id)),
+            (ClusterFault::MoveLeader, Some(id)) => change(ClusterChange::MoveLeader(id)),
+            (ClusterFault::Remove, Some(id)) if may_wipe => {
+                cluster.counts.removals += 1;
+                cluster.operator.remove(target, id);
+            }
+            (ClusterFault::Wipe, _) if may_wipe => cluster.operator.stop(target, now_ms, 0, true),
+            (ClusterFault::Leave, _) => {
+                if let Some(member) = self.hosts[target].member_mut() {
+                    member.begin_leaving(local);
+                    cluster.operator.stop(target, now_ms, ms, false);
+                }
+            }
+            (ClusterFault::Pause, Some(_)) => {
+                self.hosts[target].paused_until = Some(local.after_ms(ms))
+            }
+            (ClusterFault::Crash, _) => {
+                let death = self.draw_death();
+                self.die(target, death)?;
+            }
+            (ClusterFault::Blackout, _) => {
+                (0..count).try_for_each(|it| self.die(it, Death::PowerLoss))?
+            }
+            (
+                ClusterFault::Isolation
+                | ClusterFault::Split
+                | ClusterFault::BrokenLink
+                | ClusterFault::Noise,
+                _,
+            ) => (cluster.plan).disturb(fault, &mut cluster.links, (target, count), now_ms + ms),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Crashes the host that has just received a packet of a snapshot, now or in its next disk
+    /// operations.
+    pub(super) fn interrupt_transfer(&mut self, index: usize) -> Check {
+        self.cluster.counts.interrupted_transfers += 1;
+        if self.plan.has_disk_faults() && self.process.one_in(2) {
+            self.hosts[index].disk.crash_after(self.process.below(40));
+            return Ok(());
+        }
+        let death = self.draw_death();
+        self.die(index, death)
+    }
+
+    /// Lets the operator continue with what it has begun.
+    pub(super) fn operate(&mut self) -> Check {
+        let now_ms = self.cluster.elapsed_ms(self.now);
+        let stop = self.cluster.operator.run(&mut self.hosts, now_ms);
+        self.history.keys.lack_root = !self.cluster.operator.has_root_key;
+        let Some(stop) = stop else {
+            return Ok(());
+        };
+        self.die(stop.host, Death::Kill)?;
+        if stop.is_wiped {
+            self.trace.event(self.now, "wipe", stop.host as u64, &[]);
+            self.cluster.counts.wipes += 1;
+            self.hosts[stop.host].wipe(&mut self.process);
+        }
+        Ok(())
+    }
+
+    /// The leader may have requeued the messages of a connection, and deleted its queues.
+    pub(super) fn on_connection_expired(&mut self, number: u64) -> Check {
+        let conn = self.hosts.conn(number).filter(|it| it.is_read());
+        let client = conn.and_then(|it| self.clients.get(it.client));
+        if !client.is_some_and(|it| matches!(it.role, Role::Amqp(_))) {
+            return Ok(());
+        }
+        self.trace.event(self.now, "expired", number, &[]);
+        self.cluster.counts.expired_connections += 1;
+        self.history.amqp.disturbed.insert(number);
+        // The model of ephemeral queues needs a client to know that it may have lost them.
+        if self.history.amqp.has_ephemeral {
+            return self.cut(number);
+        }
+        Ok(())
+    }
+}

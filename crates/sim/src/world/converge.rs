@@ -1,0 +1,132 @@
+//! Brings a cluster back to health after its faults, and checks a planned change of leader.
+
+use tanda_engine::ClusterChange;
+
+use super::World;
+use crate::Canary;
+use crate::cluster::Operator;
+use crate::failure::{Check, ensure};
+use crate::host::{Death, Host};
+use crate::invariants::recovers;
+
+/// Simulated time limit for a cluster without faults to become complete.
+const CONVERGE_MS_MAX: u64 = 60_000;
+/// The time after which no packet is delayed, and the leader has given up on lost connections.
+const GRACE_MS: u64 = 8_000;
+/// The steps that the clients run before a drain, and again after it.
+const HANDOVER_STEPS: u64 = 200;
+
+impl World {
+    /// Ends the faults, and waits until nothing that they caused is left.
+    pub(super) fn heal_cluster(&mut self) -> Check {
+        self.cluster.plan.end();
+        self.cluster.links.heal();
+        // A restart cancels planned faults that have not triggered yet.
+        let has_disk_faults = self.plan.has_disk_faults();
+        for index in 0..self.hosts.len() {
+            self.hosts[index].paused_until = None;
+            if has_disk_faults || self.hosts[index].process.is_none() {
+                let death = self.draw_death();
+                self.die(index, death)?;
+                self.start(index, true)?;
+            }
+        }
+        self.is_healed = true;
+        loop {
+            self.converge()?;
+            let leader = self.cluster.leader;
+            self.run_members_for(GRACE_MS)?;
+            if self.cluster.leader == leader && self.has_converged() {
+                break;
+            }
+            self.step += 1;
+            ensure(self.cluster.counts.leaders < 1_000, recovers::NAME, || {
+                "the leader changes without a fault".to_owned()
+            })?;
+        }
+        self.compare_members()?;
+        self.hand_over()
+    }
+
+    /// Stops all members at once, and starts them again.
+    pub(super) fn restart_cluster(&mut self) -> Check {
+        for index in 0..self.hosts.len() {
+            let death = self.draw_death();
+            self.die(index, death)?;
+        }
+        (0..self.hosts.len()).try_for_each(|index| self.start(index, true))?;
+        self.converge()?;
+        self.compare_members()
+    }
+
+    /// Waits until every host serves requests, and no node is drained.
+    fn converge(&mut self) -> Check {
+        for _ in 0..CONVERGE_MS_MAX / 200 {
+            self.run_members_for(200)?;
+            if self.has_converged() {
+                return Ok(());
+            }
+            let leader = self.leading_host().and_then(|it| self.hosts[it].member());
+            let nodes = leader.into_iter().flat_map(|it| &it.view().nodes);
+            let drained = nodes.filter(|it| it.is_draining).map(|it| it.id).next();
+            if let Some(id) = drained.filter(|_| !self.cluster.expects_handover) {
+                let change = ClusterChange::CancelDrain(id);
+                self.cluster.operator.change(&mut self.hosts, change);
+            }
+        }
+        let members = self.hosts.iter().map(Host::member);
+        let states = members.map(|it| it.map(|it| it.view()));
+        let states: Vec<_> = states.collect();
+        Err(recovers::stuck(&format!(
+            "the cluster does not converge: {states:?}"
+        )))
+    }
+
+    fn has_converged(&self) -> bool {
+        let Some(leader) = self.leading_host().and_then(|it| self.hosts[it].member()) else {
+            return false;
+        };
+        let (view, cluster) = (leader.view(), &self.cluster);
+        let is_settled = if cluster.expects_handover {
+            self.history.leaders.handover_at.is_some()
+        } else {
+            !view.nodes.iter().any(|it| it.is_draining)
+        };
+        let mut members = self.hosts.iter().filter_map(Host::member);
+        is_settled
+            && cluster.operator.is_idle()
+            && cluster.operator.has_root_key
+            && Operator::is_complete(&self.hosts, cluster.settings.voters_max)
+            && members.all(|it| it.view().leader == view.own_id)
+    }
+
+    /// Compares the replicas with each other, and their API keys with the confirmed ones.
+    pub(super) fn compare_members(&mut self) -> Check {
+        self.compare_replicas()?;
+        (0..self.hosts.len()).try_for_each(|index| self.compare_keys(index))
+    }
+
+    /// Drains the leader while the clients work. The checks allow nothing that a failover allows.
+    fn hand_over(&mut self) -> Check {
+        self.run_steps(HANDOVER_STEPS)?;
+        let leader = self.leading_host();
+        let id = leader.and_then(|it| self.hosts[it].member()?.view().own_id);
+        let (Some(leader), Some(id)) = (leader, id) else {
+            return Err(recovers::stuck(
+                "the leader has stepped down without a fault",
+            ));
+        };
+        self.trace.event(self.now, "drain", leader as u64, &[]);
+        self.cluster.expects_handover = true;
+        if self.canary == Canary::AbruptDrain {
+            self.die(leader, Death::Kill)?;
+        } else {
+            (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
+        }
+        self.run_steps(HANDOVER_STEPS)?;
+        self.converge()?;
+        self.run_steps(HANDOVER_STEPS)?;
+        self.hosts.iter_mut().for_each(Host::drop_backup);
+        Ok(())
+    }
+}

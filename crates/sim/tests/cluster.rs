@@ -1,0 +1,99 @@
+//! Runs a few fixed seeds as clusters, and checks determinism and the canaries.
+
+use tanda_sim::{Canary, Options, Report, run};
+
+/// The number of fixed seeds. `tanda-sim --cluster` runs others.
+const SEEDS: u64 = 24;
+
+/// Seeds that found bugs, as in `seeds.rs`.
+const FOUND: &[u64] = &[];
+
+fn options(canary: Canary) -> Options {
+    Options {
+        canary,
+        is_cluster: true,
+        ..Options::default()
+    }
+}
+
+#[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
+fn passes(seed: u64) -> Report {
+    match run(seed, &options(Canary::None)) {
+        Ok(report) => report,
+        Err(failure) => panic!("{failure}"),
+    }
+}
+
+#[test]
+fn the_fixed_seeds_hold_every_invariant() {
+    let reports: Vec<Report> = (0..SEEDS).map(passes).collect();
+    let counts: [fn(&Report) -> u64; 14] = [
+        |it| it.counts.acked,
+        |it| it.counts.unknown_sends,
+        |it| it.amqp.acked,
+        |it| it.amqp.confirmed_by_fire,
+        |it| it.amaquet.answered,
+        |it| it.cluster.leaders.saturating_sub(4),
+        |it| it.cluster.snapshots,
+        |it| it.cluster.interrupted_transfers,
+        |it| it.cluster.wipes,
+        |it| it.cluster.removals,
+        |it| it.cluster.conversions,
+        |it| it.cluster.redirects,
+        |it| it.cluster.expired_connections,
+        |it| it.cluster.comparisons,
+    ];
+    let sums = counts.map(|count| reports.iter().map(count).sum::<u64>());
+    assert!(
+        !sums.contains(&0),
+        "the seeds leave something out: {sums:?}"
+    );
+}
+
+#[test]
+fn the_same_seed_gives_the_same_bytes() {
+    assert_eq!(passes(3), passes(3));
+}
+
+#[test]
+fn regression_seeds_pass() {
+    for seed in FOUND {
+        passes(*seed);
+    }
+}
+
+/// Asserts that one of the first seeds violates this invariant with the canary.
+fn assert_found(canary: Canary, invariant: &str) {
+    let mut failures = (0..40).filter_map(|seed| run(seed, &options(canary)).err());
+    assert!(failures.any(|it| it.invariant == invariant), "{canary:?}");
+}
+
+#[test]
+fn a_record_that_differs_on_one_follower_is_found() {
+    assert_found(Canary::AlteredRecords, "replicas are equal at equal index");
+}
+
+#[test]
+fn confirms_before_the_commit_are_found() {
+    assert_found(Canary::UncommittedConfirms, "no effect precedes its commit");
+}
+
+#[test]
+fn disks_that_lie_about_syncs_are_found() {
+    assert_found(Canary::SyncLies, "no effect precedes its commit");
+}
+
+#[test]
+fn stale_reads_are_found() {
+    assert_found(Canary::StaleReads, "key operations are linearizable");
+}
+
+#[test]
+fn leases_that_a_fast_clock_shortens_are_found() {
+    assert_found(Canary::FastClock, "a lease is never shortened");
+}
+
+#[test]
+fn a_drain_that_loses_leases_is_found() {
+    assert_found(Canary::AbruptDrain, "a drain redelivers nothing");
+}
