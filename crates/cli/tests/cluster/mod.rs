@@ -6,5 +6,6 @@ mod failover;
 mod forming;
 pub(crate) mod harness;
 mod network;
+mod operation;
 mod startup;
 mod status;

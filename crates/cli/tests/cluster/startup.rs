@@ -30,7 +30,8 @@ fn every_node_loads_the_configuration_before_its_first_client() {
     let definitions = json!({
         "vhosts": [{"name": "shop"}],
         "users": [{"name": "ada", "password": "lovelace", "tags": []}],
-        "permissions": [{"user": "ada", "vhost": "shop", "configure": ".*", "write": ".*", "read": ".*"}],
+        "permissions": [{"user": "ada", "vhost": "shop",
+            "configure": ".*", "write": ".*", "read": ".*"}],
         "queues": [{"name": "orders", "vhost": "shop", "durable": true}],
     });
     let file = cluster.file("definitions.json", &definitions.to_string());

@@ -1,0 +1,120 @@
+//! What operators see and do: the CLI, health checks, metrics and lists, on every node.
+
+use serde_json::{Value, json};
+
+use super::{
+    across_nodes::amqp,
+    harness::{Cluster, wait_for},
+    status::get,
+};
+use crate::cli::{amqp_peer::AmqpPeer, broker::Broker};
+
+const QUORUM_CRITICAL: &str = "/api/health/checks/node-is-quorum-critical";
+
+fn get_json(node: &Broker, path: &str) -> Value {
+    serde_json::from_str(&get(node, path).unwrap()).unwrap()
+}
+
+#[test]
+fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
+    let cluster = Cluster::start();
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    let (node, id) = (cluster.node(followers[0]), cluster.id(followers[0]));
+    node.ok("queue create jobs");
+    node.ok("send jobs hello");
+    let seeds = format!("127.0.0.1:1,{}", node.address("fila"));
+    let consumed = node.ok(&format!(
+        "consume jobs --ack --count 1 --raw --addr {seeds}"
+    ));
+    assert_eq!(consumed.trim(), "hello");
+
+    let mut consumer = amqp(&cluster, followers[1]);
+    consumer.consume("jobs", false).unwrap();
+    assert!(node.ok("consumer list").contains("(on another node)"));
+    let nodes = get_json(node, "/api/nodes");
+    assert_eq!(nodes.as_array().unwrap().len(), 3);
+    assert_eq!(nodes[0]["name"], format!("tanda@{id}"));
+    assert_eq!([&nodes[0]["local"], &nodes[1]["local"]], [true, false]);
+    let queue = get_json(node, "/api/queues/%2F/jobs");
+    assert_eq!(queue["node"], format!("tanda@{}", cluster.id(leader)));
+    for index in 0..3 {
+        let metrics = get(cluster.node(index), "/metrics").unwrap();
+        assert!(metrics.contains("tanda_cluster_is_current 1"), "{metrics}");
+        assert_eq!(metrics.contains("rabbitmq_queue_messages"), index == leader);
+    }
+
+    node.ok("vhost add shop");
+    node.ok("permission set guest .* .* .* --vhost shop");
+    let open = |index| {
+        AmqpPeer::open_in(
+            &cluster.node(index).address("amqp"),
+            "guest",
+            "guest",
+            "shop",
+        )
+    };
+    let mut peers = [0, 1, 2].map(|index| open(index).unwrap());
+    node.ok("vhost delete shop --yes");
+    for peer in &mut peers {
+        peer.expect("is deleted");
+    }
+
+    node.ok(&format!("cluster move jobs {id}"));
+    wait_for("the move", || {
+        (cluster.leader() == followers[0]).then_some(())
+    });
+    assert_eq!(node.run(&format!("cluster move missing {id}")).code, 3);
+    assert_eq!(node.run("cluster drain 99").code, 3);
+    let drained = node.json(&format!("cluster drain {id}"));
+    assert_eq!(drained, json!({"node": id, "draining": true}));
+    wait_for("the drain", || {
+        node.ok("cluster status").contains("drained").then_some(())
+    });
+    node.ok(&format!("cluster drain {id} --cancel"));
+    node.ok("cluster rebalance pause 5m");
+}
+
+#[test]
+fn a_node_without_a_quorum_is_alive_and_names_the_missing_nodes() {
+    let mut cluster = Cluster::start();
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    let mut ids = [cluster.id(followers[0]), cluster.id(followers[1])];
+    cluster.node(leader).ok("queue create jobs");
+    assert!(get(cluster.node(leader), QUORUM_CRITICAL).is_some());
+    cluster.kill(followers[0]);
+    let missing = format!("does not reach node {}.", ids[0]);
+    wait_for("the warning", || {
+        cluster
+            .node(leader)
+            .ok("health")
+            .contains(&missing)
+            .then_some(())
+    });
+    assert_eq!(get(cluster.node(leader), QUORUM_CRITICAL), None);
+
+    cluster.kill(followers[1]);
+    let node = cluster.node(leader);
+    ids.sort_unstable();
+    let missing = format!("does not reach nodes {}, {}", ids[0], ids[1]);
+    // The first request may still reach the old leader's engine.
+    for command in ["queue explain jobs", "health"] {
+        let ran = node.run(command);
+        assert!(ran.code == 1 && ran.err.contains(&missing), "{ran:?}");
+    }
+    assert!(node.ok("cluster status").contains(&missing));
+    assert!(get(node, "/healthz").is_some() && get(node, "/readyz").is_none());
+    assert!(
+        get(node, "/metrics")
+            .unwrap()
+            .contains("tanda_cluster_has_quorum 0")
+    );
+}
+
+#[test]
+fn a_single_node_says_that_it_is_no_cluster() {
+    let node = Broker::start();
+    assert!(node.ok("cluster status").contains("single node"));
+    assert_eq!(node.json("cluster status")["clustered"], false);
+    assert_eq!(node.run("cluster remove 1 --yes").code, 3);
+    assert!(get(&node, "/readyz").is_some());
+}
