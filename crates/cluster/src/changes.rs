@@ -152,7 +152,8 @@ impl Cluster<'_> {
         };
         let hand_over = || {
             let problem = format!(
-                "no other node can lead in place of node {id}; start another voter, or cancel its drain"
+                "no other node can lead in place of node {id}; start another voter, or \
+                 cancel its drain"
             );
             self.successor()
                 .map(Action::HandOver)
@@ -200,7 +201,8 @@ impl Cluster<'_> {
         );
         if 2 * up <= voters {
             return Err(format!(
-                "without node {id}, {up} of {voters} voters would be up, which is no majority; start the missing nodes, or add one first"
+                "without node {id}, {up} of {voters} voters would be up, which is no majority; \
+                 start the missing nodes, or add one first"
             ));
         }
         Ok(roster)
@@ -216,7 +218,8 @@ impl Cluster<'_> {
         if let Some((id, _)) = nodes.find(|(_, node)| node.info.address == applicant.info.address) {
             if *id == self.own_id || self.peers.is_reachable(self.now, *id) {
                 return Err(format!(
-                    "node {id} was heard at that address just now; if it still runs, give each node its own --cluster-advertise"
+                    "node {id} was heard at that address just now; if it still runs, give each \
+                     node its own --cluster-advertise"
                 ));
             }
             return self.without(*id).map(Some);

@@ -2,19 +2,25 @@
 
 use std::collections::VecDeque;
 
+use tanda_consensus::Group;
 use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, Request, ScriptJob};
 use tanda_forward::Gateway;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
-use crate::changes::Changes;
+use crate::MemberConfig;
+use crate::changes::{Action, Changes, Cluster};
 use crate::lease::LEASE_MS;
+use crate::packet::Outbox;
 use crate::peers::Peers;
+use crate::roster::Roster;
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
 /// How long a handover waits for the requests in flight, and then for their commit.
 const HANDOVER_STEP_MS: u64 = 1_000;
+/// A leader whose sync takes this long gives way to a follower.
+const SYNC_MS_MAX: u64 = 5_000;
 /// Allowance for clocks that run at different rates during a lease.
 const DRIFT_MS: u64 = 100;
 /// The bits of a script job's ticket from here on name the term, since each engine counts from 0.
@@ -31,6 +37,28 @@ pub(crate) struct Leadership<D: Disk> {
     table_change: Option<(u64, Millis)>,
     /// Responses that wait for such a change to reach all nodes.
     held: VecDeque<((u64, Millis), ConnId, Event)>,
+}
+
+/// What the leader's node knows about the members, including itself.
+pub(crate) struct Members<'a> {
+    pub(crate) own_id: NodeId,
+    pub(crate) roster: &'a Roster,
+    pub(crate) peers: &'a Peers,
+    pub(crate) group: &'a Group,
+    pub(crate) is_leaving: bool,
+    /// When this node's flush in flight began.
+    pub(crate) flush_began: Option<Millis>,
+}
+
+impl Members<'_> {
+    /// Whether full disks leave too few voters that can store entries.
+    fn are_followers_full(&self, now: Millis) -> bool {
+        let is_full = |id| self.peers.live_status(now, id).map(|it| it.is_disk_full);
+        let followers = self.roster.voters().filter(|id| *id != self.own_id);
+        let lacking = followers.filter(|id| is_full(*id) != Some(false)).count();
+        self.peers.ids().any(|id| is_full(id) == Some(true))
+            && 2 * lacking >= self.roster.voters().count()
+    }
 }
 
 /// A planned transfer of the leadership.
@@ -144,11 +172,52 @@ impl<D: Disk> Leadership<D> {
         }
     }
 
-    pub(crate) const fn is_handing_over(&self) -> bool {
-        self.handover.is_some()
+    /// Does the leader's work besides the engine's. Returns the successor once the leadership
+    /// should pass to it.
+    pub(crate) fn run(
+        &mut self,
+        now: Millis,
+        members: &Members<'_>,
+        config: &MemberConfig,
+        out: &mut Outbox,
+    ) -> Option<NodeId> {
+        self.gateway.run(now);
+        self.node
+            .note_followers_full(members.are_followers_full(now));
+        if self.handover.is_some() {
+            return self.advance_handover(now);
+        }
+        let cluster = Cluster {
+            now,
+            own_id: members.own_id,
+            roster: members.roster,
+            peers: members.peers,
+            group: members.group,
+            entries: self.node.store().entries()?,
+        };
+        let is_disk_slow = members
+            .flush_began
+            .is_some_and(|at| at.after_ms(SYNC_MS_MAX) <= now);
+        if let Some(successor) = is_disk_slow.then(|| cluster.successor()).flatten() {
+            return Some(successor);
+        }
+        let may_change = cluster.group.can_change_members()
+            && cluster.entries.is_roster_recoverable()
+            && self.changes.is_due(now);
+        let must_leave = members.is_leaving || cluster.roster.is_draining(cluster.own_id);
+        let change = may_change.then(|| self.changes.next(cluster, config, out));
+        let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
+        match change.flatten().or_else(|| leave().flatten())? {
+            Action::Commit(roster) => {
+                let mut log = self.node.store_mut().replicated_log();
+                log.append_roster(&roster.encode());
+            }
+            Action::HandOver(to) => self.begin_handover(now, to),
+        }
+        None
     }
 
-    pub(crate) fn begin_handover(&mut self, now: Millis, to: NodeId) {
+    fn begin_handover(&mut self, now: Millis, to: NodeId) {
         self.gateway.pause(now);
         let step_ends_at = now.after_ms(HANDOVER_STEP_MS);
         self.handover = Some(Handover {
@@ -158,8 +227,7 @@ impl<D: Disk> Leadership<D> {
         });
     }
 
-    /// Returns the successor once the leadership should pass to it.
-    pub(crate) fn advance_handover(&mut self, now: Millis) -> Option<NodeId> {
+    fn advance_handover(&mut self, now: Millis) -> Option<NodeId> {
         let it = self.handover.as_mut()?;
         if !it.is_committing && (self.gateway.is_quiet() || it.step_ends_at <= now) {
             (it.is_committing, it.step_ends_at) = (true, now.after_ms(HANDOVER_STEP_MS));

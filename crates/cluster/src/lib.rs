@@ -8,6 +8,7 @@
 //!  connection ◄─ Router ◄─ Gateway ◄─ events, once a majority has synced the entries
 //! ```
 
+mod backup;
 mod changes;
 mod config;
 mod joining;

@@ -14,6 +14,7 @@ use tanda_node::{
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
+use crate::backup::Backup;
 use crate::joining::HAS_DATA;
 use crate::membership::{Cx, Membership};
 use crate::packet::{Body, Outbox};
@@ -22,9 +23,6 @@ use crate::published::Published;
 use crate::role::Role;
 use crate::stage::{Receipt, Stage};
 use crate::{LeaderAlarms, MemberConfig, Packet, view};
-
-/// A backup waits this long for the node to catch up, and then takes what the node has.
-const BACKUP_WAIT_MS: u64 = 5_000;
 
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -60,15 +58,6 @@ pub struct Member<D: Disk> {
     events: Vec<(ConnId, Event)>,
 }
 
-/// An operator's backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Backup {
-    None,
-    /// It waits until the node has everything that was confirmed at this time.
-    Waiting(Millis),
-    Begun,
-}
-
 impl<D: Disk> Member<D> {
     /// Recovers the data directory. One that belongs to no cluster then founds or joins one.
     ///
@@ -85,7 +74,8 @@ impl<D: Disk> Member<D> {
             return Err(OpenError::Refused(HAS_DATA.to_owned()));
         }
         if follower.store().entries().is_none() && !config.init && config.join.is_empty() {
-            let problem = "the data directory belongs to no cluster; pass --cluster-init to found one, or --cluster-join with the address of a member";
+            let problem = "the data directory belongs to no cluster; pass --cluster-init to \
+                found one, or --cluster-join with the address of a member";
             return Err(OpenError::Refused(problem.to_owned()));
         }
         let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
@@ -387,28 +377,8 @@ impl<D: Disk> Member<D> {
 
     /// See [`Store::take_backup`]. Poll it after each pass.
     pub fn take_backup(&mut self) -> Option<Result<BackupSource<D>, BackupRefused>> {
-        let is_stable =
-            self.role.entries().is_some_and(Entries::is_stable) && !self.role.is_deposed();
-        let (Some(it), Some(store)) = (
-            self.stage.membership(),
-            self.role.store_mut().filter(|_| is_stable),
-        ) else {
-            let problem = "the node has no complete state now; back up another node, or try again";
-            let was_wanted = core::mem::replace(&mut self.backup, Backup::None) != Backup::None;
-            return was_wanted.then(|| Err(BackupRefused::Snapshot(problem.to_owned())));
-        };
-        let result = match self.backup {
-            Backup::Waiting(since)
-                if it.lease.is_current_as_of(since)
-                    || since.after_ms(BACKUP_WAIT_MS) <= self.now =>
-            {
-                self.backup = Backup::Begun;
-                store.begin_backup().err().map(Err)
-            }
-            Backup::Begun => store.take_backup(),
-            Backup::None | Backup::Waiting(_) => None,
-        };
-        result.inspect(|_| self.backup = Backup::None)
+        self.backup
+            .take(self.now, self.stage.membership(), &mut self.role)
     }
 
     /// Prepares for the end of the process: hands the leadership over if another node can take it,
@@ -517,7 +487,8 @@ impl<D: Disk> Member<D> {
     }
 }
 
-const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and delete its data directory, so that it copies the state again";
+const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
+    delete its data directory, so that it copies the state again";
 
 fn send_downstream<D: Disk>(
     now: Millis,

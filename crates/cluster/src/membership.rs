@@ -4,28 +4,25 @@ mod report;
 mod retention;
 
 use bytes::Bytes;
-use tanda_consensus::{Body as Raft, Group, Message, Step, TICK_MS};
-use tanda_engine::{Millis, NodeId, NodeRole};
+use tanda_consensus::{Body as Raft, Group, Message, TICK_MS};
+use tanda_engine::{Millis, NodeId};
 use tanda_forward::Gateway;
-use tanda_node::{Entries, Follower, Store};
+use tanda_node::{Entries, Follower};
 use tanda_wal::Disk;
 
 use self::report::Reporter;
-use crate::MemberConfig;
-use crate::changes::{Action, Cluster};
-use crate::leadership::Leadership;
+use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
 use crate::packet::{Applicant, Body, Outbox, Transfer};
-use crate::peers::{EngineClock, LeaderAlarms, Peers, Status};
+use crate::peers::{EngineClock, Peers, Status};
 use crate::replication::{Io, Replication};
 use crate::role::Role;
 use crate::roster::Roster;
-use crate::transfer::{Received, Receiver, Sender};
+use crate::transfer::{CatchUp, Sender};
+use crate::{MemberConfig, view};
 
 /// A follower takes no entries while more than this waits for its disk.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-/// A leader whose sync takes this long gives way to a follower.
-const SYNC_MS_MAX: u64 = 5_000;
 /// A drained node starts an election only if no other has won one within this time.
 const DRAINED_WAIT_MS: u64 = 1_500;
 /// The longest that a follower waits for a leader to start its engine.
@@ -51,9 +48,8 @@ pub(crate) struct Membership<D: Disk> {
     pub(crate) peers: Peers,
     pub(crate) lease: Lease,
     pub(crate) reporter: Reporter,
-    engine_clock: EngineClock,
-    needs_snapshot: bool,
-    receiver: Option<Receiver>,
+    pub(crate) engine_clock: EngineClock,
+    pub(crate) catch_up: CatchUp,
     pub(crate) sender: Sender<D>,
     tick_at: Millis,
     /// This node starts no election before this time.
@@ -87,8 +83,7 @@ impl<D: Disk> Membership<D> {
             lease: Lease::new(config.seed ^ (id.0 << 56)),
             reporter: Reporter::default(),
             engine_clock: EngineClock::default(),
-            needs_snapshot: false,
-            receiver: None,
+            catch_up: CatchUp::new(id, config.seed),
             sender: Sender::new(config.transfer_bytes_per_second),
             tick_at: now,
             quiet_until: now,
@@ -168,11 +163,8 @@ impl<D: Disk> Membership<D> {
             peers: &self.peers,
             out: cx.out,
         };
-        match self.replication.step(io, from, message, rest) {
-            Step::Done => {}
-            Step::Matched => self.needs_snapshot = false,
-            Step::NeedsSnapshot => self.needs_snapshot = true,
-        }
+        let step = self.replication.step(io, from, message, rest);
+        self.catch_up.on_step(step);
     }
 
     pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
@@ -210,23 +202,17 @@ impl<D: Disk> Membership<D> {
             self.sender
                 .on_fetch(cx.now, io, from, (*id, *number), may_begin);
         }
-        let (source, last) = ((from, self.group().term()), self.group().last());
-        let receiver = self.receiver.as_mut().filter(|it| it.source == source);
-        let (Some(receiver), Some(follower)) = (receiver, cx.role.follower_mut()) else {
+        let (group, Some(follower)) = (&self.replication.group, cx.role.follower_mut()) else {
             return Ok(());
         };
-        let Received {
-            began,
-            ended,
-            is_complete,
-        } = receiver.on_packet(transfer, rest, last, follower);
-        if ended {
-            self.receiver = None;
+        let received = self
+            .catch_up
+            .on_packet(from, transfer, rest, group, follower);
+        if received.ended {
             self.reporter.report_soon();
         }
-        self.reporter.snapshots_received += u64::from(is_complete);
-        if began {
-            self.needs_snapshot = false;
+        self.reporter.snapshots_received += u64::from(received.is_complete);
+        if received.began {
             self.restart(cx)?;
         }
         Ok(())
@@ -266,7 +252,8 @@ impl<D: Disk> Membership<D> {
         }
         if let Some(problem) = cx.role.store().and_then(|store| store.failed()) {
             return Err(format!(
-                "this node's log failed: {problem}; repair its disk and restart it, or delete its data directory so that it copies the state again"
+                "this node's log failed: {problem}; repair its disk and restart it, or \
+                 delete its data directory so that it copies the state again"
             ));
         }
         let Some(entries) = cx.role.entries() else {
@@ -360,22 +347,9 @@ impl<D: Disk> Membership<D> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
         };
-        let (group, is_complete) = (&self.replication.group, follower.replica().is_some());
-        // The group forgets its leader when the first part replaces the log.
-        let current = self.receiver.as_ref().map(|it| it.source);
-        let source = group.leader().map(|id| (NodeId(id), group.term()));
-        let source = source.or_else(|| current.filter(|it| it.1 == group.term()));
-        let source = source.filter(|it| it.0 != self.id && (self.needs_snapshot || !is_complete));
-        self.receiver.take_if(|it| Some(it.source) != source);
-        if let Some(source) = source {
-            let id = cx.config.seed ^ cx.now.0;
-            let receiver = self
-                .receiver
-                .get_or_insert_with(|| Receiver::new(source, id));
-            if let Some(fetch) = receiver.take_fetch(cx.now, follower) {
-                self.peers
-                    .send(cx.out, source.0, Body::Transfer(fetch), &[]);
-            }
+        let group = &self.replication.group;
+        if let Some((to, fetch)) = self.catch_up.take_fetch(cx.now, group, follower) {
+            self.peers.send(cx.out, to, Body::Transfer(fetch), &[]);
         }
         // A leader's first entry is the last, so that it has applied all of its predecessors'.
         let applied = cx.role.entries().map_or(0, Entries::applied);
@@ -407,66 +381,18 @@ impl<D: Disk> Membership<D> {
 
     /// Does a leader's work besides the engine's.
     fn lead(&mut self, cx: &mut Cx<'_, D>) {
-        let (now, group) = (cx.now, &self.replication.group);
         let Some(it) = cx.role.leadership_mut() else {
             return;
         };
-        it.gateway.run(now);
-        let is_full = |id: &NodeId| {
-            self.peers
-                .live_status(now, *id)
-                .is_none_or(|it| it.is_disk_full)
+        let members = Members {
+            own_id: self.id,
+            roster: &self.roster,
+            peers: &self.peers,
+            group: &self.replication.group,
+            is_leaving: self.is_leaving,
+            flush_began: self.flush_began,
         };
-        let lacking = self
-            .roster
-            .voters()
-            .filter(|id| *id != self.id)
-            .filter(is_full)
-            .count();
-        let any_full = self.peers.ids().any(|id| {
-            self.peers
-                .live_status(now, id)
-                .is_some_and(|it| it.is_disk_full)
-        });
-        it.node
-            .note_followers_full(any_full && 2 * lacking >= self.roster.voters().count());
-        let mut successor = it.advance_handover(now);
-        if let Some(entries) = it.node.store().entries().filter(|_| !it.is_handing_over()) {
-            let cluster = Cluster {
-                now,
-                own_id: self.id,
-                roster: &self.roster,
-                peers: &self.peers,
-                group,
-                entries,
-            };
-            if self
-                .flush_began
-                .is_some_and(|at| at.after_ms(SYNC_MS_MAX) <= now)
-            {
-                successor = cluster.successor();
-            }
-            let must_leave = self.is_leaving || self.roster.is_draining(self.id);
-            let leave = must_leave
-                .then(|| cluster.successor().map(Action::HandOver))
-                .flatten();
-            let may_change = group.can_change_members()
-                && entries.is_roster_recoverable()
-                && it.changes.is_due(now);
-            match may_change
-                .then(|| it.changes.next(cluster, cx.config, cx.out))
-                .flatten()
-                .or(leave)
-            {
-                Some(Action::Commit(roster)) => it
-                    .node
-                    .store_mut()
-                    .replicated_log()
-                    .append_roster(&roster.encode()),
-                Some(Action::HandOver(to)) => it.begin_handover(now, to),
-                None => {}
-            }
-        }
+        let successor = it.run(cx.now, &members, cx.config, cx.out);
         if let Some(to) = successor {
             self.with_group(cx, |group| group.transfer(to.0));
             self.depose(cx);
@@ -483,7 +409,7 @@ impl<D: Disk> Membership<D> {
         }
         let status = Status {
             wants_reply,
-            ..self.status(cx.now, cx.role, cx.config)
+            ..view::status(cx.now, self, cx.role, cx.config)
         };
         for id in self.peers.ids() {
             self.peers
@@ -495,38 +421,6 @@ impl<D: Disk> Membership<D> {
                 cx.out
                     .send_to_address(address, Body::Status(Box::new(status.clone())));
             }
-        }
-    }
-
-    pub(crate) fn status(&self, now: Millis, role: &Role<D>, config: &MemberConfig) -> Status {
-        let is_stable = role.entries().is_some_and(Entries::is_stable);
-        Status {
-            incarnation: config.seed,
-            sequence: self.reporter.sequence,
-            info: config.info.clone(),
-            role: match role {
-                Role::Leader(_) => NodeRole::Leader,
-                Role::Follower(_) if is_stable && !self.needs_snapshot => NodeRole::Follower,
-                Role::Follower(_) | Role::Closed(_) => NodeRole::CatchingUp,
-            },
-            term: self.group().term(),
-            commit: self.group().commit(),
-            applied: role.entries().map_or(0, Entries::applied),
-            clock: now,
-            engine_clock: self.engine_clock.at(now),
-            busy_ms: self
-                .reporter
-                .busy_ms(self.group(), role.leadership().is_some()),
-            is_disk_full: role
-                .store()
-                .is_some_and(|store| store.storage_error().is_some()),
-            alarms: LeaderAlarms {
-                memory: role.leadership().is_some_and(|it| it.node.memory_short()),
-                disk: role.store().is_some_and(Store::is_disk_short),
-            },
-            // A deposed node cannot lead before it has reopened its log.
-            is_leaving: self.is_leaving || role.is_deposed(),
-            wants_reply: false,
         }
     }
 

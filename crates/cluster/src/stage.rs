@@ -242,8 +242,9 @@ fn receive<D: Disk>(
 
 fn other_cluster<D: Disk>(address: &str, cluster_id: u128, it: &Membership<D>) -> String {
     format!(
-        "the node at {address} belongs to cluster {cluster_id:032x}, and this node to cluster {:032x}; \
-         correct --cluster-join, or delete the data directory of the node that should join the other",
+        "the node at {address} belongs to cluster {cluster_id:032x}, and this node to cluster \
+         {:032x}; correct --cluster-join, or delete the data directory of the node that should \
+         join the other",
         it.roster.cluster_id
     )
 }

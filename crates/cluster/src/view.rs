@@ -1,11 +1,12 @@
-//! Describes the cluster for a member's clients and operators.
+//! Describes a member to the other nodes, and the cluster to its clients and operators.
 
 use tanda_engine::{ClusterView, Millis, NodeId, NodeRole, NodeView, OwnState};
-use tanda_node::Entries;
+use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
 use crate::membership::Membership;
+use crate::peers::{LeaderAlarms, Status};
 use crate::role::Role;
 
 pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership<D>, role: &Role<D>) -> OwnState {
@@ -24,13 +25,50 @@ pub(crate) fn leader<D: Disk>(it: &Membership<D>, role: &Role<D>) -> Option<Node
     (serves || role.leadership().is_some()).then_some(id)
 }
 
+pub(crate) fn status<D: Disk>(
+    now: Millis,
+    it: &Membership<D>,
+    role: &Role<D>,
+    config: &MemberConfig,
+) -> Status {
+    let is_stable = role.entries().is_some_and(Entries::is_stable);
+    Status {
+        incarnation: config.seed,
+        sequence: it.reporter.sequence,
+        info: config.info.clone(),
+        role: match role {
+            Role::Leader(_) => NodeRole::Leader,
+            Role::Follower(_) if is_stable && !it.catch_up.needs_snapshot => NodeRole::Follower,
+            Role::Follower(_) | Role::Closed(_) => NodeRole::CatchingUp,
+        },
+        term: it.group().term(),
+        commit: it.group().commit(),
+        applied: role.entries().map_or(0, Entries::applied),
+        clock: now,
+        engine_clock: it.engine_clock.at(now),
+        busy_ms: it.reporter.busy_ms(it.group(), role.leadership().is_some()),
+        is_disk_full: role
+            .store()
+            .is_some_and(|store| store.storage_error().is_some()),
+        alarms: LeaderAlarms {
+            memory: role
+                .leadership()
+                .is_some_and(|leader| leader.node.memory_short()),
+            disk: role.store().is_some_and(Store::is_disk_short),
+        },
+        // A deposed node cannot lead before it has reopened its log.
+        is_leaving: it.is_leaving || role.is_deposed(),
+        wants_reply: false,
+    }
+}
+
 pub(crate) fn describe<D: Disk>(
     now: Millis,
     it: &Membership<D>,
     role: &Role<D>,
     config: &MemberConfig,
 ) -> ClusterView {
-    let (own, group, leader) = (it.status(now, role, config), it.group(), leader(it, role));
+    let (own, group, leader) = (status(now, it, role, config), it.group(), leader(it, role));
     let commits = it
         .peers
         .ids()

@@ -1,18 +1,17 @@
 //! One member of a Raft group.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 
-use raft::eraftpb::{
-    self, ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, HardState, MessageType,
-};
-use raft::{Config, RaftState, RawNode, SnapshotStatus, StateRole};
+use raft::eraftpb::{self, MessageType};
+use raft::{Config, RawNode, SnapshotStatus, StateRole};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use crate::index::{BATCH_BYTES, ENTRY_BYTES, Index};
 use crate::message::{narrow, read_id};
-use crate::{Body, EntryHead, Message, Position, ReadId};
+use crate::state::raft_state;
+use crate::{Body, EntryHead, Members, Message, Position, ReadId, Recovered, Vote, Writes};
 
 /// The interval of [`Group::tick`].
 pub const TICK_MS: u64 = 100;
@@ -23,52 +22,6 @@ const ELECTION_TICKS: usize = 10;
 const TIMEOUT_TICKS: Range<usize> = 11..18;
 /// Unanswered appends to one member.
 const INFLIGHT_MAX: usize = 32;
-
-/// What a member must remember across restarts, besides its log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Vote {
-    /// The newest term seen.
-    pub term: u32,
-    /// The member that got the vote in that term; 0 = none.
-    pub candidate: u64,
-}
-
-/// The members of a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Members {
-    /// The members that vote.
-    pub voters: BTreeSet<u64>,
-    /// The members that only receive the log.
-    pub learners: BTreeSet<u64>,
-}
-
-/// A member's stored state.
-#[derive(Clone, Debug, Default)]
-pub struct Recovered {
-    /// The newest vote.
-    pub vote: Vote,
-    /// The committed entry before the first of `entries`.
-    pub base: Position,
-    /// The log.
-    pub entries: VecDeque<EntryHead>,
-    /// The newest entry applied, which is at least `base`.
-    pub applied: u64,
-    /// The members as of `applied`.
-    pub members: Members,
-}
-
-/// What the caller must append to its log before any other call that changes the group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use]
-pub struct Writes {
-    /// Pass this to [`Group::on_synced`] once these and all earlier writes are durable.
-    pub number: u64,
-    /// A changed vote, to be written first.
-    pub vote: Option<Vote>,
-    /// New entries, which replace any at or after their indices. They are those of the message or
-    /// the proposal, or the empty entry of a new leader.
-    pub entries: Range<u64>,
-}
 
 /// What a message showed about this member's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,13 +76,7 @@ impl Group {
                 candidate: 0,
             };
         }
-        let hard = HardState {
-            term: vote.term.into(),
-            vote: vote.candidate,
-            commit: applied,
-            ..HardState::default()
-        };
-        let initial = RaftState::new(hard, ConfState::from((members.voters, members.learners)));
+        let initial = raft_state(vote, applied, members);
         let config = Config {
             id,
             applied,
@@ -322,24 +269,7 @@ impl Group {
     /// The change is not allowed: it removes the last voter.
     pub fn on_members(&mut self, members: &Members) -> Result<(), String> {
         let old = self.raw.raft.prs().conf().to_conf_state();
-        let added = members.voters.iter().filter(|id| !old.voters.contains(id));
-        let learners = members
-            .learners
-            .iter()
-            .filter(|id| !old.learners.contains(id));
-        let removed = old.voters.iter().chain(&old.learners);
-        let removed =
-            removed.filter(|id| !members.voters.contains(id) && !members.learners.contains(id));
-        let changes = (added.map(|id| (ConfChangeType::AddNode, id)))
-            .chain(learners.map(|id| (ConfChangeType::AddLearnerNode, id)))
-            .chain(removed.map(|id| (ConfChangeType::RemoveNode, id)));
-        for (change_type, id) in changes {
-            let mut change = ConfChangeV2::default();
-            change.changes.push(ConfChangeSingle {
-                change_type,
-                node_id: *id,
-                ..ConfChangeSingle::default()
-            });
+        for change in members.changes_from(&old) {
             self.raw
                 .apply_conf_change(&change)
                 .map_err(|error| error.to_string())?;

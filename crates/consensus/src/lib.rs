@@ -12,8 +12,10 @@
 mod group;
 mod index;
 mod message;
+mod state;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Group, Members, Recovered, Step, TICK_MS, Vote, Writes};
+pub use group::{Group, Step, TICK_MS};
 pub use message::{Body, EntryHead, Message, Position, ReadId};
+pub use state::{Members, Recovered, Vote, Writes};

@@ -108,29 +108,28 @@ impl Message {
     }
 
     pub(crate) fn to_raft(&self, from: u64, to: u64) -> eraftpb::Message {
-        use MessageType as Type;
-
         let mut it = eraftpb::Message {
             from,
             to,
             term: self.term.into(),
             ..Default::default()
         };
-        let split = |at: &Position| (at.index, u64::from(at.term));
-        let context = |read: &ReadId| read.to_be_bytes().to_vec().into();
-        let read_entry = |read| Entry {
-            data: context(read),
-            ..Entry::default()
-        };
-        it.msg_type = match &self.body {
+        it.msg_type = self.fill(&mut it);
+        it
+    }
+
+    /// Sets the fields that the body gives, and returns the type.
+    fn fill(&self, it: &mut eraftpb::Message) -> MessageType {
+        use MessageType as Type;
+
+        match &self.body {
             Body::Append {
                 previous,
                 commit,
                 entries,
             } => {
                 ((it.index, it.log_term), it.commit) = (split(previous), *commit);
-                let indexed = (previous.index + 1..).zip(entries);
-                it.entries = indexed.map(|(index, head)| head.to_raft(index)).collect();
+                it.entries = to_raft(previous.index + 1, entries).collect();
                 Type::MsgAppend
             }
             Body::Appended {
@@ -148,17 +147,11 @@ impl Message {
                 Type::MsgAppend
             }
             Body::Heartbeat { commit, read } => {
-                (it.commit, it.context) = (
-                    *commit,
-                    read.iter().flat_map(|it| it.to_be_bytes()).collect(),
-                );
+                (it.commit, it.context) = (*commit, context(*read));
                 Type::MsgHeartbeat
             }
             Body::HeartbeatResponse { commit, read } => {
-                (it.commit, it.context) = (
-                    *commit,
-                    read.iter().flat_map(|it| it.to_be_bytes()).collect(),
-                );
+                (it.commit, it.context) = (*commit, context(*read));
                 Type::MsgHeartbeatResponse
             }
             Body::RequestVote {
@@ -167,8 +160,8 @@ impl Message {
                 last,
                 commit,
             } => {
-                ((it.index, it.log_term), (it.commit, it.commit_term)) =
-                    (split(last), split(commit));
+                (it.index, it.log_term) = split(last);
+                (it.commit, it.commit_term) = split(commit);
                 it.context = if *is_transfer { TRANSFER } else { b"" }.into();
                 if *is_pre_vote {
                     Type::MsgRequestPreVote
@@ -198,8 +191,7 @@ impl Message {
                 it.entries.push(read_entry(read));
                 Type::MsgReadIndexResp
             }
-        };
-        it
+        }
     }
 
     /// `None` for messages that never leave a member.
@@ -280,6 +272,27 @@ impl EntryHead {
             index,
             ..Entry::default()
         }
+    }
+}
+
+fn to_raft(first: u64, heads: &[EntryHead]) -> impl Iterator<Item = Entry> {
+    (first..)
+        .zip(heads)
+        .map(|(index, head)| head.to_raft(index))
+}
+
+fn split(at: &Position) -> (u64, u64) {
+    (at.index, at.term.into())
+}
+
+fn context<T: From<Vec<u8>>>(read: Option<ReadId>) -> T {
+    Vec::from_iter(read.into_iter().flat_map(ReadId::to_be_bytes)).into()
+}
+
+fn read_entry(read: &ReadId) -> Entry {
+    Entry {
+        data: context(Some(*read)),
+        ..Entry::default()
     }
 }
 

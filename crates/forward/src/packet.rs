@@ -46,6 +46,10 @@ pub(crate) enum DownstreamBody {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all messages are requests"
+)]
 pub(crate) enum RouterMessage {
     Request(Request),
     /// The router has paused, and only blocking requests are unanswered.

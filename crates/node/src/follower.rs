@@ -73,7 +73,8 @@ impl<D: Disk> Follower<D> {
     }
 
     /// Discards a leader's engine, which may be ahead of what will be committed, with its effects.
-    /// The result can still vote. Drop it and open the directory again once it [is idle](Self::is_idle).
+    /// The result can still vote. Drop it and open the directory again once it
+    /// [is idle](Self::is_idle).
     #[must_use]
     pub fn deposed(node: Node<D>) -> Self {
         let (mut store, mut config) = (node.store, EngineConfig::default());

@@ -230,12 +230,8 @@ pub(crate) fn recover<D: Disk>(
     let newest_named = records.newest_named;
     let mut log = log.map_err(|error| records.reason(error, &scanned.invalid))?;
     scanned.invalidate_damaged(&*disk).map_err(disk_failed)?;
-    let needed = replay
-        .replica
-        .segments()
-        .map(|(segment, _)| segment)
-        .collect();
-    log.keep_segments(&needed).map_err(classify)?;
+    let needed = replay.replica.segments().map(|(segment, _)| segment);
+    log.keep_segments(&needed.collect()).map_err(classify)?;
     progress(reporter.done);
     let delivery_journal = open_delivery_journal(&disk, log_id, &mut replay)?;
     let (replica, entries) = replay.finish(&mut pages, log.durable());
@@ -250,13 +246,8 @@ pub(crate) fn recover<D: Disk>(
         delivery_journal,
     };
     let reserve = SnapshotReserve::new(Arc::clone(&disk), replica.catalog_bytes());
-    let store = Store::new(
-        files,
-        Snapshots::new(disk, schedule, found),
-        reserve,
-        rates,
-        now,
-    );
+    let snapshots = Snapshots::new(disk, schedule, found);
+    let store = Store::new(files, snapshots, reserve, rates, now);
     Ok(Recovered {
         store,
         replica,

@@ -17,6 +17,7 @@ use super::task::{Clock, TaskConfig};
 /// A connection after its handshake.
 pub(super) type Opened<D, E> = (Link<<D as Dial>::Stream>, E);
 type OpenResult<D, E> = Result<Opened<D, E>, <E as Endpoint>::OpenError>;
+type Opening<D, E> = Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>;
 
 /// Where a client connects.
 pub(crate) enum Servers<D> {
@@ -32,7 +33,7 @@ pub(super) struct Connector<D: Dial, E: Endpoint> {
     clock: Clock,
     /// A redirect's connection. It is opened while the present one still serves, because the
     /// client may be unable to reach the address that a node advertises.
-    opening: Option<Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>>,
+    opening: Option<Opening<D, E>>,
     opened: Option<Opened<D, E>>,
 }
 
@@ -123,6 +124,7 @@ async fn open<D: Dial, E: Endpoint>(
         let stream = dial.dial().await?;
         Link::open(stream, &config.connection, clock.now_ms()).await
     };
-    let opened = timeout(Duration::from_millis(timeout_ms), opening).await;
+    // The handshake's state would otherwise enlarge the futures of the application.
+    let opened = timeout(Duration::from_millis(timeout_ms), Box::pin(opening)).await;
     opened.unwrap_or_else(|_elapsed| Err(E::OpenError::timed_out(timeout_ms)))
 }

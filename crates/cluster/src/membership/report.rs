@@ -72,7 +72,7 @@ impl Reporter {
         .0 != term
     }
 
-    pub(super) fn busy_ms(&self, group: &Group, has_started: bool) -> u32 {
+    pub(crate) fn busy_ms(&self, group: &Group, has_started: bool) -> u32 {
         let is_starting = group.is_leader() && group.term() == self.start.0 && !has_started;
         if is_starting && group.can_propose() {
             self.start.1

@@ -11,7 +11,8 @@ use crate::replication::Io;
 
 /// A transfer ends when its receiver has been silent for this long.
 const SILENCE_MS: u64 = 5_000;
-/// A part is sent again after this time, and a further millisecond for each [`RESEND_BYTES_PER_MS`].
+/// A part is sent again after this time, and a further millisecond for each
+/// [`RESEND_BYTES_PER_MS`].
 const RESEND_MS: u64 = 500;
 const RESEND_BYTES_PER_MS: u64 = 2 << 10;
 

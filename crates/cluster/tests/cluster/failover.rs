@@ -101,9 +101,8 @@ fn a_drain_moves_the_leadership_without_failing_a_request() {
     for number in 0..100 {
         net.publish(number as usize % 3, number..number + 1);
     }
-    assert!(
-        matches!(net.answer(0, conn), Event::Admin { reply, .. } if *reply == AdminReply::ClusterChanged(Ok(())))
-    );
+    assert!(matches!(net.answer(0, conn), Event::Admin { reply, .. }
+            if *reply == AdminReply::ClusterChanged(Ok(()))));
     let leader = net.leader().unwrap();
     assert_ne!(leader, 0);
     // A drained node still leads if no other can.

@@ -106,14 +106,19 @@ impl Engine {
             cx.journal.free_page(slot);
         }
         engine.write_journaled(cx, replica.journaled);
-        if !engine.config.is_replicated {
-            engine.delete_transient(cx);
-        }
-        engine.run_timers(cx);
-        engine.run_kv(cx);
-        engine.drop_overflows(cx);
-        engine.run_paging(cx, u32::MAX);
+        engine.run_overdue(cx);
         Ok(engine)
+    }
+
+    /// Does the work that became due while no engine ran.
+    fn run_overdue(&mut self, cx: &mut Cx<'_>) {
+        if !self.config.is_replicated {
+            self.delete_transient(cx);
+        }
+        self.run_timers(cx);
+        self.run_kv(cx);
+        self.drop_overflows(cx);
+        self.run_paging(cx, u32::MAX);
     }
 
     fn start_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Result<(), ReplayError> {

@@ -43,7 +43,8 @@ fn check_exposure(config: &Config, public: &[&str], report: &mut Report) {
         return report.pass(
             "exposure",
             if config.cluster_listen.is_some() {
-                "the client listeners accept only clients on this machine, and nodes need the secret"
+                "the client listeners accept only clients on this machine, and nodes \
+                 need the secret"
             } else {
                 "all listeners accept only clients on this machine"
             },

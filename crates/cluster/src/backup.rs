@@ -1,0 +1,46 @@
+//! An operator's backup of one member, which first waits until the member is current.
+
+use tanda_engine::Millis;
+use tanda_node::{BackupRefused, BackupSource, Entries};
+use tanda_wal::Disk;
+
+use crate::membership::Membership;
+use crate::role::Role;
+
+/// A backup waits this long for the node to catch up, and then takes what the node has.
+const BACKUP_WAIT_MS: u64 = 5_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backup {
+    None,
+    /// It waits until the node has everything that was confirmed at this time.
+    Waiting(Millis),
+    Begun,
+}
+
+impl Backup {
+    pub(crate) fn take<D: Disk>(
+        &mut self,
+        now: Millis,
+        membership: Option<&Membership<D>>,
+        role: &mut Role<D>,
+    ) -> Option<Result<BackupSource<D>, BackupRefused>> {
+        let is_stable = role.entries().is_some_and(Entries::is_stable) && !role.is_deposed();
+        let (Some(it), Some(store)) = (membership, role.store_mut().filter(|_| is_stable)) else {
+            let problem = "the node has no complete state now; back up another node, or try again";
+            let was_wanted = core::mem::replace(self, Self::None) != Self::None;
+            return was_wanted.then(|| Err(BackupRefused::Snapshot(problem.to_owned())));
+        };
+        let result = match *self {
+            Self::Waiting(since)
+                if it.lease.is_current_as_of(since) || since.after_ms(BACKUP_WAIT_MS) <= now =>
+            {
+                *self = Self::Begun;
+                store.begin_backup().err().map(Err)
+            }
+            Self::Begun => store.take_backup(),
+            Self::None | Self::Waiting(_) => None,
+        };
+        result.inspect(|_| *self = Self::None)
+    }
+}
