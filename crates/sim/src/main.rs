@@ -4,6 +4,7 @@
 
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use tanda_sim::{Canary, Options, run};
@@ -46,11 +47,15 @@ fn main() -> ExitCode {
         println!("{USAGE}");
         return ExitCode::from(2);
     };
-    let mut failures = 0_u64;
+    let (mut failures, mut totals) = (0_u64, BTreeMap::new());
     for seed in arguments.from..arguments.to {
         match run(seed, &arguments.options) {
             Ok(report) if arguments.to - arguments.from == 1 => println!("{report:#?}"),
-            Ok(_) => {}
+            Ok(report) => {
+                for (name, count) in report.cluster_totals() {
+                    *totals.entry(name).or_insert(0) += count;
+                }
+            }
             Err(failure) => {
                 failures += 1;
                 for line in &failure.log {
@@ -63,6 +68,9 @@ fn main() -> ExitCode {
         if done.is_multiple_of(500) {
             println!("{done} seeds done, {failures} failed");
         }
+    }
+    if arguments.options.is_cluster && !totals.is_empty() {
+        println!("{totals:#?}");
     }
     println!(
         "seeds {}..{}: {failures} failed",

@@ -1,14 +1,18 @@
 //! The event trace of a run: a digest, and optionally text.
 
+use std::collections::BTreeMap;
+
 use sha2::{Digest, Sha256};
 use tanda_cluster::Lane;
-use tanda_engine::Millis;
+use tanda_engine::{ClusterView, Millis};
 
 /// Hashes every event so that two runs can be compared. Also keeps readable lines if requested.
 pub(crate) struct Trace {
     hasher: Sha256,
     lines: Option<Vec<String>>,
     events: u64,
+    /// The line that last described each member.
+    views: BTreeMap<usize, String>,
 }
 
 impl Trace {
@@ -17,6 +21,7 @@ impl Trace {
             hasher: Sha256::new(),
             lines: keeps_lines.then(Vec::new),
             events: 0,
+            views: BTreeMap::new(),
         }
     }
 
@@ -39,6 +44,20 @@ impl Trace {
         self.note(now, || {
             format!("  h{to} receives {} bytes on {lane:?}", bytes.len())
         });
+    }
+
+    /// Adds a line if a member's term, state or members have changed.
+    pub(crate) fn view(&mut self, now: Millis, host: usize, view: &ClusterView) {
+        if self.lines.is_none() {
+            return;
+        }
+        let (id, term, state, leader) = (view.own_id, view.term, &view.own_state, view.leader);
+        let nodes = view.nodes.iter();
+        let nodes: Vec<_> = nodes.map(|it| (it.id.0, it.membership)).collect();
+        let text = format!("  h{host} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?}");
+        if self.views.insert(host, text.clone()).as_ref() != Some(&text) {
+            self.note(now, || text);
+        }
     }
 
     /// Adds a line that is not part of the digest.

@@ -1,5 +1,7 @@
 //! Runs a few fixed seeds as clusters, and checks determinism and the canaries.
 
+use std::collections::BTreeMap;
+
 use tanda_sim::{Canary, Options, Report, run};
 
 /// The number of fixed seeds. `tanda-sim --cluster` runs others.
@@ -26,28 +28,11 @@ fn passes(seed: u64) -> Report {
 
 #[test]
 fn the_fixed_seeds_hold_every_invariant() {
-    let reports: Vec<Report> = (0..SEEDS).map(passes).collect();
-    let counts: [fn(&Report) -> u64; 14] = [
-        |it| it.counts.acked,
-        |it| it.counts.unknown_sends,
-        |it| it.amqp.acked,
-        |it| it.amqp.confirmed_by_fire,
-        |it| it.amaquet.answered,
-        |it| it.cluster.leaders.saturating_sub(4),
-        |it| it.cluster.snapshots,
-        |it| it.cluster.interrupted_transfers,
-        |it| it.cluster.wipes,
-        |it| it.cluster.removals,
-        |it| it.cluster.conversions,
-        |it| it.cluster.redirects,
-        |it| it.cluster.expired_connections,
-        |it| it.cluster.comparisons,
-    ];
-    let sums = counts.map(|count| reports.iter().map(count).sum::<u64>());
-    assert!(
-        !sums.contains(&0),
-        "the seeds leave something out: {sums:?}"
-    );
+    let mut totals = BTreeMap::new();
+    for (name, count) in (0..SEEDS).flat_map(|seed| passes(seed).cluster_totals()) {
+        *totals.entry(name).or_insert(0) += count;
+    }
+    assert!(totals.values().all(|it| *it > 0), "{totals:#?}");
 }
 
 #[test]

@@ -21,6 +21,8 @@ pub(crate) use operator::Operator;
 pub struct ClusterCounts {
     /// Leaders that started an engine.
     pub leaders: u64,
+    /// Those that replaced another before the faults ended.
+    pub leader_changes: u64,
     /// Snapshots that members received.
     pub snapshots: u64,
     /// Crashes right after a packet of a snapshot.

@@ -173,6 +173,7 @@ impl World {
             commit: probe.commit_index(),
             is_flushed: member.store().is_some_and(|it| it.undurable_bytes() == 0),
         };
+        self.trace.view(self.now, index, member.view());
         self.cluster.commits.on_report(member.view(), indexes)?;
         let (term, Some(engine_time)) = (member.view().term, engine_time) else {
             return Ok(());
@@ -205,7 +206,8 @@ impl World {
             leader.host as u64,
             &leader.term.to_be_bytes(),
         );
-        self.cluster.leader = Some(leader);
+        let is_change = self.cluster.leader.replace(leader).is_some();
+        self.cluster.counts.leader_changes += u64::from(is_change && !self.is_healed);
         self.cluster.counts.leaders += 1;
         self.cluster.attachments.on_new_leader(self.now);
         if self.cluster.expects_handover {

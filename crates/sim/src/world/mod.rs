@@ -75,6 +75,32 @@ pub struct Report {
     pub cluster: ClusterCounts,
 }
 
+impl Report {
+    /// The counters that show whether a set of runs has exercised a cluster, with their names.
+    #[must_use]
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 16] {
+        let cluster = &self.cluster;
+        [
+            ("Fila messages confirmed", self.counts.confirmed),
+            ("Fila messages acknowledged", self.counts.acked),
+            ("Fila sends with an unknown outcome", self.counts.unknown_sends),
+            ("AMQP messages acknowledged", self.amqp.acked),
+            ("FireMQ messages confirmed", self.amqp.confirmed_by_fire),
+            ("Amaquet commands answered", self.amaquet.answered),
+            ("backups", self.backups),
+            ("leader changes during faults", cluster.leader_changes),
+            ("snapshot transfers", cluster.snapshots),
+            ("interrupted transfers", cluster.interrupted_transfers),
+            ("wiped disks", cluster.wipes),
+            ("removals", cluster.removals),
+            ("conversions", cluster.conversions),
+            ("redirects", cluster.redirects),
+            ("expired connections", cluster.expired_connections),
+            ("comparisons of replicas", cluster.comparisons),
+        ]
+    }
+}
+
 /// Runs one seed to completion.
 ///
 /// # Errors
