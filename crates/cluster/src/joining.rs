@@ -1,12 +1,15 @@
 //! A node that belongs to no cluster yet.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use tanda_engine::Millis;
+use tanda_node::Node;
+use tanda_wal::Disk;
 
-use crate::MemberConfig;
 use crate::packet::{Applicant, Body, Outbox};
 use crate::roster::{Roster, is_valid_info};
+use crate::{MemberConfig, OpenError};
 
 const ASK_MS: u64 = 100;
 
@@ -143,4 +146,26 @@ impl Joining {
             dialled: dialled.to_owned(),
         })
     }
+}
+
+/// Restarts a single node once before its conversion. That deletes its transient queues and moves
+/// its delivery journal into the log, neither of which a cluster does.
+pub(crate) fn recover_single_node<D: Disk>(
+    disk: &Arc<D>,
+    config: &MemberConfig,
+    now: Millis,
+) -> Result<(), OpenError> {
+    let mut node = Node::open(Arc::clone(disk), config.node.clone(), now)?;
+    while let Some(job) = node.take_flush() {
+        node.on_flushed(now, job.run());
+    }
+    let store = node.store();
+    let is_waiting = store.undurable_bytes() > 0;
+    let problem = store.failed().map(str::to_owned);
+    let problem = problem.or_else(|| store.storage_problem().filter(|_| is_waiting));
+    problem.map_or(Ok(()), |it| {
+        Err(OpenError::Refused(format!(
+            "the log cannot be converted: {it}; repair the disk and start again"
+        )))
+    })
 }

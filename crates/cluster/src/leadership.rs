@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use tanda_consensus::Group;
+use tanda_engine::manage::{self, quotas};
 use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, Request, ScriptJob};
 use tanda_forward::Gateway;
 use tanda_node::Node;
@@ -12,7 +13,7 @@ use crate::MemberConfig;
 use crate::changes::{Action, Changes, Cluster};
 use crate::lease::LEASE_MS;
 use crate::packet::Outbox;
-use crate::peers::Peers;
+use crate::peers::{Peer, Peers};
 use crate::roster::Roster;
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
@@ -143,12 +144,13 @@ impl<D: Disk> Leadership<D> {
     pub(crate) fn route(&mut self, now: Millis, events: &mut Vec<(ConnId, Event)>, peers: &Peers) {
         let since = self.since;
         let has_spread = |(index, at): (u64, Millis)| {
-            peers.ids().filter_map(|id| peers.get(id)).all(|peer| {
+            let has_expired = |from: Millis| from.min(at).after_ms(LEASE_MS + DRIFT_MS) <= now;
+            let is_safe = |peer: &Peer| {
                 // The previous leader may have granted a lease until this one's term began.
-                let lease_from = peer.asked_at.map_or(since, |it| it.max(since)).min(at);
                 peer.status.as_ref().is_some_and(|it| it.applied >= index)
-                    || lease_from.after_ms(LEASE_MS + DRIFT_MS) <= now
-            })
+                    || has_expired(peer.asked_at.map_or(since, |it| it.max(since)))
+            };
+            peers.ids().filter_map(|id| peers.get(id)).all(is_safe)
         };
         self.table_change.take_if(|change| has_spread(*change));
         while let Some((_, conn, event)) = self.held.pop_front_if(|it| has_spread(it.0)) {
@@ -261,5 +263,7 @@ fn may_change_tables(event: &Event) -> bool {
         **reply,
         ApiKeyCreated(_) | Bootstrapped(_) | ApiKeyRevoked(_) | AclSet(_)
     );
-    is_key || matches!(**reply, User(_) | VhostDeleted(_))
+    let is_quota = matches!(&**reply, AdminReply::Manage(it)
+        if matches!(**it, manage::Reply::Quotas(quotas::Reply::ChangeQuota(_))));
+    is_key || is_quota || matches!(**reply, User(_) | VhostDeleted(_))
 }

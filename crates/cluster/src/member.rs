@@ -15,7 +15,7 @@ use tanda_node::{
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::backup::Backup;
-use crate::joining::HAS_DATA;
+use crate::joining::{HAS_DATA, recover_single_node};
 use crate::membership::{Cx, Membership};
 use crate::packet::{Body, Outbox};
 use crate::probe::Probe;
@@ -30,7 +30,8 @@ pub enum OpenError {
     /// The data directory cannot be recovered.
     #[error(transparent)]
     Node(#[from] tanda_node::OpenError),
-    /// The data directory does not fit the settings. The text says why, and what to do.
+    /// The data directory does not fit the settings, or cannot be converted. The text says why,
+    /// and what to do.
     #[error("{0}")]
     Refused(String),
 }
@@ -69,9 +70,14 @@ impl<D: Disk> Member<D> {
         now: Millis,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
-        let follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
-        if follower.has_single_node_data() && !config.init {
-            return Err(OpenError::Refused(HAS_DATA.to_owned()));
+        let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
+        if follower.has_single_node_data() {
+            if !config.init {
+                return Err(OpenError::Refused(HAS_DATA.to_owned()));
+            }
+            drop(follower);
+            recover_single_node(&disk, &config, now)?;
+            follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
         }
         if follower.store().entries().is_none() && !config.init && config.join.is_empty() {
             let problem = "the data directory belongs to no cluster; pass --cluster-init to \
@@ -308,7 +314,7 @@ impl<D: Disk> Member<D> {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let (stage, node) = match &self.stage {
-            Stage::Joining(it) => (Some(it.next_deadline()), self.role.next_deadline()),
+            Stage::Joining(it) => (Some(it.next_deadline()), None),
             Stage::Member(it) => (Some(it.next_deadline()), self.role.next_deadline()),
             Stage::Stopped(_) => (None, None),
         };

@@ -38,6 +38,12 @@ impl<D: Disk> Probe<'_, D> {
         self.stage.membership().map_or(0, |it| it.group().synced())
     }
 
+    /// The voters as of the applied entry. The member's view shows them only after its next tick.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> {
+        let membership = self.stage.membership();
+        membership.into_iter().flat_map(|it| it.roster.voters())
+    }
+
     /// See [`tanda_node::Follower::digest`]; `None` while the member leads.
     pub fn state_digest(&mut self) -> Option<u64> {
         self.role.follower_mut()?.digest()

@@ -69,9 +69,9 @@ impl<D: Disk> Stage<D> {
     pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> (bool, bool) {
         let result = match self {
             Self::Joining(it) => {
-                let has_work = cx.role.follower_mut().is_some_and(|it| it.run(cx.now, 0));
+                // The store does not run: a snapshot would make an empty directory look used.
                 let joined = it.run(cx.now, cx.config, cx.out);
-                Ok((self.on_joined(cx, joined) || has_work, true))
+                Ok((self.on_joined(cx, joined), true))
             }
             Self::Member(it) => reopen(it, cx, disk).and_then(|()| it.run(cx)),
             Self::Stopped(_) => Ok((false, false)),

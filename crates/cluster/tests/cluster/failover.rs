@@ -1,8 +1,9 @@
 //! Commits, and the loss of a leader.
 
+use tanda_engine::manage::quotas::ChangeQuota;
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyHash, ClusterChange, Event, NewApiKey, Outcome, OwnState,
-    QueueRequest, Request,
+    AdminCall, AdminReply, AdminRequest, ApiKeyHash, ClusterChange, Event, NewApiKey, Outcome,
+    OwnState, QueueRequest, Request, Resource, Subject,
 };
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::Fault;
@@ -148,6 +149,21 @@ fn a_new_key_is_answered_once_no_serving_node_lacks_it() {
             let has_key = net.member(host).keys().iter().count() > before;
             assert_eq!(has_key, net.view(host).own_state == OwnState::Current);
         }
+    }
+}
+
+#[test]
+fn a_new_quota_is_answered_once_no_serving_node_lacks_it() {
+    let mut net = Net::formed();
+    net.cut.insert(2);
+    let change = ChangeQuota {
+        subject: Subject::Vhost("/".into()),
+        changes: vec![(Resource::Connections, Some(5))],
+    };
+    net.admin(0, change.into_request());
+    for host in 0..3 {
+        let has_quota = !net.member(host).quotas().is_empty();
+        assert_eq!(has_quota, net.view(host).own_state == OwnState::Current);
     }
 }
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    ClusterChange, ClusterChangeError, ConnId, Membership, NodeId, OwnState, QueueRequest, ReplyTo,
-    Request,
+    AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ConnId, DeclareQueue, Membership,
+    NodeId, OwnState, QueueRequest, ReplyTo, Request,
 };
 use tanda_node::Node;
 
-use crate::client::{batch, create_request};
+use crate::client::{QUEUE, batch, create_request};
 use crate::net::{Net, START};
 
 fn stop_reason(net: &mut Net, host: usize) -> String {
@@ -16,20 +16,14 @@ fn stop_reason(net: &mut Net, host: usize) -> String {
     net.member(host).failed().unwrap().to_owned()
 }
 
-fn fill_as_single_node(net: &Net, host: usize) {
+fn fill_as_single_node(net: &Net, host: usize, request: AdminRequest) {
     let it = &net.hosts[host];
     let mut node = Node::open(Arc::new(it.disk.clone()), it.config.node.clone(), START).unwrap();
     let reply = ReplyTo {
         conn: ConnId(1),
         token: 1,
     };
-    node.handle(
-        START,
-        Request::Admin {
-            reply,
-            request: create_request(),
-        },
-    );
+    node.handle(START, Request::Admin { reply, request });
     node.handle(
         START,
         Request::Queue(reply, QueueRequest::Publish(batch(0..300, 0))),
@@ -43,7 +37,7 @@ fn fill_as_single_node(net: &Net, host: usize) {
 fn nodes_that_may_all_found_form_one_cluster_around_the_one_with_data() {
     let mut net = Net::new(3);
     net.hosts.iter_mut().for_each(|it| it.config.init = true);
-    fill_as_single_node(&net, 1);
+    fill_as_single_node(&net, 1, create_request());
     net.start(0);
     net.start(1);
     net.pass(3_000);
@@ -66,10 +60,39 @@ fn nodes_that_may_all_found_form_one_cluster_around_the_one_with_data() {
 }
 
 #[test]
+fn a_conversion_deletes_transient_queues_as_a_restart_does() {
+    let mut net = Net::new(3);
+    let declare = |passive| {
+        AdminRequest::DeclareQueue(Box::new(DeclareQueue {
+            name: QUEUE.to_owned(),
+            passive,
+            ..DeclareQueue::default()
+        }))
+    };
+    // The messages spill, which puts the queue in the log.
+    fill_as_single_node(&net, 0, declare(false));
+    net.start_all();
+    let reply = net.admin(1, declare(true));
+    assert!(
+        matches!(reply, AdminReply::QueueDeclared(Err(_))),
+        "{reply:?}"
+    );
+}
+
+#[test]
+fn a_node_that_has_waited_for_its_cluster_can_restart() {
+    let mut net = Net::new(3);
+    net.start(1);
+    net.pass(60_000);
+    net.crash(1);
+    net.start_all();
+}
+
+#[test]
 fn a_node_with_data_does_not_join() {
     let mut net = Net::formed();
     net.wipe(2);
-    fill_as_single_node(&net, 2);
+    fill_as_single_node(&net, 2, create_request());
     assert!(
         net.try_start(2)
             .unwrap_err()
