@@ -54,7 +54,8 @@ impl Trace {
         let (id, term, state, leader) = (view.own_id, view.term, &view.own_state, view.leader);
         let nodes = view.nodes.iter();
         let nodes: Vec<_> = nodes.map(|it| (it.id.0, it.membership)).collect();
-        let text = format!("  h{host} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?}");
+        let text =
+            format!("  h{host} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?}");
         if self.views.insert(host, text.clone()).as_ref() != Some(&text) {
             self.note(now, || text);
         }

@@ -87,10 +87,21 @@ impl Links {
         }
     }
 
+    pub(crate) fn is_healthy(&self, now_ms: u64) -> bool {
+        self.noise.until_ms <= now_ms && self.cuts.iter().all(|cut| cut.until_ms <= now_ms)
+    }
+
+    pub(crate) fn has_arrived(&self, now_ms: u64, to: usize) -> bool {
+        self.first_arrived(now_ms, to).is_some()
+    }
+
     /// The next packet that has arrived at a host.
     pub(crate) fn receive(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
-        let mut arrived = self.packets.range((to, 0, 0)..=(to, now_ms, u64::MAX));
-        let key = *arrived.next()?.0;
-        self.packets.remove(&key)
+        self.packets.remove(&self.first_arrived(now_ms, to)?)
+    }
+
+    fn first_arrived(&self, now_ms: u64, to: usize) -> Option<(usize, u64, u64)> {
+        let (key, _) = self.packets.range((to, 0, 0)..).next()?;
+        (key.0 == to && key.1 <= now_ms).then_some(*key)
     }
 }

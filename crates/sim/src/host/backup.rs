@@ -1,6 +1,6 @@
 //! Takes a backup and encodes it record by record, as `tanda backup` does.
 
-use tanda_node::{BackupError, BackupSource, StreamWriter};
+use tanda_node::{BackupError, BackupRefused, BackupSource, StreamWriter};
 
 use super::{Host, Process};
 use crate::Canary;
@@ -18,6 +18,7 @@ pub(super) enum Backup {
     Asked,
     /// The requester is gone, so the backup is dropped when it is ready.
     Abandoned,
+    Taken(Box<Result<BackupSource<SimDisk>, BackupRefused>>),
     Read(Box<Reading>),
 }
 
@@ -51,7 +52,7 @@ impl Host {
     pub(crate) fn drop_backup(&mut self) {
         self.backup = match self.backup {
             Backup::Asked | Backup::Abandoned => Backup::Abandoned,
-            Backup::None | Backup::Read(_) => Backup::None,
+            Backup::None | Backup::Taken(_) | Backup::Read(_) => Backup::None,
         };
     }
 
@@ -77,31 +78,31 @@ impl Host {
         }
     }
 
+    /// Asks the process for the requested backup. A member needs this after each pass.
+    pub(crate) fn poll_backup(&mut self) {
+        if matches!(self.backup, Backup::Asked | Backup::Abandoned)
+            && let Some(taken) = self.process.as_mut().and_then(Process::take_backup)
+        {
+            let is_wanted = matches!(self.backup, Backup::Asked);
+            self.backup = if is_wanted {
+                Backup::Taken(Box::new(taken))
+            } else {
+                Backup::None
+            };
+        }
+    }
+
     /// Runs the next step of the backup.
     pub(crate) fn continue_backup(&mut self, random: &mut Random) -> BackupStep {
+        let was_abandoned = matches!(self.backup, Backup::Abandoned);
+        self.poll_backup();
         match core::mem::take(&mut self.backup) {
-            Backup::None => BackupStep::Nothing,
-            Backup::Asked => {
-                let taken = self.process.as_mut().and_then(Process::take_backup);
-                match taken {
-                    None => {
-                        self.backup = Backup::Asked;
-                        BackupStep::Nothing
-                    }
-                    Some(Err(_reason)) => BackupStep::Refused,
-                    Some(Ok(source)) => self.begin_reading(source),
-                }
+            Backup::None if was_abandoned => BackupStep::Refused,
+            waiting @ (Backup::None | Backup::Asked | Backup::Abandoned) => {
+                self.backup = waiting;
+                BackupStep::Nothing
             }
-            Backup::Abandoned => {
-                let taken = self.process.as_mut().and_then(Process::take_backup);
-                match taken {
-                    None => {
-                        self.backup = Backup::Abandoned;
-                        BackupStep::Nothing
-                    }
-                    Some(_dropped) => BackupStep::Refused,
-                }
-            }
+            Backup::Taken(taken) => taken.map_or(BackupStep::Refused, |it| self.begin_reading(it)),
             Backup::Read(mut reading) => match reading.read_some(self.canary, random) {
                 Ok(true) => {
                     reading.writer.finish(&mut reading.bytes);

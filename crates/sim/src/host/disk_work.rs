@@ -37,6 +37,13 @@ pub(super) struct DiskWork {
 }
 
 impl DiskWork {
+    pub(super) const fn is_idle(&self) -> bool {
+        self.flush.is_none()
+            && self.flushed.is_none()
+            && self.background.is_none()
+            && self.done.is_none()
+    }
+
     pub(super) const fn is_flushing(&self) -> bool {
         self.flush.is_some()
     }

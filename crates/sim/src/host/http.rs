@@ -52,6 +52,10 @@ impl Host {
         !self.http.is_asked && self.http.answer.is_none()
     }
 
+    pub(crate) const fn awaits_http_response(&self) -> bool {
+        self.http.is_asked
+    }
+
     /// Takes the response, if it has arrived.
     pub(crate) const fn take_http_response(&mut self) -> Option<Answer> {
         self.http.answer.take()

@@ -81,6 +81,8 @@ pub(crate) struct Host {
     pub(crate) down_until: Millis,
     /// The process is stopped, and continues at this time of its clock.
     pub(crate) paused_until: Option<Millis>,
+    /// When a member's shard thread runs without input, by its clock.
+    wakes_at: Millis,
     canary: Canary,
     pub(crate) config: NodeConfig,
     pub(crate) session_config: Arc<SessionConfig>,
@@ -137,6 +139,7 @@ impl Host {
             index,
             member_settings: None,
             paused_until: None,
+            wakes_at: Millis(0),
             operator_mail: Vec::new(),
             read_cache: ReadCache::default(),
             blocks: 0,
@@ -217,7 +220,7 @@ impl Host {
     /// Ends the process and returns the clients that lost their connection.
     pub(crate) fn die(&mut self, death: Death) -> Vec<usize> {
         self.process = None;
-        self.paused_until = None;
+        (self.paused_until, self.wakes_at) = (None, Millis(0));
         self.work = DiskWork::default();
         self.released.clear();
         self.lose_http();
@@ -396,8 +399,7 @@ impl Host {
             .values()
             .filter_map(|conn| conn.next_deadline())
             .filter(|_| self.canary != Canary::NoTimers);
-        let sessions = sessions.map(|at| self.clock.global(at));
-        sessions.chain(node).min()
+        sessions.chain(node).min().map(|at| self.clock.global(at))
     }
 
     /// Checks that every connection is within its memory limits.

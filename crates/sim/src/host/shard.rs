@@ -19,6 +19,18 @@ impl Host {
         self.work.is_flushing() && backlog > BACKLOG_BYTES_MAX
     }
 
+    /// Whether a member's shard thread has work besides packets.
+    pub(crate) fn is_awake(&self, now: Millis) -> bool {
+        self.wakes_at <= self.clock.local(now) || !self.channel.is_empty() || !self.work.is_idle()
+    }
+
+    /// Ends an iteration of a member's shard thread. As in `server`, it then waits for input or
+    /// for its deadline, so a missed wakeup stalls the run.
+    pub(crate) fn sleep_unless(&mut self, is_busy: bool) {
+        let member = self.member().filter(|it| !is_busy && !it.has_requests());
+        self.wakes_at = member.map_or(Millis(0), |it| it.next_deadline().unwrap_or(Millis::NEVER));
+    }
+
     /// Passes up to `most` requests from the channel to the node, or to the member's router.
     pub(crate) fn handle(&mut self, most: usize, now: Millis) -> usize {
         let now = self.clock.local(now);
@@ -88,8 +100,8 @@ impl Host {
         more
     }
 
-    /// The events that the next [`Self::release`] passes to the connections.
-    pub(crate) fn released(&mut self) -> &[(ConnId, Event)] {
+    /// Takes the events that the next [`Self::pass_released`] passes to the connections.
+    pub(crate) fn take_released(&mut self) -> &[(ConnId, Event)] {
         if let Some(process) = &mut self.process {
             self.quotas.follow(process.quotas());
             process.drain_released(&mut self.released);
@@ -99,7 +111,12 @@ impl Host {
 
     /// Moves the released events into the connections' mailboxes.
     pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
-        let count = self.released().len();
+        self.take_released();
+        self.pass_released(now, trace)
+    }
+
+    pub(crate) fn pass_released(&mut self, now: Millis, trace: &mut Trace) -> usize {
+        let count = self.released.len();
         let mut released = core::mem::take(&mut self.released);
         for (id, mut event) in released.drain(..) {
             canary::spoil(self.canary, &mut event);

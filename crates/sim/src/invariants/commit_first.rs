@@ -1,9 +1,9 @@
 //! No effect precedes its commit: a reply or a delivery leaves a node only when the leader's whole
 //! log, as it was when the engine produced it, is durable on a majority of the voters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use tanda_engine::{ClusterView, Event, Millis, NodeId, QueueEvent, ReplyTo};
+use tanda_engine::{Event, Millis, NodeId, QueueEvent, ReplyTo};
 
 use crate::failure::{Check, ensure};
 
@@ -29,7 +29,7 @@ pub(crate) struct Commits {
     /// The durable index that each node reported last, and how much of it was committed.
     durable: BTreeMap<NodeId, (u64, u64)>,
     /// The voters in each node's previous report.
-    voters: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    voters: BTreeMap<NodeId, Vec<NodeId>>,
     /// The end of the newest leader's log after it handled a request, by connection and token.
     requests: BTreeMap<(u64, u32), u64>,
     /// The end of the leader's log when each millisecond began.
@@ -38,43 +38,33 @@ pub(crate) struct Commits {
 
 impl Commits {
     /// Checks the indexes of a member.
-    pub(crate) fn on_report(&mut self, view: &ClusterView, indexes: Indexes) -> Check {
+    pub(crate) fn on_report(&mut self, id: NodeId, indexes: Indexes, voters: Vec<NodeId>) -> Check {
         let Indexes {
             durable,
             commit,
             is_flushed,
         } = indexes;
-        let Some(id) = view.own_id else {
-            return Ok(());
-        };
         let (_, kept) = self.durable.get(&id).copied().unwrap_or_default();
         ensure(durable >= kept, NAME, || {
             format!("node {id} had committed index {kept} on its disk, and now has only {durable}")
         })?;
         let kept = kept.max(u64::from(is_flushed) * durable.min(commit));
         self.durable.insert(id, (durable, kept));
-        let voters = || view.voters().map(|it| it.id);
         let before = self.voters.entry(id).or_default();
         if commit > self.proven {
             // The entry that changes the voters is committed by the previous ones.
             let has = |it: &NodeId| self.durable.get(it).is_some_and(|it| it.0 >= commit);
             let is_majority =
-                |all: &BTreeSet<NodeId>| 2 * all.iter().filter(|it| has(it)).count() > all.len();
-            ensure(
-                is_majority(before) || is_majority(&voters().collect()),
-                NAME,
-                || {
-                    format!(
-                        "node {id} has committed {commit}; the disks have {:?}",
-                        self.durable
-                    )
-                },
-            )?;
+                |all: &[NodeId]| 2 * all.iter().filter(|it| has(it)).count() > all.len();
+            ensure(is_majority(before) || is_majority(&voters), NAME, || {
+                format!(
+                    "node {id} has committed {commit}; the disks have {:?}",
+                    self.durable
+                )
+            })?;
             self.proven = commit;
         }
-        if !before.iter().copied().eq(voters()) {
-            *before = voters().collect();
-        }
+        *before = voters;
         Ok(())
     }
 
@@ -87,8 +77,11 @@ impl Commits {
 
     /// Records the end of the newest leader's log after it has handled a request.
     pub(crate) fn on_handled(&mut self, reply: ReplyTo, last_index: u64) {
-        self.requests
-            .insert((reply.conn.0 & CONN_BITS, reply.token), last_index);
+        // A session uses this token for all replies that it ignores.
+        if reply.token != u32::MAX {
+            let request = (reply.conn.0 & CONN_BITS, reply.token);
+            self.requests.insert(request, last_index);
+        }
     }
 
     /// Checks an event that a member passes to a connection.

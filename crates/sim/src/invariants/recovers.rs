@@ -10,13 +10,18 @@ use crate::host::StartError;
 
 pub(crate) const NAME: &str = "the broker recovers";
 
-/// Startup may fail with an injected I/O error, but never with corruption.
-pub(crate) fn on_start_failed(error: &StartError, disk_is_sound: bool) -> Result<(), Violation> {
+/// Startup may fail with an injected I/O error, but never with corruption. A conversion also
+/// writes to the log.
+pub(crate) fn on_start_failed(
+    error: &StartError,
+    disk_is_sound: bool,
+    is_converting: bool,
+) -> Result<(), Violation> {
     let is_disk = match error {
         StartError::Open(error) | StartError::Member(tanda_cluster::OpenError::Node(error)) => {
             matches!(error, OpenError::Log(tanda_wal::OpenError::Disk(_)))
         }
-        StartError::Member(tanda_cluster::OpenError::Refused(_)) => false,
+        StartError::Member(tanda_cluster::OpenError::Refused(_)) => is_converting,
         StartError::Keys => true,
     };
     if is_disk && !disk_is_sound {

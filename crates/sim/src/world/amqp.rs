@@ -82,7 +82,7 @@ impl World {
             if held == 0 {
                 return Ok(());
             }
-            self.wait()?;
+            self.wait_between_queries()?;
         }
     }
 
@@ -173,7 +173,7 @@ impl World {
             ensure(self.now < until, recovers::NAME, || {
                 format!("AMQP's queues do not drain: {counted:?}")
             })?;
-            self.wait()?;
+            self.wait_between_queries()?;
         }
         counts::after_drain(&self.history.amqp, &before)?;
         in_order::when_drained(&self.history.amqp)?;

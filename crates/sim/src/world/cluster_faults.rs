@@ -23,6 +23,7 @@ impl World {
         self.cluster.operator.has_root_key = has_data || !self.history.keys.are_required;
         self.history.keys.lack_root = !self.cluster.operator.has_root_key;
         self.history.leaders.exist = true;
+        self.history.amqp.is_replicated = true;
         self.weights = super::step::Weights::for_cluster(&mut self.schedule);
         for (index, host) in self.hosts.iter_mut().enumerate() {
             let mut settings: MemberSettings = self.cluster.settings;

@@ -4,6 +4,7 @@ use tanda_engine::ClusterChange;
 
 use super::World;
 use crate::Canary;
+use crate::clients::{Client, Role};
 use crate::cluster::Operator;
 use crate::failure::{Check, ensure};
 use crate::host::{Death, Host};
@@ -48,6 +49,23 @@ impl World {
         self.hand_over()
     }
 
+    /// Waits for the replies to changes of keys and quotas, which need a status from every member,
+    /// and for any member that the clients' last requests have left behind.
+    pub(super) fn quiet_cluster(&mut self) -> Check {
+        let is_waiting = |it: &Client| matches!(&it.role, Role::Admin(it) if !it.is_idle());
+        for _ in 0..CONVERGE_MS_MAX / 200 {
+            if !self.clients.iter().any(is_waiting) && !self.hosts.operated().awaits_http_response()
+            {
+                return self.converge();
+            }
+            self.run_members_for(200)?;
+            self.run_until_idle()?;
+        }
+        Err(recovers::stuck(
+            "an administrative request gets no response",
+        ))
+    }
+
     /// Stops all members at once, and starts them again.
     pub(super) fn restart_cluster(&mut self) -> Check {
         for index in 0..self.hosts.len() {
@@ -61,6 +79,8 @@ impl World {
 
     /// Waits until every host serves requests, and no node is drained.
     fn converge(&mut self) -> Check {
+        // A leader sends no snapshot during a backup.
+        self.hosts.iter_mut().for_each(Host::drop_backup);
         for _ in 0..CONVERGE_MS_MAX / 200 {
             self.run_members_for(200)?;
             if self.has_converged() {
@@ -94,6 +114,7 @@ impl World {
         };
         let mut members = self.hosts.iter().filter_map(Host::member);
         is_settled
+            && self.is_replicated()
             && cluster.operator.is_idle()
             && cluster.operator.has_root_key
             && Operator::is_complete(&self.hosts, cluster.settings.voters_max)
@@ -125,8 +146,6 @@ impl World {
         }
         self.run_steps(HANDOVER_STEPS)?;
         self.converge()?;
-        self.run_steps(HANDOVER_STEPS)?;
-        self.hosts.iter_mut().for_each(Host::drop_backup);
-        Ok(())
+        self.run_steps(HANDOVER_STEPS)
     }
 }

@@ -133,7 +133,9 @@ impl World {
         };
         self.trace.note(self.now, || format!("  {error}"));
         if !self.cluster.operator.replaces(index) {
-            recovers::on_start_failed(&error, disk_is_sound)?;
+            let counts = self.cluster.counts;
+            let is_converting = index == 0 && counts.conversions > 0 && counts.leaders == 0;
+            recovers::on_start_failed(&error, disk_is_sound, is_converting)?;
         }
         let death = self.draw_death();
         self.die(index, death)

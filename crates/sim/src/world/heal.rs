@@ -29,6 +29,9 @@ impl World {
             client.is_resting = true;
         }
         self.run_until_idle()?;
+        if self.history.leaders.exist {
+            self.quiet_cluster()?;
+        }
         self.end_backup()?;
         self.renew_scripts()?;
         self.await_dead_peers()?;
@@ -183,7 +186,7 @@ impl World {
             ensure(self.now < until, recovers::NAME, || {
                 format!("leases do not end: {counted:?}")
             })?;
-            self.wait()?;
+            self.wait_between_queries()?;
         }
         Err(recovers::stuck("leases do not end"))
     }
@@ -203,7 +206,7 @@ impl World {
             ensure(self.now < until, recovers::NAME, || {
                 format!("the queues do not drain: {counted:?}")
             })?;
-            self.wait()?;
+            self.wait_between_queries()?;
         }
         Err(recovers::stuck("the queues do not drain"))
     }

@@ -1,18 +1,20 @@
 //! Runs the members of a cluster, and checks them as they run.
 
 use tanda_cluster::Lane;
-use tanda_engine::{Event, Millis};
+use tanda_engine::{Event, Millis, OwnState};
 
 use super::World;
 use crate::Canary;
 use crate::cluster::Leader;
 use crate::failure::{Check, Violation, ensure};
-use crate::host::{Death, host_of};
+use crate::host::{Death, Host, host_of};
 use crate::invariants::commit_first::Indexes;
 use crate::invariants::recovers;
 
 /// Simulated time between the members' turns while the clients do nothing.
 const SLICE_MS: u64 = 100;
+/// The same while the members have nothing to recover from. It is below all of their timeouts.
+const CALM_SLICE_MS: u64 = 1_000;
 /// Limit on the turns of each member at one time.
 const TURNS_MAX: usize = 10_000;
 
@@ -33,6 +35,10 @@ impl World {
         if host.member().is_none() || host.paused_until.is_some() {
             return Ok(0);
         }
+        let has_packet = (self.cluster.links).has_arrived(self.cluster.elapsed_ms(self.now), index);
+        if !has_packet && !self.hosts[index].is_awake(self.now) {
+            return Ok(0);
+        }
         let skipped = match effort {
             Effort::Random if !has_resumed => self.schedule.draw() & self.schedule.draw(),
             Effort::Random | Effort::Full => 0,
@@ -50,34 +56,36 @@ impl World {
             moved += self.handle_forwarded(index, most);
         }
         let (now, host) = (self.now, &mut self.hosts[index]);
-        moved += usize::from(host.run_node(now));
-        moved += usize::from(has(2) && host.take_flush(now));
-        moved += usize::from(has(3) && host.run_flush(now));
-        moved += usize::from(has(4) && host.finish_flush(now));
-        moved += usize::from(has(5) && host.take_background(now));
-        moved += usize::from(has(6) && host.run_background(now));
-        moved += usize::from(has(7) && host.finish_background(now));
+        let mut is_busy = host.run_node(now) || skipped & 0xff != 0;
+        is_busy |= has(2) && host.take_flush(now);
+        is_busy |= has(3) && host.run_flush(now);
+        is_busy |= has(4) && host.finish_flush(now);
+        is_busy |= has(5) && host.take_background(now);
+        is_busy |= has(6) && host.run_background(now);
+        is_busy |= has(7) && host.finish_background(now);
         // Nothing that happened after a power loss may be observed.
         if host.disk.is_down() {
             return self.die(index, Death::PowerLoss).map(|()| 1);
         }
         self.observe(index)?;
-        for (conn, event) in self.hosts[index].released() {
+        for (conn, event) in self.hosts[index].take_released() {
             self.cluster.commits.on_released(conn.0, event)?;
             if matches!(event, Event::Unavailable { .. }) {
                 self.history.amqp.disturbed.insert(conn.0);
             }
         }
-        moved += self.hosts[index].release(self.now, &mut self.trace);
+        moved += self.hosts[index].pass_released(self.now, &mut self.trace);
         moved += self.send_packets(index)?;
         let host = &mut self.hosts[index];
         crate::invariants::quotas::when_serving(host, self.quotas.confirmed)?;
+        host.poll_backup();
+        host.sleep_unless(is_busy);
         // Reads block the shard.
         let blocked_ms = host.reads_took_ms();
         if blocked_ms > 0 {
             host.paused_until = Some(host.clock.local(self.now).after_ms(blocked_ms));
         }
-        Ok(moved)
+        Ok(moved + usize::from(is_busy))
     }
 
     fn receive_packets(&mut self, index: usize, most: usize) -> Result<usize, Violation> {
@@ -168,13 +176,16 @@ impl World {
         };
         let probe = member.probe();
         let (engine_time, end) = (probe.engine_time(local), probe.last_index());
+        let voters = probe.voters().collect();
         let indexes = Indexes {
             durable: probe.durable_index(),
             commit: probe.commit_index(),
             is_flushed: member.store().is_some_and(|it| it.undurable_bytes() == 0),
         };
         self.trace.view(self.now, index, member.view());
-        self.cluster.commits.on_report(member.view(), indexes)?;
+        if let Some(id) = member.view().own_id {
+            self.cluster.commits.on_report(id, indexes, voters)?;
+        }
         let (term, Some(engine_time)) = (member.view().term, engine_time) else {
             return Ok(());
         };
@@ -261,7 +272,12 @@ impl World {
     pub(super) fn run_members_for(&mut self, ms: u64) -> Check {
         let until_ms = self.cluster.elapsed_ms(self.now) + ms;
         while let left_ms @ 1.. = until_ms.saturating_sub(self.cluster.elapsed_ms(self.now)) {
-            self.now = self.now.after_ms(left_ms.min(SLICE_MS));
+            let slice_ms = if self.is_calm() {
+                CALM_SLICE_MS
+            } else {
+                SLICE_MS
+            };
+            self.now = self.now.after_ms(left_ms.min(slice_ms));
             self.history.amqp.on_time(self.now);
             self.operate()?;
             for index in 0..self.hosts.len() {
@@ -270,6 +286,25 @@ impl World {
             self.run_members()?;
         }
         Ok(())
+    }
+
+    /// Whether every member has the whole log of a leader.
+    pub(super) fn is_replicated(&self) -> bool {
+        let last = |host: &Host| Some(host.member()?.store()?.entries()?.last());
+        let leader = self.leading_host().and_then(|it| last(&self.hosts[it]));
+        leader.is_some() && self.hosts.iter().all(|it| last(it) == leader)
+    }
+
+    /// Whether all members serve requests, and no fault would stop that.
+    fn is_calm(&self) -> bool {
+        let serves = |host: &Host| {
+            let view = host.member().map(|it| it.view());
+            host.paused_until.is_none()
+                && view.is_some_and(|it| it.own_state == OwnState::Current && it.leader.is_some())
+        };
+        self.is_replicated()
+            && (self.cluster.links).is_healthy(self.cluster.elapsed_ms(self.now))
+            && self.hosts.iter().all(serves)
     }
 
     /// Runs the members until they are idle. Returns 0 if they already were.

@@ -78,13 +78,17 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 16] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 17] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
             ("Fila messages acknowledged", self.counts.acked),
-            ("Fila sends with an unknown outcome", self.counts.unknown_sends),
-            ("AMQP messages acknowledged", self.amqp.acked),
+            (
+                "Fila sends with an unknown outcome",
+                self.counts.unknown_sends,
+            ),
+            ("AMQP and FireMQ messages confirmed", self.amqp.confirmed),
+            ("AMQP and FireMQ messages acknowledged", self.amqp.acked),
             ("FireMQ messages confirmed", self.amqp.confirmed_by_fire),
             ("Amaquet commands answered", self.amaquet.answered),
             ("backups", self.backups),
@@ -169,6 +173,8 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
+    /// The time of that request, by [`Cluster::elapsed_ms`].
+    backup_asked_ms: u64,
     weights: Weights,
 }
 
@@ -224,6 +230,7 @@ impl World {
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
+            backup_asked_ms: 0,
             schedule,
             network: Random::stream(seed, "network"),
             clock: Random::stream(seed, "clock"),
@@ -350,6 +357,7 @@ impl World {
             Step::Clock if self.history.leaders.exist => self.pass_cluster_time().map(|()| 1)?,
             Step::Clock => self.pass_time(),
             Step::Turn => self.turn(index, Effort::Random)?,
+            Step::Replicate => self.run_members()?,
             Step::Compare => self.compare_replicas().map(|()| 0)?,
             Step::Http => self.step_http()?,
             Step::Backup => self.back_up()?,

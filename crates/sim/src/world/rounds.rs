@@ -7,6 +7,8 @@ use crate::invariants::recovers;
 
 /// Limit on rounds until the system is idle.
 const ROUNDS_MAX: usize = 20_000;
+/// A cluster skips deadlines that are closer together, because each takes a commit.
+const CLUSTER_WAIT_MS_MIN: u64 = 200;
 /// Limit on consecutive passes of the node.
 const PASSES_MAX: usize = 10_000;
 
@@ -16,7 +18,7 @@ impl World {
         let next = self.hosts.next_deadline();
         if self.history.leaders.exist {
             let ms = next.map_or(u64::MAX, |at| self.now.until(at));
-            return self.run_members_for(ms.clamp(1, 1_000));
+            return self.run_members_for(ms.clamp(CLUSTER_WAIT_MS_MIN, 1_000));
         }
         let is_ahead = next.is_none_or(|at| at > self.now);
         ensure(is_ahead, recovers::NAME, || {
@@ -25,6 +27,17 @@ impl World {
         self.now = next.unwrap_or_else(|| self.now.after_ms(1_000));
         self.history.amqp.on_time(self.now);
         self.trace.event(self.now, "wait", 0, &[]);
+        Ok(())
+    }
+
+    /// Advances time between two queries. A cluster commits each query, so it waits longer.
+    pub(super) fn wait_between_queries(&mut self) -> Check {
+        let until = self.now.after_ms(1_000);
+        self.wait()?;
+        while self.history.leaders.exist && self.now < until {
+            self.run_until_idle()?;
+            self.wait()?;
+        }
         Ok(())
     }
 

@@ -26,6 +26,8 @@ pub(super) enum Step {
     Keys,
     /// One iteration of a member's threads, in place of the steps from `Handle` to `Release`.
     Turn,
+    /// All members run until they are idle, so that requests complete in a few steps.
+    Replicate,
     Compare,
 }
 
@@ -53,6 +55,7 @@ impl Step {
             Self::Script => "script",
             Self::Keys => "keys",
             Self::Turn => "turn",
+            Self::Replicate => "replicate",
             Self::Compare => "compare",
         }
     }
@@ -101,13 +104,14 @@ const CLUSTER_STEPS: &[(Step, u64)] = &[
     (Step::ToBroker, 24),
     (Step::Transmit, 16),
     (Step::ToClient, 24),
-    (Step::Turn, 100),
+    (Step::Turn, 30),
+    (Step::Replicate, 10),
     (Step::Mail, 20),
     (Step::Timers, 4),
-    (Step::Clock, 12),
+    (Step::Clock, 8),
     (Step::Http, 4),
     (Step::Backup, 4),
-    (Step::Script, 24),
+    (Step::Script, 12),
     (Step::Keys, 8),
     (Step::Compare, 1),
 ];

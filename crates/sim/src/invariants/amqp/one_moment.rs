@@ -62,7 +62,8 @@ fn may_exist(asked: &Amqp, now: &Amqp, id: &CopyId, body: &[u8]) -> Check {
     ensure(sent.may.contains(queue) && !is_nowhere, NAME, || {
         format!("message {tag} was in {queue:?}, to which it was never routed: {sent:?}")
     })?;
-    ensure(now.outlives(id), NAME, || {
+    let is_replicated = now.is_replicated && now.queue(queue)?.draw.durable;
+    ensure(now.outlives(id) || is_replicated, NAME, || {
         format!("message {tag} in {queue:?} is transient, and was on disk")
     })?;
     let copy = asked.copies.get(id);

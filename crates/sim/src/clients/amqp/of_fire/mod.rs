@@ -218,9 +218,11 @@ impl FireCodec {
 
     fn on_confirm(&mut self, it: &Confirm<'_>) -> Result<BrokerMessage, Violation> {
         if it.nack {
-            // The queue or the disk is full.
+            // The queue or the disk is full, or the node reaches no leader.
             let is_full = it.code == ReplyCode::PreconditionFailed && it.msg.ends_with("is full");
-            let is_allowed = (is_full || it.code == ReplyCode::ResourceError) && it.upto == 0;
+            let is_unavailable = unexpected::unavailable(it.msg).is_some();
+            let is_allowed =
+                (is_full || is_unavailable || it.code == ReplyCode::ResourceError) && it.upto == 0;
             ensure(is_allowed, unexpected::NAME, || format!("{it:?}"))?;
             return Ok(BrokerMessage::Verdict {
                 number: it.seq,
