@@ -226,7 +226,9 @@ impl<D: Disk> Store<D> {
 
     /// Records the snapshot in the log and advances the start of the log to it.
     fn record_snapshot(&mut self, published: Published) -> bool {
-        let record = snapshot_record(self.now, published.sequence);
+        // The next engine starts after the newest record, so a member's own clock must stay out.
+        let time = self.entries.as_ref().map_or(self.now, |_| Millis(0));
+        let record = snapshot_record(time, published.sequence);
         let before = self.end();
         if self.log.append_uncached(&record).is_err() {
             // The log is poisoned. The next write reports it.

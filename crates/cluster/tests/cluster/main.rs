@@ -13,3 +13,4 @@ mod failover;
 mod fixture;
 mod membership;
 mod net;
+mod recovery;
