@@ -14,10 +14,13 @@ pub(crate) struct Attachments {
     /// The engine's ID of each attached connection.
     attached: BTreeMap<u64, u64>,
     detached_since: BTreeMap<u64, Millis>,
+    /// The end of the newest grace.
+    pub(crate) detached_until: Millis,
 }
 
 impl Attachments {
     pub(crate) fn on_new_leader(&mut self, now: Millis) {
+        self.detached_until = now.after_ms(GRACE_MS);
         for conn in core::mem::take(&mut self.attached).into_keys() {
             self.detached_since.insert(conn, now);
         }
@@ -29,8 +32,14 @@ impl Attachments {
             return;
         };
         let conn = id.0 & CONN_BITS;
+        if matches!(request, ConnRequest::Detach) {
+            self.detached_until = now.after_ms(GRACE_MS);
+        }
         if matches!(request, ConnRequest::Attach(_)) {
-            self.attached.insert(conn, id.0);
+            // A second attachment detaches the first.
+            if self.attached.insert(conn, id.0).is_some() {
+                self.detached_until = now.after_ms(GRACE_MS);
+            }
             self.detached_since.remove(&conn);
         } else if matches!(request, ConnRequest::Detach | ConnRequest::Disconnect)
             && self.attached.get(&conn) == Some(&id.0)

@@ -81,6 +81,8 @@ pub(crate) struct Host {
     pub(crate) down_until: Millis,
     /// The process is stopped, and continues at this time of its clock.
     pub(crate) paused_until: Option<Millis>,
+    /// The newest term in which this process has followed a leader or led.
+    pub(crate) served_term: u64,
     /// When a member's shard thread runs without input, by its clock.
     wakes_at: Millis,
     canary: Canary,
@@ -139,6 +141,7 @@ impl Host {
             index,
             member_settings: None,
             paused_until: None,
+            served_term: 0,
             wakes_at: Millis(0),
             operator_mail: Vec::new(),
             read_cache: ReadCache::default(),
@@ -220,7 +223,7 @@ impl Host {
     /// Ends the process and returns the clients that lost their connection.
     pub(crate) fn die(&mut self, death: Death) -> Vec<usize> {
         self.process = None;
-        (self.paused_until, self.wakes_at) = (None, Millis(0));
+        (self.paused_until, self.wakes_at, self.served_term) = (None, Millis(0), 0);
         self.work = DiskWork::default();
         self.released.clear();
         self.lose_http();

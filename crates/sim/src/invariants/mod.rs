@@ -14,6 +14,7 @@ pub(crate) mod credit;
 pub(crate) mod damage_is_told;
 pub(crate) mod dedup;
 pub(crate) mod delivered_was_sent;
+pub(crate) mod engine_clock;
 pub(crate) mod fair_in_windows;
 pub(crate) mod gone_peers;
 pub(crate) mod leases;

@@ -9,7 +9,7 @@ use crate::cluster::Leader;
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{Death, Host, host_of};
 use crate::invariants::commit_first::Indexes;
-use crate::invariants::recovers;
+use crate::invariants::{engine_clock, recovers};
 
 /// Simulated time between the members' turns while the clients do nothing.
 const SLICE_MS: u64 = 100;
@@ -186,12 +186,20 @@ impl World {
         if let Some(id) = member.view().own_id {
             self.cluster.commits.on_report(id, indexes, voters)?;
         }
-        let (term, Some(engine_time)) = (member.view().term, engine_time) else {
+        let (term, has_leader) = (member.view().term, member.view().leader.is_some());
+        let served_term = self.hosts[index].served_term;
+        if has_leader {
+            self.hosts[index].served_term = term;
+        }
+        let Some(engine_time) = engine_time else {
             return Ok(());
         };
         let (leader, known) = (Leader { host: index, term }, self.cluster.leader);
         if known.is_some_and(|it| it.term > term) {
             return Ok(());
+        }
+        if known.is_some_and(|it| it != leader && it.term == served_term) {
+            engine_clock::on_new_leader(index, self.now.until(engine_time))?;
         }
         self.follow_clock(engine_time);
         if known != Some(leader) {
@@ -203,6 +211,7 @@ impl World {
             self.on_new_leader(leader);
         }
         self.history.amqp.on_time(self.now);
+        self.history.amqp.detached_until = self.cluster.attachments.detached_until;
         self.cluster.commits.on_leading(self.now, end);
         while let Some(conn) = self.cluster.attachments.take_expired(self.now) {
             self.on_connection_expired(conn)?;

@@ -389,7 +389,7 @@ impl Amqp {
 
     /// Records that a client cancelled its consumer.
     pub(crate) fn on_consumed(&mut self, name: &str, tag: &str, asked: Asked) {
-        let tick = self.tick();
+        let (tick, is_exact) = (self.tick(), self.detached_until < asked.at);
         let Some(queue) = self.ephemeral(name) else {
             return;
         };
@@ -397,7 +397,7 @@ impl Amqp {
         let taker = queue.life.takers.remove(&(asked.conn, tag.to_owned()));
         let existed = taker.is_some_and(|taker| taker.started.is_some());
         let is_last = queue.draw.auto_delete && queue.life.takers.is_empty();
-        if existed && is_last && queue.is_unmade_since(asked) {
+        if existed && is_last && is_exact && queue.is_unmade_since(asked) {
             self.gone_since(name, asked);
         }
     }

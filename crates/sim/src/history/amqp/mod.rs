@@ -86,6 +86,8 @@ pub(crate) struct Amqp {
     /// Connections that a cluster has failed to serve in time. They may have lost their deliveries
     /// and settlements without knowing, and a nack on them leaves the outcome open.
     pub(crate) disturbed: BTreeSet<u64>,
+    /// Until then, a cluster may count a subscription whose reply was lost as a consumer.
+    pub(crate) detached_until: Millis,
     /// The broker is a cluster, which stores transient messages like persistent ones.
     pub(crate) is_replicated: bool,
     /// Whether clients use several protocols.

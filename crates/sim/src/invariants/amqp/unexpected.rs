@@ -28,7 +28,13 @@ pub(crate) fn on_close(code: u16, text: &str) -> Check {
     let is_allowed = match code {
         // The log has failed, or memory or disk are full.
         541 | 506 | 320 => true,
-        406 => text.contains("a message was not taken") || text.contains("partial tx completion"),
+        406 => [
+            "a message was not taken",
+            "partial tx completion",
+            "low on memory",
+        ]
+        .iter()
+        .any(|it| text.contains(it)),
         _ => false,
     };
     ensure(is_allowed, NAME, || format!("closed with {code}: {text}"))
