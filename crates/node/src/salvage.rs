@@ -3,6 +3,8 @@
 //! Loads the newest intact snapshot, if any, leniently applies every intact log batch, and writes
 //! the resulting state with all contents inlined. The damaged directory is never modified.
 
+mod entries;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -13,6 +15,7 @@ use tanda_engine::{
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
 
+use self::entries::{LenientEntries, Unwrapped};
 use crate::pages::{PAGE_FILE, PageFile};
 use crate::snapshot::files::{Found, scan};
 use crate::{NodeConfig, Restore, RestoreError};
@@ -115,9 +118,11 @@ fn read_all<D: Disk>(
     config.segment_shift = survey.segment_bytes().trailing_zeros();
     let page_bytes = page_bytes(config.page_messages);
     let mut pages = open_pages(from, survey.log_id(), page_bytes);
-    let mut replica = Replica::new(config);
+    let mut replica = Replica::new(config.clone());
     let mut salvager = Salvager {
         replica: &mut replica,
+        config,
+        entries: LenientEntries::default(),
         pages: pages.as_mut(),
         page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
         salvaged: &mut salvaged,
@@ -135,6 +140,8 @@ fn read_all<D: Disk>(
 /// The state of a salvage in progress.
 struct Salvager<'a, D: Disk> {
     replica: &'a mut Replica,
+    config: EngineConfig,
+    entries: LenientEntries,
     pages: Option<&'a mut PageFile<D>>,
     page_slot_bytes: u64,
     salvaged: &'a mut Salvaged,
@@ -181,7 +188,7 @@ impl<D: Disk> Salvager<'_, D> {
         let mut number = 0;
         while let Some(record) = stream.next_record().map_err(|error| error.to_string())? {
             number += 1;
-            if let Err(error) = self.apply(Lsn::ZERO, record) {
+            if let Err(error) = self.on_record(Lsn::ZERO, record) {
                 let detail = format!("record {number}: {}", error.problem);
                 self.skip(name, 0, detail);
             }
@@ -196,12 +203,45 @@ impl<D: Disk> Salvager<'_, D> {
             if at < from {
                 return;
             }
-            if let Err(error) = self.apply(at, record) {
-                let location = survey.place_of(at);
-                let (file, offset) = location.unwrap_or_default();
-                self.skip(file, offset, error.problem);
-            }
+            let result = self.on_record(at, record);
+            self.note_result(survey, at, result);
+            self.apply_committed(survey);
         });
+        self.entries.end();
+        self.apply_committed(survey);
+        if self.entries.is_incomplete {
+            let detail = "this node had received only a part of its cluster's state";
+            self.fault("", 0, detail.to_owned());
+        }
+    }
+
+    fn on_record(&mut self, at: Lsn, record: &[u8]) -> Result<(), ReplayError> {
+        match self.entries.unwrap(at, record) {
+            Unwrapped::Apply(at, record) => return self.apply(at, record),
+            Unwrapped::Base { index, is_reset } => {
+                if is_reset {
+                    *self.replica = Replica::new(self.config.clone());
+                }
+                self.replica.set_order(Lsn(index.saturating_add(1)));
+            }
+            Unwrapped::Nothing => {}
+        }
+        Ok(())
+    }
+
+    fn apply_committed(&mut self, survey: &Survey<D>) {
+        while let Some(entry) = self.entries.next_committed() {
+            self.replica.set_order(Lsn(entry.index));
+            let result = self.apply(entry.at, &entry.record);
+            self.note_result(survey, entry.at, result);
+        }
+    }
+
+    fn note_result(&mut self, survey: &Survey<D>, at: Lsn, result: Result<(), ReplayError>) {
+        if let Err(error) = result {
+            let (file, offset) = survey.place_of(at).unwrap_or_default();
+            self.skip(file, offset, error.problem);
+        }
     }
 
     fn apply(&mut self, at: Lsn, record: &[u8]) -> Result<(), ReplayError> {

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use tanda_node::{Node, NodeConfig, SalvageError, Salvaged, examine, salvage};
+use tanda_node::{Follower, Node, NodeConfig, OpenError, SalvageError, Salvaged, examine, salvage};
 use tanda_wal::{
     Disk, DiskError,
     inspect::{Overlay, Survey},
@@ -146,8 +146,12 @@ impl Inspection {
     fn try_to_open(&self, config: NodeConfig) -> Result<(), String> {
         let disk = ReadOnlyDisk::open(&self.shard).map_err(|error| error.to_string())?;
         let overlay = Overlay::new(disk).map_err(|error| error.to_string())?;
-        let opened = Node::open(Arc::new(overlay), config, wall_now());
-        opened.map(drop).map_err(|error| error.to_string())
+        let (disk, now) = (Arc::new(overlay), wall_now());
+        let opened = match Node::open(Arc::clone(&disk), config.clone(), now) {
+            Err(OpenError::Clustered) => Follower::open(disk, config, now, &mut |_| ()).map(drop),
+            opened => opened.map(drop),
+        };
+        opened.map_err(|error| error.to_string())
     }
 
     /// Copies all readable data into a new data directory, which must not exist or must be empty.
