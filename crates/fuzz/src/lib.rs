@@ -26,6 +26,7 @@ pub mod firemq_session;
 pub mod frame_decode;
 pub mod link_input;
 pub mod log_recovery;
+pub mod member_packets;
 pub mod mutate;
 mod random;
 pub mod script;
@@ -100,5 +101,9 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "link_input",
         run: link_input::run,
+    },
+    Target {
+        name: "member_packets",
+        run: member_packets::run,
     },
 ];

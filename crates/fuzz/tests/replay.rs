@@ -16,8 +16,8 @@ use tanda_fuzz::{TARGETS, Target, seeds};
 
 /// Mutated inputs per target; takes a few seconds.
 const CHANGED: u64 = 4_000;
-/// Fewer for scripts, because many of them run until they time out.
-const CHANGED_SCRIPTS: u64 = 400;
+/// Fewer for clusters, and for scripts, of which many run until they time out.
+const CHANGED_SLOW: u64 = 400;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -129,7 +129,7 @@ fn config_load() {
 
 #[test]
 fn script_run() {
-    replay_with("script_run", CHANGED_SCRIPTS);
+    replay_with("script_run", CHANGED_SLOW);
 }
 
 #[test]
@@ -155,6 +155,11 @@ fn amqp_session() {
 #[test]
 fn link_input() {
     replay("link_input");
+}
+
+#[test]
+fn member_packets() {
+    replay_with("member_packets", CHANGED_SLOW);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Seeds for `link_input`.
+//! Seeds for `link_input` and `member_packets`.
 
 use tanda_server::link_codec::header;
 
@@ -16,5 +16,10 @@ pub(super) fn all() -> Vec<Seed> {
         .concat();
         seed("link_input", &choice.to_string(), input)
     };
-    (0..32).map(of).collect()
+    let changes = |skip: u8| {
+        let change = |number: u8| [skip, 0, skip.wrapping_mul(number), 1 << (number % 8)];
+        let input = (0..skip.min(8)).flat_map(change).collect();
+        seed("member_packets", &skip.to_string(), input)
+    };
+    (0..32).map(of).chain((0..64).map(changes)).collect()
 }
