@@ -16,7 +16,7 @@ pub(crate) mod copies;
 pub(crate) mod death;
 pub(crate) mod fire;
 #[cfg(test)]
-mod journeys;
+mod journey_tests;
 pub(crate) mod origin;
 pub(crate) mod pending;
 pub(crate) mod rules;
