@@ -11,11 +11,12 @@
 //! of a batch go to the socket in one write.
 
 mod authorization;
+mod broadcasts;
 mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
-use tanda_engine::{ClusterView, Event, Millis, Request};
+use tanda_engine::{Event, Millis, Request};
 use tanda_session::{
     Buffers, Session, earlier,
     login::{Authentication, LoginError},
@@ -26,7 +27,7 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
-use self::waiting::Woken;
+use self::{broadcasts::Broadcasts, waiting::Woken};
 use super::{
     admission::Reservation,
     blocking::{LONG_INPUT_BYTES, is_long},
@@ -38,11 +39,10 @@ use super::{
     registration::Registration,
 };
 use crate::{
-    alarms::Alarms,
     listen::{Busy, ConnectionSlot, Stream},
     registry::Presence,
-    shard::{BroadcastGuard, DeletedVhosts, Mailbox},
-    users::{Authenticated, Principals},
+    shard::Mailbox,
+    users::Authenticated,
 };
 
 /// How often a peer that is blocked by an alarm is checked for a disconnect.
@@ -61,19 +61,7 @@ pub(super) struct Connection<P: Protocol> {
     handshake_done: Option<Busy>,
     session: P::Session,
     mailbox: Arc<Mailbox>,
-    /// Wakes the task when one of the watch channels below changes.
-    _broadcasts: BroadcastGuard,
-    /// The current API keys and users.
-    principals: watch::Receiver<Principals>,
-    /// `None` on a single node.
-    cluster: Option<watch::Receiver<Arc<ClusterView>>>,
-    /// Deleted virtual hosts.
-    deleted_vhosts: watch::Receiver<DeletedVhosts>,
-    /// The deleted virtual hosts that this task has already seen.
-    gone: DeletedVhosts,
-    alarms: watch::Receiver<Alarms>,
-    /// Whether the process is shutting down.
-    stop: watch::Receiver<bool>,
+    broadcasts: Broadcasts,
     input: Input,
     /// The login check in progress.
     login: LoginCheck,
@@ -115,30 +103,19 @@ impl<P: Protocol> Connection<P> {
         service: Arc<ProtocolService<P>>,
         stream: Stream,
         slot: Arc<ConnectionSlot>,
-        mut stop: watch::Receiver<bool>,
+        stop: watch::Receiver<bool>,
     ) -> Self {
         let conn = service.shard.new_conn();
         let mailbox = Arc::<Mailbox>::default();
-        // Subscribe before reading any state that may change.
-        let listener = service
-            .shard
-            .broadcaster()
-            .listen(conn, Arc::clone(&mailbox));
-        stop.mark_changed();
+        let mut broadcasts = Broadcasts::subscribe(&service.shard, conn, &mailbox, stop);
         let now = service.clock.now();
         // In this order, the task notices if authentication turns on after the session has read it.
-        let mut principals = service.shard.principals();
-        let keys = Arc::clone(&principals.borrow_and_update().keys);
+        let keys = Arc::clone(&broadcasts.principals.borrow_and_update().keys);
         let authentication = service.authenticator.authentication();
         let mut session = service.protocol.session(conn, now, &stream);
         session.use_quotas(service.shard.quotas());
         session.on_keys(now, &keys);
-        let mut cluster = service.shard.cluster();
-        cluster.iter_mut().for_each(watch::Receiver::mark_changed);
-        let mut deleted_vhosts = service.shard.deleted_vhosts();
-        let gone = Arc::clone(&deleted_vhosts.borrow_and_update());
-        let mut alarms = service.shard.alarms().subscribe();
-        if let Some(reason) = alarms.borrow_and_update().reason() {
+        if let Some(reason) = broadcasts.alarms.borrow_and_update().reason() {
             session.on_alarm(now, Some(&reason));
         }
         let registration = Registration::new(&service.shard, conn);
@@ -155,13 +132,7 @@ impl<P: Protocol> Connection<P> {
             handshake_done: None,
             session,
             mailbox,
-            _broadcasts: listener,
-            principals,
-            cluster,
-            deleted_vhosts,
-            gone,
-            alarms,
-            stop,
+            broadcasts,
             input: Input::default(),
             login: LoginCheck::default(),
             admitted: None,
@@ -272,7 +243,7 @@ impl<P: Protocol> Connection<P> {
         });
         self.session.on_login(now, identity);
         // Pick up changes made during the check.
-        self.principals.mark_changed();
+        self.broadcasts.principals.mark_changed();
     }
 
     fn on_mail(&mut self, now: Millis) {
@@ -363,7 +334,7 @@ impl<P: Protocol> Connection<P> {
     fn settle(&mut self) -> io::Result<()> {
         loop {
             // Pending output may no longer be permitted.
-            if self.principals.has_changed().unwrap_or(false) {
+            if self.broadcasts.principals.has_changed().unwrap_or(false) {
                 self.on_principals(self.service.clock.now());
             }
             for event in self.session.take_audit() {
@@ -373,7 +344,7 @@ impl<P: Protocol> Connection<P> {
                 let peer = self.stream.trusted_addr();
                 let authenticator = Arc::clone(&self.service.authenticator);
                 self.login
-                    .begin(authenticator, self.cluster.clone(), login, peer);
+                    .begin(authenticator, self.broadcasts.cluster.clone(), login, peer);
             }
             let sent = self.send_requests();
             self.presence.follow(&self.session, self.now);

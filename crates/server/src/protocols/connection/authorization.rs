@@ -16,17 +16,22 @@ impl<P: Protocol> Connection<P> {
     /// Applies the changes that are broadcast to all connections.
     pub(super) fn check_broadcasts(&mut self, now: Millis) {
         self.check_principals(now);
-        if self.deleted_vhosts.has_changed().unwrap_or(false) {
-            self.gone = Arc::clone(&self.deleted_vhosts.borrow_and_update());
+        if self
+            .broadcasts
+            .deleted_vhosts
+            .has_changed()
+            .unwrap_or(false)
+        {
+            self.broadcasts.gone = Arc::clone(&self.broadcasts.deleted_vhosts.borrow_and_update());
             self.check_deleted_vhosts(now);
         }
-        if self.alarms.has_changed().unwrap_or(false) {
-            let reason = self.alarms.borrow_and_update().reason();
+        if self.broadcasts.alarms.has_changed().unwrap_or(false) {
+            let reason = self.broadcasts.alarms.borrow_and_update().reason();
             self.session.on_alarm(now, reason.as_deref());
         }
         // An error means that the server was dropped.
-        if !self.stopping && self.stop.has_changed().unwrap_or(true) {
-            self.stopping = *self.stop.borrow_and_update();
+        if !self.stopping && self.broadcasts.stop.has_changed().unwrap_or(true) {
+            self.stopping = *self.broadcasts.stop.borrow_and_update();
             if self.stopping {
                 self.session.begin_shutdown(now);
             }
@@ -37,19 +42,19 @@ impl<P: Protocol> Connection<P> {
     /// before the event that woke the task.
     pub(super) fn check_principals(&mut self, now: Millis) {
         // The view goes first: the keys must be at least as new as a view that calls them current.
-        if let Some(cluster) = &mut self.cluster
+        if let Some(cluster) = &mut self.broadcasts.cluster
             && cluster.has_changed().unwrap_or(false)
         {
             let view = Arc::clone(&cluster.borrow_and_update());
             self.session.on_cluster(now, &view);
         }
-        if self.principals.has_changed().unwrap_or(false) {
+        if self.broadcasts.principals.has_changed().unwrap_or(false) {
             self.on_principals(now);
         }
     }
 
     pub(super) fn on_principals(&mut self, now: Millis) {
-        let newest = self.principals.borrow_and_update().clone();
+        let newest = self.broadcasts.principals.borrow_and_update().clone();
         self.session.on_keys(now, &newest.keys);
         let authentication = self.service.authenticator.authentication();
         let has_changed = mem::replace(&mut self.authentication, authentication) != authentication;
@@ -86,11 +91,11 @@ impl<P: Protocol> Connection<P> {
 
     /// Closes the connection if its virtual host was deleted.
     pub(super) fn check_deleted_vhosts(&mut self, now: Millis) {
-        if self.gone.is_empty() {
+        if self.broadcasts.gone.is_empty() {
             return;
         }
         if let Some((id, name)) = self.session.vhost()
-            && self.gone.contains(&id)
+            && self.broadcasts.gone.contains(&id)
         {
             let reason = format!("vhost '{name}' is deleted");
             self.dismiss(now, &reason);
