@@ -93,6 +93,7 @@ function pages(ui) {
     throttle: () => ui.link("tanda-demo.partner-api").click(),
     store: () => ui.go("store"),
     "stored-key": () => ui.link("customer:acme").click(),
+    cluster: () => ui.go("cluster"),
     policies: () => ui.go("policies"),
     users: () => ui.go("users"),
     user: () => ui.link("admin").click(),

@@ -2,7 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -40,6 +40,20 @@ export class Broker {
       broker.addresses[name] = address;
     }
     throw new Error(`${TANDA} exited before it was ready`);
+  }
+
+  /** Starts three nodes, of which the first founds the cluster. */
+  static async startCluster() {
+    const folder = mkdtempSync(join(tmpdir(), "tanda-ui-"));
+    const secret = join(folder, "secret");
+    writeFileSync(secret, ROOT_KEY, { mode: 0o600 });
+    const common = ["--cluster-listen", "127.0.0.1:0", "--cluster-secret-file", secret];
+    const first = await Broker.start({ options: [...common, "--cluster-init"] });
+    const options = [...common, "--cluster-join", String(first.addresses.cluster)];
+    const second = await Broker.start({ options });
+    const third = await Broker.start({ options });
+    rmSync(folder, { recursive: true });
+    return /** @type {const} */ ([first, second, third]);
   }
 
   get url() {

@@ -248,3 +248,21 @@ test("without authentication, an alarm and a stopped broker are shown", async (c
   await open.stop();
   await anonymous.page.getByText("The broker does not answer.", { exact: true }).waitFor();
 });
+
+test("the cluster page drains a node, and names the missing ones", async (context) => {
+  const [first, second, third] = await Broker.startCluster();
+  context.after(() => Promise.all([first, second, third].map((it) => it.stop())));
+  const operator = await Ui.open(browser, first.url);
+  const { page } = operator;
+  await operator.logInWithKey(ROOT_KEY);
+  await operator.link("Cluster").click();
+  await page.getByText("3 of 3").waitFor();
+  await operator.act("Drain");
+  const own = page.getByRole("row", { name: "Node 1" });
+  await own.getByText("drained").waitFor();
+  await own.getByText("follower").waitFor();
+  assert.deepEqual(operator.problems, []);
+  await Promise.all([second.stop(), third.stop()]);
+  await page.getByText("1 of 3").waitFor();
+  await page.locator(".banners").getByText("does not reach nodes 2, 3").waitFor();
+});

@@ -46,6 +46,8 @@ pub struct Member {
     /// Whether the node was heard within the last two seconds.
     pub reachable: bool,
     pub draining: bool,
+    /// Whether the node last reported that it is short of disk space.
+    pub disk_alarm: bool,
     /// Committed entries that the node had not applied at its last report.
     pub lag_entries: u64,
     /// How far the node's clock is ahead of the answering node's.

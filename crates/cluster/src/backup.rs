@@ -7,7 +7,7 @@ use tanda_wal::Disk;
 use crate::membership::Membership;
 use crate::role::Role;
 
-/// A backup waits this long for the node to catch up, and then takes what the node has.
+/// A backup waits this long for the node to catch up.
 const BACKUP_WAIT_MS: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,11 +32,13 @@ impl Backup {
             return was_wanted.then(|| Err(BackupRefused::Snapshot(problem.to_owned())));
         };
         let result = match *self {
-            Self::Waiting(since)
-                if it.lease.is_current_as_of(since) || since.after_ms(BACKUP_WAIT_MS) <= now =>
-            {
+            Self::Waiting(since) if it.lease.is_current_as_of(since) => {
                 *self = Self::Begun;
                 store.begin_backup().err().map(Err)
+            }
+            Self::Waiting(since) if since.after_ms(BACKUP_WAIT_MS) <= now => {
+                let problem = "the node lags or reaches no leader; back up another node";
+                Some(Err(BackupRefused::Snapshot(problem.to_owned())))
             }
             Self::Begun => store.take_backup(),
             Self::None | Self::Waiting(_) => None,

@@ -121,7 +121,14 @@ impl Cluster<'_> {
             .roster
             .voters()
             .filter(|id| self.can_lead(*id) && !self.roster.is_draining(*id));
-        able.max_by_key(|id| (self.group.matched(id.0), core::cmp::Reverse(*id)))
+        let has_space = |id: NodeId| self.peers.status(id).is_some_and(|it| !it.alarms.disk);
+        able.max_by_key(|id| {
+            (
+                has_space(*id),
+                self.group.matched(id.0),
+                core::cmp::Reverse(*id),
+            )
+        })
     }
 
     fn can_lead(&self, id: NodeId) -> bool {

@@ -23,6 +23,8 @@ pub struct MemberConfig {
     pub log_retention_bytes: u64,
     /// The rate limit for sending snapshots.
     pub transfer_bytes_per_second: u64,
+    /// The engine gets no requests while more than this waits for a commit, including responses.
+    pub backlog_bytes_max: usize,
 }
 
 impl MemberConfig {
@@ -38,6 +40,7 @@ impl MemberConfig {
             voters_max: 3,
             log_retention_bytes: 1 << 30,
             transfer_bytes_per_second: 64 << 20,
+            backlog_bytes_max: 64 << 20,
         }
     }
 

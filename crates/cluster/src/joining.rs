@@ -8,7 +8,7 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 
 use crate::packet::{Applicant, Body, Outbox};
-use crate::roster::{Roster, is_valid_info};
+use crate::roster::{Roster, is_plain, is_valid_info};
 use crate::{MemberConfig, OpenError};
 
 const ASK_MS: u64 = 100;
@@ -91,6 +91,7 @@ impl Joining {
                 }
             }
             Body::NotYet(_) if self.has_data => return Some(Joined::Refused(HAS_DATA.to_owned())),
+            Body::NotYet(Some(leader)) if !is_plain(&leader) => {}
             Body::NotYet(leader) => self.found = Some(leader.or_else(|| self.found.take()?)),
             Body::Welcome(roster) if roster.is_valid() && !self.has_data => {
                 return roster
@@ -106,6 +107,7 @@ impl Joining {
             | Body::NoCluster(_)
             | Body::Welcome(_)
             | Body::Removed
+            | Body::Digest(..)
             | Body::OtherCluster(_) => {}
         }
         None

@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 
 use tanda_consensus::Group;
 use tanda_engine::manage::{self, quotas};
-use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, Request, ScriptJob};
+use tanda_engine::{
+    AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, PublishError, PublishResult,
+    QueueEvent, ReplyTo, Request, ScriptJob,
+};
 use tanda_forward::Gateway;
 use tanda_node::Node;
 use tanda_wal::Disk;
@@ -33,6 +36,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
     since: Millis,
+    backlog_bytes_max: usize,
     handover: Option<Handover>,
     /// The newest change of the tables that another node may lack: its commit index and time.
     table_change: Option<(u64, Millis)>,
@@ -72,13 +76,14 @@ struct Handover {
 }
 
 impl<D: Disk> Leadership<D> {
-    pub(crate) fn new(now: Millis, node: Node<D>, term: u32) -> Self {
+    pub(crate) fn new(now: Millis, node: Node<D>, term: u32, config: &MemberConfig) -> Self {
         Self {
             node,
             term,
             gateway: Gateway::new(term.into()),
             changes: Changes::default(),
             since: now,
+            backlog_bytes_max: config.backlog_bytes_max,
             handover: None,
             table_change: None,
             held: VecDeque::new(),
@@ -94,7 +99,10 @@ impl<D: Disk> Leadership<D> {
     pub(crate) fn has_capacity(&self) -> bool {
         let (store, entries) = (self.node.store(), self.node.store().entries());
         let unapplied = entries.map_or(0, |it| it.bytes_from(it.applied() + 1));
-        self.is_running() && unapplied <= BACKLOG_BYTES_MAX && !store.is_log_behind()
+        self.is_running()
+            && unapplied <= BACKLOG_BYTES_MAX
+            && self.node.backlog_bytes() <= self.backlog_bytes_max
+            && !store.is_log_behind()
     }
 
     pub(crate) fn handle(&mut self, now: Millis, mut request: Request) {
@@ -116,6 +124,12 @@ impl<D: Disk> Leadership<D> {
         } else {
             self.node.handle(now, request);
         }
+    }
+
+    pub(crate) fn refuse_publish(&mut self, reply: ReplyTo, items: usize) {
+        let results = vec![PublishResult::Refused(PublishError::Overloaded); items];
+        let event = Event::Queue(reply.token, QueueEvent::Published(results));
+        self.gateway.on_event(reply.conn, event);
     }
 
     pub(crate) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
@@ -150,7 +164,9 @@ impl<D: Disk> Leadership<D> {
                 peer.status.as_ref().is_some_and(|it| it.applied >= index)
                     || has_expired(peer.asked_at.map_or(since, |it| it.max(since)))
             };
-            peers.ids().filter_map(|id| peers.get(id)).all(is_safe)
+            // A node keeps its lease when it is removed.
+            peers.removed_at.is_none_or(has_expired)
+                && peers.ids().filter_map(|id| peers.get(id)).all(is_safe)
         };
         self.table_change.take_if(|change| has_spread(*change));
         while let Some((_, conn, event)) = self.held.pop_front_if(|it| has_spread(it.0)) {

@@ -3,11 +3,17 @@
 //! The node asks the leader for the commit index. Once it has applied that index, it holds a lease
 //! from the time at which it asked. The leader answers a change of those tables only when every
 //! node has applied it or cannot hold an older lease.
+//!
+//! A node that lags, or reopens its log after it has led, would lose its lease and with it its
+//! clients. The leader therefore also sends a digest of its tables, and a node with the same tables
+//! renews its lease at once.
 
 use std::collections::VecDeque;
 
 use tanda_consensus::ReadId;
 use tanda_engine::Millis;
+
+use crate::published::Published;
 
 /// Longer than an election, so that clients outlast one.
 pub(crate) const LEASE_MS: u64 = 3_000;
@@ -25,6 +31,10 @@ pub(crate) struct Lease {
     answers: VecDeque<(u64, Millis)>,
     /// The node has applied everything that was committed at this time.
     current_as_of: Option<Millis>,
+    /// The leader's digest after a request.
+    offered: Option<(ReadId, u64)>,
+    /// The digest that the leader's tables had at this time.
+    digest_as_of: Option<(u64, Millis)>,
 }
 
 impl Lease {
@@ -34,6 +44,8 @@ impl Lease {
             ask_at: Millis(0),
             answers: VecDeque::new(),
             current_as_of: None,
+            offered: None,
+            digest_as_of: None,
         }
     }
 
@@ -49,13 +61,25 @@ impl Lease {
         })
     }
 
-    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64) {
+    /// The digest counts once the request is answered, which proves that its sender still led.
+    pub(crate) const fn on_digest(&mut self, id: ReadId, digest: u64) {
+        self.offered = Some((id, digest));
+    }
+
+    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64, own: &Published) {
         let asked_at = u64::try_from(id ^ (u128::from(self.prefix) << 64)).map(Millis);
         let Some(asked_at) = asked_at.ok().filter(|at| *at <= now) else {
             return;
         };
         if self.ask_at == asked_at.after_ms(RETRY_MS) {
             self.ask_at = asked_at.after_ms(RENEW_MS);
+        }
+        // It only renews a lease: a node that starts should not serve before it has caught up.
+        if let Some((_, digest)) = self.offered.take_if(|it| it.0 == id)
+            && self.is_valid(now, own)
+            && digest == own.digest()
+        {
+            self.digest_as_of = Some((digest, asked_at));
         }
         if self.answers.len() == ANSWERS_MAX {
             self.answers.pop_front();
@@ -73,8 +97,10 @@ impl Lease {
         self.current_as_of >= Some(time)
     }
 
-    pub(crate) fn is_valid(&self, now: Millis) -> bool {
-        self.current_as_of
-            .is_some_and(|at| now < at.after_ms(LEASE_MS))
+    pub(crate) fn is_valid(&self, now: Millis, own: &Published) -> bool {
+        let is_recent = |at: Millis| now < at.after_ms(LEASE_MS);
+        self.current_as_of.is_some_and(is_recent)
+            || (self.digest_as_of)
+                .is_some_and(|(digest, at)| is_recent(at) && digest == own.digest())
     }
 }

@@ -30,5 +30,5 @@ mod view;
 pub use config::MemberConfig;
 pub use member::{Member, OpenError};
 pub use packet::{Lane, PROTOCOL_VERSION, Packet};
-pub use peers::LeaderAlarms;
+pub use peers::PeerAlarms;
 pub use probe::Probe;

@@ -4,25 +4,28 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_engine::{
-    ApiKeyTable, ClusterView, ConnId, Event, Millis, OwnState, QuotaTable, Request, ScriptJob,
+    ApiKeyTable, ClusterView, ConnId, Event, Millis, QuotaTable, ReplyTo, Request, ScriptJob,
     UserTable, VhostId,
 };
-use tanda_forward::{Gateway, Leader, Router};
+use tanda_forward::Router;
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
-    NodeStats, RecoveryProgress, Store,
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Follower, Node, NodeStats,
+    RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::backup::Backup;
 use crate::joining::{HAS_DATA, recover_single_node};
-use crate::membership::{Cx, Membership};
+use crate::membership::Cx;
 use crate::packet::{Body, Outbox};
 use crate::probe::Probe;
 use crate::published::Published;
 use crate::role::Role;
 use crate::stage::{Receipt, Stage};
-use crate::{LeaderAlarms, MemberConfig, Packet, view};
+use crate::{MemberConfig, Packet, PeerAlarms};
+
+const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
+    delete its data directory, so that it copies the state again";
 
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -85,11 +88,13 @@ impl<D: Disk> Member<D> {
             return Err(OpenError::Refused(problem.to_owned()));
         }
         let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
+        let published = Published::default();
         let stage = Stage::of(&mut Cx {
             now,
             role: &mut role,
             config: &config,
             out: &mut out,
+            published: &published,
         });
         if let Stage::Stopped(problem) = stage {
             return Err(OpenError::Refused(problem));
@@ -101,7 +106,7 @@ impl<D: Disk> Member<D> {
             role,
             stage,
             out,
-            published: Published::default(),
+            published,
             started_at: now,
             now,
             has_requests: false,
@@ -119,6 +124,7 @@ impl<D: Disk> Member<D> {
             role: &mut self.role,
             config: &self.config,
             out: &mut self.out,
+            published: &self.published,
         };
         (cx, &mut self.stage, &mut self.router)
     }
@@ -187,6 +193,13 @@ impl<D: Disk> Member<D> {
         }
     }
 
+    /// Answers a publish from [`Self::next_request`] with an overload error.
+    pub fn refuse_publish(&mut self, reply: ReplyTo, items: usize) {
+        if let Some(it) = self.role.leadership_mut() {
+            it.refuse_publish(reply, items);
+        }
+    }
+
     /// Changes when an engine ends. The caller then drops the requests that it has deferred.
     #[must_use]
     pub fn engine_epoch(&self) -> u64 {
@@ -204,60 +217,30 @@ impl<D: Disk> Member<D> {
         self.publish(is_tick);
         self.router.run(self.now);
         self.has_requests |= is_tick;
-        let is_reopening = self
-            .role
-            .follower()
-            .is_some_and(|it| it.is_deposed() && it.is_idle());
-        has_work || (is_reopening && !self.out.packets.is_empty())
+        has_work
     }
 
-    /// Updates what connections read. The view's details change only if `in_full`.
+    /// Updates what connections read, and the router. The view's details change only if `in_full`.
     fn publish(&mut self, in_full: bool) {
         let (now, role) = (self.now, &mut self.role);
-        let has_changed = role
-            .tables()
-            .is_some_and(|it| self.published.set_tables(it));
-        let own_state = match &self.stage {
-            Stage::Member(it) => view::own_state(now, it, role),
-            Stage::Joining(it) => OwnState::Joining(it.describe(&self.config)),
-            Stage::Stopped(problem) => OwnState::Stopped(problem.clone()),
-        };
         let Some(it) = self.stage.membership() else {
             self.router.set_leader(now, None);
-            let view = ClusterView {
-                own_state,
-                leader: None,
-                ..ClusterView::clone(&self.published.view)
-            };
-            return self.published.set_view(view);
+            return self
+                .published
+                .set_outside(self.stage.own_state(&self.config));
         };
-        if let Some(leadership) = role.leadership_mut().filter(|_| has_changed) {
-            leadership.on_tables_changed(now, it.group().commit());
+        if self.published.follow_tables(now, it, role) {
+            self.router.refuse_waiting(now);
         }
-        let (leader, term) = (view::leader(it, role), it.group().term().into());
-        let route = leader.map(|id| Leader {
-            id,
-            term,
-            is_local: id == it.id,
-        });
-        let view = &self.published.view;
-        let has_moved = (&view.own_state, view.leader) != (&own_state, leader);
+        let leader = self
+            .published
+            .follow_view(now, it, role, &self.config, in_full);
         // The last packets of a handover come first.
         if it.ended_gateway.is_none() {
-            self.router
-                .set_leader(now, route.filter(|_| own_state == OwnState::Current));
+            self.router.set_leader(now, leader);
         }
-        if in_full || has_moved || role.is_deposed() {
-            self.published
-                .set_view(view::describe(now, it, role, &self.config));
-            self.published
-                .follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
-        }
-        if role
-            .follower()
-            .and_then(Follower::replica)
-            .is_some_and(|it| it.counts().unknown_positions > 0)
-        {
+        let replica = role.follower().and_then(Follower::replica);
+        if replica.is_some_and(|it| it.counts().unknown_positions > 0) {
             self.out.note(DIVERGED.to_owned());
         }
     }
@@ -283,7 +266,14 @@ impl<D: Disk> Member<D> {
             }
             let current = self.role.leadership_mut().map(|it| &mut it.gateway);
             for gateway in ended.as_mut().into_iter().chain(current) {
-                send_downstream(self.now, gateway, it, &mut self.router, &mut self.out);
+                while let Some((to, downstream)) = gateway.take_downstream() {
+                    if to == it.id {
+                        self.router.on_downstream(self.now, to, downstream);
+                    } else {
+                        it.peers
+                            .send(&mut self.out, to, Body::Downstream(downstream), &[]);
+                    }
+                }
             }
         }
         self.router.drain_events(out);
@@ -347,12 +337,17 @@ impl<D: Disk> Member<D> {
     /// See [`Node::take_background`].
     #[must_use]
     pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
-        self.role.take_background()
+        let reopening = self
+            .stage
+            .membership_mut()
+            .and_then(|it| it.reopening.take());
+        reopening.or_else(|| self.role.take_background())
     }
 
     /// See [`Node::on_background`].
     pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
-        self.role.on_background(now, outcome);
+        let (mut cx, stage, _) = self.parts(now);
+        stage.on_background(&mut cx, outcome);
     }
 
     /// See [`Node::take_script_jobs`].
@@ -362,8 +357,8 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Begins a backup of this node's state; see [`Store::begin_backup`]. If the cluster has a
-    /// quorum, the backup has everything that any node has confirmed so far.
+    /// Begins a backup of this node's state; see [`Store::begin_backup`]. The backup has
+    /// everything that any node has confirmed so far.
     ///
     /// # Errors
     /// Another backup, or a snapshot for another node, is in progress.
@@ -420,11 +415,11 @@ impl<D: Disk> Member<D> {
         &self.published.view
     }
 
-    /// The alarms of the leader, if that is another node.
+    /// The alarms of the other nodes.
     #[must_use]
-    pub fn leader_alarms(&self) -> LeaderAlarms {
-        let status = || self.stage.membership()?.peers.status(self.view().leader?);
-        status().map(|it| it.alarms).unwrap_or_default()
+    pub fn peer_alarms(&self) -> PeerAlarms {
+        let membership = self.stage.membership();
+        membership.map_or_else(PeerAlarms::default, |it| it.peers.alarms(self.now))
     }
 
     /// Takes the virtual hosts whose deletion this node has learnt of.
@@ -489,25 +484,6 @@ impl<D: Disk> Member<D> {
         Probe {
             role: &mut self.role,
             stage: &self.stage,
-        }
-    }
-}
-
-const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
-    delete its data directory, so that it copies the state again";
-
-fn send_downstream<D: Disk>(
-    now: Millis,
-    gateway: &mut Gateway,
-    it: &Membership<D>,
-    router: &mut Router,
-    out: &mut Outbox,
-) {
-    while let Some((to, downstream)) = gateway.take_downstream() {
-        if to == it.id {
-            router.on_downstream(now, to, downstream);
-        } else {
-            it.peers.send(out, to, Body::Downstream(downstream), &[]);
         }
     }
 }

@@ -7,14 +7,15 @@ use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message, TICK_MS};
 use tanda_engine::{Millis, NodeId};
 use tanda_forward::Gateway;
-use tanda_node::{Entries, Follower};
+use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
 use self::report::Reporter;
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
-use crate::packet::{Applicant, Body, Outbox, Transfer};
+use crate::packet::{Body, Outbox, Transfer};
 use crate::peers::{EngineClock, Peers, Status};
+use crate::published::Published;
 use crate::replication::{Io, Replication};
 use crate::role::Role;
 use crate::roster::Roster;
@@ -37,6 +38,19 @@ pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) role: &'a mut Role<D>,
     pub(crate) config: &'a MemberConfig,
     pub(crate) out: &'a mut Outbox,
+    pub(crate) published: &'a Published,
+}
+
+impl<D: Disk> Cx<'_, D> {
+    /// `None` while the log is closed.
+    fn io<'a>(&'a mut self, peers: &'a Peers) -> Option<Io<'a, D>> {
+        Some(Io {
+            now: self.now,
+            store: self.role.store_mut()?,
+            peers,
+            out: self.out,
+        })
+    }
 }
 
 /// An error is the reason for which the member stops.
@@ -62,6 +76,8 @@ pub(crate) struct Membership<D: Disk> {
     /// The number of engines that have ended, and the last one's gateway while it has packets.
     pub(crate) engine_epoch: u64,
     pub(crate) ended_gateway: Option<Gateway>,
+    /// The job that reopens the log, until the caller takes it.
+    pub(crate) reopening: Option<BackgroundJob<D>>,
 }
 
 impl<D: Disk> Membership<D> {
@@ -73,7 +89,7 @@ impl<D: Disk> Membership<D> {
         let roster = roster_of(entries)?;
         let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
         let mut peers = Peers::default();
-        peers.on_roster(&roster, id);
+        peers.on_roster(now, &roster, id);
         Ok(Self {
             id,
             replication: Replication::new(id, config.seed, &roster, entries)?,
@@ -92,6 +108,7 @@ impl<D: Disk> Membership<D> {
             is_leaving: false,
             engine_epoch: 0,
             ended_gateway: None,
+            reopening: None,
         })
     }
 
@@ -102,18 +119,23 @@ impl<D: Disk> Membership<D> {
     /// Rebuilds the group from a log that was reopened or replaced.
     pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
         let entries = cx.role.entries().ok_or("the log has lost its entries")?;
-        self.set_roster(entries)?;
+        self.set_roster(cx.now, entries)?;
         self.sender = Sender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
         let seed = cx.config.seed ^ cx.now.0;
+        let (term, leader) = (self.group().term(), self.group().leader());
         self.replication = Replication::new(self.id, seed, &self.roster, entries)?;
+        // Without a leader, the router would end its session.
+        if let Some(leader) = leader.filter(|it| *it != self.id.0 && term == self.group().term()) {
+            self.replication.group.follow(leader);
+        }
         self.reporter.report_soon();
         Ok(())
     }
 
-    fn set_roster(&mut self, entries: &Entries) -> Result<(), String> {
+    fn set_roster(&mut self, now: Millis, entries: &Entries) -> Result<(), String> {
         (self.roster, self.roster_index) = (roster_of(entries)?, entries.roster().0);
-        self.peers.on_roster(&self.roster, self.id);
+        self.peers.on_roster(now, &self.roster, self.id);
         self.roster
             .nodes
             .get(&self.id)
@@ -122,15 +144,11 @@ impl<D: Disk> Membership<D> {
     }
 
     fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
-        if let Some(store) = cx.role.store_mut() {
-            self.replication.with(
-                &mut Io {
-                    store,
-                    peers: &self.peers,
-                    out: cx.out,
-                },
-                change,
-            );
+        match cx.io(&self.peers) {
+            Some(mut io) => self.replication.with(&mut io, change),
+            None => self
+                .replication
+                .with_closed_log(&self.peers, cx.out, change),
         }
     }
 
@@ -141,29 +159,39 @@ impl<D: Disk> Membership<D> {
         message: &Message,
         rest: Bytes,
     ) {
-        let is_deposed = cx.role.is_deposed();
-        let (Some(peer), Some(store)) = (self.peers.on_heard(cx.now, from), cx.role.store_mut())
-        else {
+        let Some(peer) = self.peers.on_heard(cx.now, from) else {
             return;
         };
-        if matches!(message.body, Raft::ReadIndex(_)) {
+        if let Raft::ReadIndex(id) = message.body {
             peer.asked_at = Some(cx.now);
+            if cx.role.leadership().is_some() {
+                let digest = Body::Digest(id, cx.published.digest());
+                self.peers.send(cx.out, from, digest, &[]);
+            }
         }
+        let is_deposed = cx.role.is_deposed();
+        let Some(mut io) = cx.io(&self.peers) else {
+            // These keep the leader and the lease while the log is being reopened.
+            if message.term == self.group().term()
+                && matches!(
+                    message.body,
+                    Raft::Heartbeat { .. } | Raft::ReadIndexResponse(..)
+                )
+            {
+                self.with_group(cx, |group| _ = group.step(from.0, message));
+            }
+            return;
+        };
         // The leader sends entries again. A deposed node must first reopen its log.
-        let takes_entries = store.entries().is_some_and(Entries::is_complete)
-            && store.undurable_bytes() <= UNDURABLE_BYTES_MAX
+        let takes_entries = io.store.entries().is_some_and(Entries::is_complete)
+            && io.store.undurable_bytes() <= UNDURABLE_BYTES_MAX
             && !is_deposed;
         let is_newer = message.term > self.replication.group.term();
         let is_append = matches!(message.body, Raft::Append { .. } | Raft::Compacted(_));
         if is_append && (!takes_entries || is_newer && self.replication.group.is_leader()) {
             return;
         }
-        let io = &mut Io {
-            store,
-            peers: &self.peers,
-            out: cx.out,
-        };
-        let step = self.replication.step(io, from, message, rest);
+        let step = self.replication.step(&mut io, from, message, rest);
         self.catch_up.on_step(step);
     }
 
@@ -192,15 +220,10 @@ impl<D: Disk> Membership<D> {
     ) -> Result<(), String> {
         let is_deposed = cx.role.is_deposed();
         // A new leader may need the receiver for its first commit, so it sends without an engine.
-        if let (Some(store), Transfer::Fetch { id, number }) = (cx.role.store_mut(), &transfer) {
-            let io = &mut Io {
-                store,
-                peers: &self.peers,
-                out: cx.out,
-            };
+        if let (Some(mut io), Transfer::Fetch { id, number }) = (cx.io(&self.peers), &transfer) {
             let may_begin = may_send && !is_deposed && self.replication.group.can_propose();
             self.sender
-                .on_fetch(cx.now, io, from, (*id, *number), may_begin);
+                .on_fetch(io.now, &mut io, from, (*id, *number), may_begin);
         }
         let (group, Some(follower)) = (&self.replication.group, cx.role.follower_mut()) else {
             return Ok(());
@@ -216,26 +239,6 @@ impl<D: Disk> Membership<D> {
             self.restart(cx)?;
         }
         Ok(())
-    }
-
-    pub(crate) fn on_applicant(&self, cx: &mut Cx<'_, D>, applicant: Applicant) {
-        let address = applicant.info.address.clone();
-        if self.roster.id_of(applicant.instance).is_some() {
-            return cx
-                .out
-                .send_to_address(&address, Body::Welcome(self.roster.clone()));
-        }
-        let leader = self
-            .group()
-            .leader()
-            .and_then(|id| self.roster.nodes.get(&NodeId(id)));
-        cx.out.send_to_address(
-            &address,
-            Body::NotYet(leader.map(|it| it.info.address.clone())),
-        );
-        if let Some(leadership) = cx.role.leadership_mut().filter(|_| !applicant.has_data) {
-            leadership.changes.on_applicant(applicant);
-        }
     }
 
     /// Passes the group's progress to the node. Call it after each change of either.
@@ -256,20 +259,20 @@ impl<D: Disk> Membership<D> {
                  delete its data directory so that it copies the state again"
             ));
         }
+        while let Some((id, index)) = self.replication.group.take_read() {
+            self.lease.on_answer(cx.now, id, index, cx.published);
+        }
         let Some(entries) = cx.role.entries() else {
             return Ok(());
         };
         let applied = entries.applied();
         let (is_stable, mut changed) = (entries.is_stable() && !cx.role.is_deposed(), Ok(()));
         if entries.roster().0 != self.roster_index {
-            self.set_roster(entries)?;
+            self.set_roster(cx.now, entries)?;
             let members = self.roster.members();
             self.with_group(cx, |group| changed = group.on_members(&members));
         }
         self.replication.group.on_applied(applied);
-        while let Some((id, index)) = self.replication.group.take_read() {
-            self.lease.on_answer(cx.now, id, index);
-        }
         if is_stable {
             self.lease.on_applied(applied);
         }
@@ -300,13 +303,9 @@ impl<D: Disk> Membership<D> {
         self.synchronize(cx)?;
         has_work |= self.follow(cx)?;
         self.lead(cx);
-        if let Some(store) = cx.role.store_mut() {
-            let io = &mut Io {
-                store,
-                peers: &self.peers,
-                out: cx.out,
-            };
-            self.sender.run(cx.now, io, self.replication.group.commit());
+        if let Some(mut io) = cx.io(&self.peers) {
+            self.sender
+                .run(io.now, &mut io, self.replication.group.commit());
         }
         if self.reporter.on_leader(&self.replication.group) {
             self.lease.ask_soon();
@@ -337,7 +336,7 @@ impl<D: Disk> Membership<D> {
         let pinned = self.sender.retained();
         if let Some(store) = cx.role.store_mut() {
             let limit = cx.config.log_retention_bytes;
-            let base = retention::compact(cx.now, store, &self.peers, limit, pinned);
+            let base = retention::compact(cx.now, store, &self.peers, limit, pinned, cx.out);
             self.replication.group.compact(base);
         }
     }
@@ -369,11 +368,16 @@ impl<D: Disk> Membership<D> {
     fn promote(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
         let term = self.group().term();
         if let Role::Follower(follower) = cx.role.take() {
-            let started = follower.promote(cx.now, term, self.engine_clock.offset_ms());
+            let started = follower.promote(
+                cx.now,
+                term,
+                self.engine_clock.offset_ms(),
+                self.reporter.start_ms(),
+            );
             let node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
             self.engine_clock.set(term, node.store().engine_offset_ms());
-            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term)));
+            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term, cx.config)));
             self.reporter.report_soon();
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tanda_consensus::{Message, Position};
+use tanda_consensus::{Message, Position, ReadId};
 use tanda_engine::{NodeId, NodeInfo};
 use tanda_forward::{Downstream, Upstream};
 
@@ -85,6 +85,8 @@ pub(crate) enum Body {
     Removed,
     /// The node at this address belongs to another cluster.
     OtherCluster(String),
+    /// The digest of the leader's tables when it got this request for a lease.
+    Digest(ReadId, u64),
 }
 
 /// A node without a cluster.
@@ -172,6 +174,7 @@ impl Outbox {
             | Body::NotYet(_)
             | Body::Welcome(_)
             | Body::Removed
+            | Body::Digest(..)
             | Body::OtherCluster(_) => Lane::Control,
         };
         let envelope = Envelope {

@@ -13,10 +13,10 @@ use crate::roster::{NODES_MAX, Roster};
 /// A node that has sent nothing for this long is unreachable.
 const REACHABLE_MS: u64 = 2_000;
 
-/// The leader's shortages, for which every node should block its publishers.
+/// A node's shortages, for which every node should block its publishers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaderAlarms {
-    /// Memory is short.
+pub struct PeerAlarms {
+    /// The leader's memory is short.
     pub memory: bool,
     /// Disk space is short.
     pub disk: bool,
@@ -40,7 +40,7 @@ pub(crate) struct Status {
     /// The leader is starting its engine, and may be silent for this long.
     pub(crate) busy_ms: u32,
     pub(crate) is_disk_full: bool,
-    pub(crate) alarms: LeaderAlarms,
+    pub(crate) alarms: PeerAlarms,
     pub(crate) is_leaving: bool,
     /// The recipient should send its status at once.
     pub(crate) wants_reply: bool,
@@ -58,13 +58,24 @@ pub(crate) struct Peer {
 
 /// The other members, and nodes whose membership this one has not applied yet.
 #[derive(Debug, Default)]
-pub(crate) struct Peers(BTreeMap<NodeId, Peer>);
+pub(crate) struct Peers {
+    all: BTreeMap<NodeId, Peer>,
+    /// When this node last learnt that a peer was removed.
+    pub(crate) removed_at: Option<Millis>,
+}
 
 impl Peers {
-    pub(crate) fn on_roster(&mut self, roster: &Roster, own_id: NodeId) {
-        self.0.retain(|id, _| !roster.was_removed(*id));
+    pub(crate) fn on_roster(&mut self, now: Millis, roster: &Roster, own_id: NodeId) {
+        if self
+            .all
+            .extract_if(.., |id, _| roster.was_removed(*id))
+            .count()
+            > 0
+        {
+            self.removed_at = Some(now);
+        }
         for (id, node) in roster.nodes.iter().filter(|(id, _)| **id != own_id) {
-            let peer = self.0.entry(*id).or_insert_with(Peer::new);
+            let peer = self.all.entry(*id).or_insert_with(Peer::new);
             // A node's own word is newer than the log's.
             if peer.status.is_none() {
                 peer.address = node.info.address.as_str().into();
@@ -73,17 +84,17 @@ impl Peers {
     }
 
     pub(crate) fn on_heard(&mut self, now: Millis, id: NodeId) -> Option<&mut Peer> {
-        let peer = self.0.get_mut(&id)?;
+        let peer = self.all.get_mut(&id)?;
         peer.heard_at = Some(now);
         Some(peer)
     }
 
     /// Returns false if the status is outdated, or there are too many peers.
     pub(crate) fn on_status(&mut self, now: Millis, id: NodeId, status: Status) -> bool {
-        if self.0.len() >= 2 * NODES_MAX && !self.0.contains_key(&id) {
+        if self.all.len() >= 2 * NODES_MAX && !self.all.contains_key(&id) {
             return false;
         }
-        let peer = self.0.entry(id).or_insert_with(Peer::new);
+        let peer = self.all.entry(id).or_insert_with(Peer::new);
         let is_newer =
             |it: &Status| it.incarnation == status.incarnation && it.sequence >= status.sequence;
         if peer.status.as_ref().is_some_and(is_newer) {
@@ -102,11 +113,11 @@ impl Peers {
     }
 
     pub(crate) fn get(&self, id: NodeId) -> Option<&Peer> {
-        self.0.get(&id)
+        self.all.get(&id)
     }
 
     pub(crate) fn status(&self, id: NodeId) -> Option<&Status> {
-        self.0.get(&id)?.status.as_ref()
+        self.all.get(&id)?.status.as_ref()
     }
 
     /// The status of a reachable node.
@@ -115,17 +126,29 @@ impl Peers {
     }
 
     pub(crate) fn is_reachable(&self, now: Millis, id: NodeId) -> bool {
-        let heard_at = self.0.get(&id).and_then(|peer| peer.heard_at);
+        let heard_at = self.all.get(&id).and_then(|peer| peer.heard_at);
         heard_at.is_some_and(|at| now < at.after_ms(REACHABLE_MS))
     }
 
+    /// The alarms of the reachable nodes.
+    pub(crate) fn alarms(&self, now: Millis) -> PeerAlarms {
+        let all = || {
+            self.ids()
+                .filter_map(|id| Some(self.live_status(now, id)?.alarms))
+        };
+        PeerAlarms {
+            memory: all().any(|it| it.memory),
+            disk: all().any(|it| it.disk),
+        }
+    }
+
     pub(crate) fn has_heard_any(&self) -> bool {
-        self.0.values().any(|peer| peer.heard_at.is_some())
+        self.all.values().any(|peer| peer.heard_at.is_some())
     }
 
     /// Those of `addresses` that no reachable node has, unless all nodes are known to be reachable.
     pub(crate) fn unexplained<'a>(&self, now: Millis, addresses: &'a [String]) -> Vec<&'a String> {
-        if !self.0.is_empty() && self.ids().all(|id| self.is_reachable(now, id)) {
+        if !self.all.is_empty() && self.ids().all(|id| self.is_reachable(now, id)) {
             return Vec::new();
         }
         let has = |id, address: &str| {
@@ -139,12 +162,12 @@ impl Peers {
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
-        self.0.keys().copied()
+        self.all.keys().copied()
     }
 
     /// Sends a packet, unless the node's address is unknown.
     pub(crate) fn send(&self, out: &mut Outbox, to: NodeId, body: Body, records: &[Bytes]) {
-        if let Some(peer) = self.0.get(&to) {
+        if let Some(peer) = self.all.get(&to) {
             out.send((to, Arc::clone(&peer.address)), body, records);
         }
     }

@@ -1,16 +1,25 @@
 //! The committed state that a member's connections read without asking the leader. It outlasts
 //! changes of role, during which the node has no state.
 
+use std::cell::OnceCell;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, ClusterView, QuotaTable, UserTable, VhostId};
-use tanda_node::Tables;
+use tanda_engine::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
+use tanda_forward::Leader;
+use tanda_node::{Entries, Tables};
+use tanda_wal::Disk;
+
+use crate::membership::Membership;
+use crate::role::Role;
+use crate::{MemberConfig, view};
 
 #[derive(Default)]
 pub(crate) struct Published {
     pub(crate) keys: Arc<ApiKeyTable>,
     pub(crate) users: Arc<UserTable>,
     pub(crate) quotas: Arc<QuotaTable>,
+    digest: OnceCell<u64>,
     pub(crate) view: Arc<ClusterView>,
     /// The virtual hosts that were seen, in order.
     vhosts: Vec<VhostId>,
@@ -20,8 +29,57 @@ pub(crate) struct Published {
 }
 
 impl Published {
+    /// Takes the role's tables. Returns `true` if the node had other ones while it had no lease, so
+    /// that its connections may have sent requests with revoked permissions.
+    pub(crate) fn follow_tables<D: Disk>(
+        &mut self,
+        now: Millis,
+        it: &Membership<D>,
+        role: &mut Role<D>,
+    ) -> bool {
+        let was_current = self.view.own_state == OwnState::Current && it.lease.is_valid(now, self);
+        let unconfirmed = (!was_current).then(|| self.digest());
+        let has_changed = role.tables().is_some_and(|tables| self.set_tables(tables));
+        if let Some(leadership) = role.leadership_mut().filter(|_| has_changed) {
+            leadership.on_tables_changed(now, it.group().commit());
+        }
+        unconfirmed.is_some_and(|digest| digest != self.digest())
+    }
+
+    /// Returns the leader to which the node may forward requests.
+    pub(crate) fn follow_view<D: Disk>(
+        &mut self,
+        now: Millis,
+        it: &Membership<D>,
+        role: &Role<D>,
+        config: &MemberConfig,
+        in_full: bool,
+    ) -> Option<Leader> {
+        let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
+        let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
+        if in_full || has_moved || role.is_deposed() {
+            self.set_view(view::describe(now, it, role, config, own_state));
+            self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
+        }
+        let id = leader.filter(|_| self.view.own_state == OwnState::Current)?;
+        Some(Leader {
+            id,
+            term: it.group().term().into(),
+            is_local: id == it.id,
+        })
+    }
+
+    /// The node is not a member, or no longer.
+    pub(crate) fn set_outside(&mut self, own_state: OwnState) {
+        self.set_view(ClusterView {
+            own_state,
+            leader: None,
+            ..ClusterView::clone(&self.view)
+        });
+    }
+
     /// Returns whether a table changed.
-    pub(crate) fn set_tables(&mut self, tables: Tables<'_>) -> bool {
+    fn set_tables(&mut self, tables: Tables<'_>) -> bool {
         fn set<T>(own: &mut Arc<T>, table: &Arc<T>) -> bool {
             let differs = !Arc::ptr_eq(own, table);
             if differs {
@@ -29,19 +87,33 @@ impl Published {
             }
             differs
         }
-        set(&mut self.keys, tables.keys)
+        let has_changed = set(&mut self.keys, tables.keys)
             | set(&mut self.users, tables.users)
-            | set(&mut self.quotas, tables.quotas)
+            | set(&mut self.quotas, tables.quotas);
+        if has_changed {
+            self.digest.take();
+        }
+        has_changed
     }
 
-    pub(crate) fn set_view(&mut self, view: ClusterView) {
+    /// Equal for equal tables, at least between nodes of one release.
+    pub(crate) fn digest(&self) -> u64 {
+        *self.digest.get_or_init(|| {
+            let mut hasher = DefaultHasher::new();
+            (&self.users, &self.quotas).hash(&mut hasher);
+            self.keys.iter().for_each(|key| key.hash(&mut hasher));
+            hasher.finish()
+        })
+    }
+
+    fn set_view(&mut self, view: ClusterView) {
         if *self.view != view {
             self.view = Arc::new(view);
         }
     }
 
     /// Notes the virtual hosts as of an entry, and those that are gone as of `applied`.
-    pub(crate) fn follow_vhosts(&mut self, present: Option<(Vec<VhostId>, u64)>, applied: u64) {
+    fn follow_vhosts(&mut self, present: Option<(Vec<VhostId>, u64)>, applied: u64) {
         let Some(present) = present else {
             // The engine that had them is gone.
             self.newer_vhosts = None;

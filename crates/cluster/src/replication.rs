@@ -1,19 +1,23 @@
 //! Connects the Raft group to the node's log and to the other members.
 
+mod window;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, EntryHead, Group, Message, Position, Recovered, Step, Vote};
-use tanda_engine::{Lsn, NodeId};
+use tanda_engine::{Lsn, Millis, NodeId};
 use tanda_node::{Entries, Entry, Store};
 use tanda_wal::{Disk, ReadError};
 
+use self::window::Windows;
 use crate::packet::{Body, Outbox, split};
 use crate::peers::Peers;
 use crate::roster::Roster;
 
 /// What the group's writes and messages need.
 pub(crate) struct Io<'a, D: Disk> {
+    pub(crate) now: Millis,
     pub(crate) store: &'a mut Store<D>,
     pub(crate) peers: &'a Peers,
     pub(crate) out: &'a mut Outbox,
@@ -23,6 +27,7 @@ pub(crate) struct Replication {
     pub(crate) group: Group,
     /// Writes that are not durable yet: the end of each in the log, and its number.
     unsynced: VecDeque<(Lsn, u64)>,
+    windows: Windows,
 }
 
 impl Replication {
@@ -49,6 +54,7 @@ impl Replication {
         Ok(Self {
             group: Group::new(id.0, seed, recovered)?,
             unsynced: VecDeque::new(),
+            windows: Windows::default(),
         })
     }
 
@@ -62,6 +68,22 @@ impl Replication {
         let result = change(&mut self.group);
         self.settle(io, 0, &[]);
         result
+    }
+
+    /// Changes a follower's group while its log is closed. The change must cause no writes.
+    pub(crate) fn with_closed_log(
+        &mut self,
+        peers: &Peers,
+        out: &mut Outbox,
+        change: impl FnOnce(&mut Group),
+    ) {
+        if self.group.is_leader() {
+            return;
+        }
+        change(&mut self.group);
+        while let Some((to, message)) = self.group.take_message() {
+            peers.send(out, NodeId(to), Body::Raft(message), &[]);
+        }
     }
 
     /// Handles a message, with the bytes that followed its envelope.
@@ -140,7 +162,12 @@ impl Replication {
         if let Some(number) = synced {
             self.group.on_synced(number);
         }
-        while let Some((to, message)) = self.group.take_message() {
+        while let Some((to, mut message)) = self.group.take_message() {
+            let member = (to, self.group.matched(to));
+            let admit = |log| self.windows.admit(io.now, member, &mut message, log);
+            if !io.store.entries().is_some_and(admit) {
+                continue;
+            }
             match records_of(io.store, &message) {
                 Ok(records) => io
                     .peers

@@ -9,7 +9,7 @@ use crate::leadership::Leadership;
 pub(crate) enum Role<D: Disk> {
     Follower(Box<Follower<D>>),
     Leader(Box<Leadership<D>>),
-    /// A change of role failed. These are the last statistics.
+    /// The log is being reopened, or a change of role failed. These are the last statistics.
     Closed(Box<NodeStats>),
 }
 

@@ -104,11 +104,14 @@ impl Roster {
 
 /// Whether the addresses are small enough to be stored and repeated.
 pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
-    const TEXT_BYTES_MAX: usize = 300;
     let listeners = info
         .listeners
         .iter()
         .flat_map(|(name, address)| [name, address]);
-    let is_plain = |text: &String| text.len() <= TEXT_BYTES_MAX && !text.contains(char::is_control);
-    info.listeners.len() <= 16 && listeners.chain([&info.address]).all(is_plain)
+    info.listeners.len() <= 16 && listeners.chain([&info.address]).all(|it| is_plain(it))
+}
+
+/// Whether another node's text may be logged and dialled.
+pub(crate) fn is_plain(text: &str) -> bool {
+    text.len() <= 300 && !text.contains(char::is_control)
 }

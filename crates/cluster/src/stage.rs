@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{Millis, NodeId};
+use tanda_engine::{Millis, NodeId, OwnState};
 use tanda_forward::Router;
-use tanda_node::{Base, Follower};
+use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 
+use crate::MemberConfig;
 use crate::joining::{Joined, Joining};
 use crate::membership::{Cx, Membership, REMOVED};
-use crate::packet::{Body, Envelope};
+use crate::packet::{Applicant, Body, Envelope};
 use crate::role::Role;
-use crate::roster::is_valid_info;
+use crate::roster::{is_plain, is_valid_info};
 
 /// A member that hears only another cluster for this long after its start stops.
 const OTHER_CLUSTER_MS: u64 = 3_000;
@@ -65,6 +66,15 @@ impl<D: Disk> Stage<D> {
         }
     }
 
+    /// The state of a node that is no member.
+    pub(crate) fn own_state(&self, config: &MemberConfig) -> OwnState {
+        match self {
+            Self::Joining(it) => OwnState::Joining(it.describe(config)),
+            Self::Member(_) => OwnState::CatchingUp,
+            Self::Stopped(problem) => OwnState::Stopped(problem.clone()),
+        }
+    }
+
     /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
     pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>, disk: &Arc<D>) -> (bool, bool) {
         let result = match self {
@@ -73,7 +83,10 @@ impl<D: Disk> Stage<D> {
                 let joined = it.run(cx.now, cx.config, cx.out);
                 Ok((self.on_joined(cx, joined), true))
             }
-            Self::Member(it) => reopen(it, cx, disk).and_then(|()| it.run(cx)),
+            Self::Member(it) => {
+                begin_reopening(it, cx, disk);
+                it.run(cx)
+            }
             Self::Stopped(_) => Ok((false, false)),
         };
         self.stop_on(cx, result).unwrap_or((false, true))
@@ -84,6 +97,21 @@ impl<D: Disk> Stage<D> {
         let result = self
             .membership_mut()
             .map_or(Ok(()), |it| it.synchronize(cx));
+        self.stop_on(cx, result);
+    }
+
+    pub(crate) fn on_background(&mut self, cx: &mut Cx<'_, D>, outcome: BackgroundOutcome<D>) {
+        if cx.role.store().is_some() {
+            return cx.role.on_background(cx.now, outcome);
+        }
+        let result = match (outcome.into_reopened(), self.membership_mut()) {
+            (Some(Ok(follower)), Some(it)) => {
+                *cx.role = Role::Follower(Box::new(follower));
+                it.restart(cx)
+            }
+            (Some(Err(error)), Some(_)) => Err(format!("this node cannot reopen its log: {error}")),
+            (None, _) | (_, None) => Ok(()),
+        };
         self.stop_on(cx, result);
     }
 
@@ -141,33 +169,17 @@ impl<D: Disk> Stage<D> {
     }
 }
 
-/// Recovers a deposed leader as a follower, once its successor needs nothing more from it.
-fn reopen<D: Disk>(
-    it: &mut Membership<D>,
-    cx: &mut Cx<'_, D>,
-    disk: &Arc<D>,
-) -> Result<(), String> {
-    let Some(follower) = cx
-        .role
-        .follower()
-        .filter(|it| it.is_deposed() && it.is_idle())
-    else {
-        return Ok(());
-    };
+/// Recovers a deposed leader as a follower, once its successor needs nothing more from it. That can
+/// take long, so it runs in the background while the node serves its clients.
+fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &Arc<D>) {
+    let is_done =
+        |it: &Follower<D>| it.is_deposed() && it.is_idle() && it.store().undurable_bytes() == 0;
     let is_transferring = it.group().is_leader() && !it.group().can_propose();
-    if is_transferring || follower.store().undurable_bytes() > 0 || !cx.out.packets.is_empty() {
-        return Ok(());
+    if cx.role.follower().is_some_and(is_done) && !is_transferring && !it.is_leaving {
+        drop(cx.role.take());
+        let (disk, config) = (Arc::clone(disk), cx.config.node.clone());
+        it.reopening = Some(BackgroundJob::reopen(disk, config, cx.now));
     }
-    drop(cx.role.take());
-    let opened = Follower::open(
-        Arc::clone(disk),
-        cx.config.node.clone(),
-        cx.now,
-        &mut |_| (),
-    );
-    let follower = opened.map_err(|error| format!("this node cannot reopen its log: {error}"))?;
-    *cx.role = Role::Follower(Box::new(follower));
-    it.restart(cx)
 }
 
 fn receive<D: Disk>(
@@ -188,7 +200,9 @@ fn receive<D: Disk>(
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
     let is_member = is_for_us && !it.roster.was_removed(from);
     match body {
-        Body::Join(applicant) if is_valid_info(&applicant.info) => it.on_applicant(cx, *applicant),
+        Body::Join(applicant) if is_valid_info(&applicant.info) => {
+            answer_applicant(it, cx, *applicant)
+        }
         Body::Status(status) if is_valid_info(&status.info) => {
             let address = &status.info.address;
             if is_member {
@@ -202,8 +216,8 @@ fn receive<D: Disk>(
                     .send_to_address(address, Body::OtherCluster(cx.config.info.address.clone()));
             }
         }
-        Body::OtherCluster(address) if !is_own_cluster && address.len() < 300 => {
-            let problem = other_cluster(&address.escape_debug().to_string(), cluster_id, it);
+        Body::OtherCluster(address) if !is_own_cluster && is_plain(&address) => {
+            let problem = other_cluster(&address, cluster_id, it);
             if !it.peers.has_heard_any()
                 && receipt.started_at.after_ms(OTHER_CLUSTER_MS) <= cx.now
                 && cx.config.join.contains(&address)
@@ -214,6 +228,9 @@ fn receive<D: Disk>(
         }
         Body::Removed if is_for_us && to == it.id => return Err(REMOVED.to_owned()),
         Body::Raft(message) if is_member => it.on_raft(cx, from, &message, rest),
+        Body::Digest(id, digest) if is_member && it.group().leader() == Some(from.0) => {
+            it.lease.on_digest(id, digest);
+        }
         Body::Transfer(transfer) if is_member => {
             it.on_transfer(cx, from, transfer, rest, !receipt.has_backup)?
         }
@@ -235,9 +252,31 @@ fn receive<D: Disk>(
         | Body::NotYet(_)
         | Body::Welcome(_)
         | Body::Removed
+        | Body::Digest(..)
         | Body::OtherCluster(_) => {}
     }
     Ok(())
+}
+
+/// Tells a node that asks to join where it stands. A leader also begins to admit it.
+fn answer_applicant<D: Disk>(it: &Membership<D>, cx: &mut Cx<'_, D>, applicant: Applicant) {
+    let address = applicant.info.address.clone();
+    if it.roster.id_of(applicant.instance).is_some() {
+        return cx
+            .out
+            .send_to_address(&address, Body::Welcome(it.roster.clone()));
+    }
+    let leader = it
+        .group()
+        .leader()
+        .and_then(|id| it.roster.nodes.get(&NodeId(id)));
+    cx.out.send_to_address(
+        &address,
+        Body::NotYet(leader.map(|node| node.info.address.clone())),
+    );
+    if let Some(leadership) = cx.role.leadership_mut().filter(|_| !applicant.has_data) {
+        leadership.changes.on_applicant(applicant);
+    }
 }
 
 fn other_cluster<D: Disk>(address: &str, cluster_id: u128, it: &Membership<D>) -> String {

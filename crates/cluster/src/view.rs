@@ -6,14 +6,21 @@ use tanda_wal::Disk;
 
 use crate::MemberConfig;
 use crate::membership::Membership;
-use crate::peers::{LeaderAlarms, Status};
+use crate::peers::{PeerAlarms, Status};
+use crate::published::Published;
 use crate::role::Role;
 
-pub(crate) fn own_state<D: Disk>(now: Millis, it: &Membership<D>, role: &Role<D>) -> OwnState {
-    match role.entries().is_some_and(Entries::is_stable) {
-        true if it.lease.is_valid(now) => OwnState::Current,
-        true => OwnState::Stale,
-        false => OwnState::CatchingUp,
+pub(crate) fn own_state<D: Disk>(
+    now: Millis,
+    it: &Membership<D>,
+    role: &Role<D>,
+    published: &Published,
+) -> OwnState {
+    // There are no entries while the log is being reopened.
+    match role.entries().map(Entries::is_stable) {
+        Some(true) | None if it.lease.is_valid(now, published) => OwnState::Current,
+        Some(true) => OwnState::Stale,
+        Some(false) | None => OwnState::CatchingUp,
     }
 }
 
@@ -43,14 +50,16 @@ pub(crate) fn status<D: Disk>(
         },
         term: it.group().term(),
         commit: it.group().commit(),
-        applied: role.entries().map_or(0, Entries::applied),
+        applied: role
+            .entries()
+            .map_or_else(|| it.group().applied(), Entries::applied),
         clock: now,
         engine_clock: it.engine_clock.at(now),
         busy_ms: it.reporter.busy_ms(it.group(), role.leadership().is_some()),
         is_disk_full: role
             .store()
             .is_some_and(|store| store.storage_error().is_some()),
-        alarms: LeaderAlarms {
+        alarms: PeerAlarms {
             memory: role
                 .leadership()
                 .is_some_and(|leader| leader.node.memory_short()),
@@ -67,6 +76,7 @@ pub(crate) fn describe<D: Disk>(
     it: &Membership<D>,
     role: &Role<D>,
     config: &MemberConfig,
+    own_state: OwnState,
 ) -> ClusterView {
     let (own, group, leader) = (status(now, it, role, config), it.group(), leader(it, role));
     let commits = it
@@ -91,6 +101,7 @@ pub(crate) fn describe<D: Disk>(
             membership: node.membership,
             is_draining: node.is_draining,
             is_reachable: *id == it.id || it.peers.is_reachable(now, *id),
+            is_disk_short: status.is_some_and(|status| status.alarms.disk),
             role,
             lag_entries: match status {
                 Some(status) if role != NodeRole::Leader => {
@@ -104,7 +115,7 @@ pub(crate) fn describe<D: Disk>(
     ClusterView {
         cluster_id: it.roster.cluster_id,
         own_id: Some(it.id),
-        own_state: own_state(now, it, role),
+        own_state,
         leader,
         term: group.term().into(),
         leader_changes: it.reporter.leader_changes,

@@ -123,6 +123,11 @@ impl Group {
         Ok(group)
     }
 
+    /// Restores the leader that an earlier group of this member knew in the same term.
+    pub fn follow(&mut self, leader: u64) {
+        self.raw.raft.become_follower(self.vote.term.into(), leader);
+    }
+
     /// Whether this member may start elections. It always votes.
     pub const fn set_may_campaign(&mut self, may_campaign: bool) {
         self.may_campaign = may_campaign;
@@ -454,6 +459,12 @@ impl Group {
     #[must_use]
     pub fn commit(&self) -> u64 {
         self.raw.raft.raft_log.committed
+    }
+
+    /// The newest entry that this member has applied.
+    #[must_use]
+    pub fn applied(&self) -> u64 {
+        self.raw.raft.raft_log.applied
     }
 
     /// The newest entry that this member has synced.

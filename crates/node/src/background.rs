@@ -1,11 +1,11 @@
 //! Background jobs: writing snapshots, reading them for other members, syncing pages, copying old
-//! message contents and freeing the memory of deleted queues.
+//! message contents, freeing the memory of deleted queues and recovering a deposed leader.
 //!
 //! One job at a time runs on another thread.
 
 use std::sync::Arc;
 
-use tanda_engine::Garbage;
+use tanda_engine::{Garbage, Millis};
 use tanda_wal::{
     ColdError, ColdWriter, ColdWritten, Disk, DiskCall, DiskError, DiskFile, LogReader, Lsn,
     ReadError,
@@ -14,7 +14,7 @@ use tanda_wal::{
 use crate::pages::PAGE_FILE;
 use crate::snapshot::files::Target;
 use crate::snapshot::reserve::ReserveWork;
-use crate::{BackupError, BackupSource, SnapshotPart};
+use crate::{BackupError, BackupSource, Follower, NodeConfig, OpenError, SnapshotPart};
 
 /// A job that can run on any thread. Pass its outcome to `Node::on_background`; if the job is
 /// dropped, the node takes no more snapshots.
@@ -30,6 +30,7 @@ pub(crate) enum Work<D: Disk> {
     Export(Box<BackupSource<D>>),
     /// Frees the memory of deleted queues.
     Drop(Garbage),
+    Reopen(Arc<D>, Box<NodeConfig>, Millis),
 }
 
 /// The next bytes of a snapshot.
@@ -69,6 +70,7 @@ pub(crate) enum Outcome<D: Disk> {
     Copy(CopyOutcome<D>),
     Export(Exported<D>),
     Dropped,
+    Reopened(Box<Result<Follower<D>, OpenError>>),
 }
 
 /// A snapshot for another member, and the part that was read from it.
@@ -101,6 +103,11 @@ pub(crate) enum CopyError {
 }
 
 impl<D: Disk> BackgroundJob<D> {
+    /// A job that calls [`Follower::open`]; see [`BackgroundOutcome::into_reopened`].
+    pub fn reopen(disk: Arc<D>, config: NodeConfig, now: Millis) -> Self {
+        Self(Work::Reopen(disk, Box::new(config), now))
+    }
+
     /// Runs the job. May block on the disk.
     pub fn run(self) -> BackgroundOutcome<D> {
         BackgroundOutcome(match self.0 {
@@ -116,7 +123,21 @@ impl<D: Disk> BackgroundJob<D> {
                 drop(garbage);
                 Outcome::Dropped
             }
+            Work::Reopen(disk, config, now) => {
+                Outcome::Reopened(Box::new(Follower::open(disk, *config, now, &mut |_| ())))
+            }
         })
+    }
+}
+
+impl<D: Disk> BackgroundOutcome<D> {
+    /// The result of [`BackgroundJob::reopen`]; `None` for any other job.
+    #[must_use]
+    pub fn into_reopened(self) -> Option<Result<Follower<D>, OpenError>> {
+        let Outcome::Reopened(opened) = self.0 else {
+            return None;
+        };
+        Some(*opened)
     }
 }
 

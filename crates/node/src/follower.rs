@@ -28,8 +28,6 @@ const SWEEP_MS: u64 = 1_000;
 pub struct Follower<D: Disk> {
     store: Store<D>,
     replica: Replica,
-    /// The node has led, so the replica is empty. It must be opened again.
-    is_deposed: bool,
     has_records: bool,
     tables: PublishedTables,
     config: EngineConfig,
@@ -65,7 +63,6 @@ impl<D: Disk> Follower<D> {
             sweep_at: store.now,
             store,
             replica,
-            is_deposed: false,
             has_records: true,
             tables: PublishedTables::default(),
             config,
@@ -73,25 +70,23 @@ impl<D: Disk> Follower<D> {
     }
 
     /// Discards a leader's engine, which may be ahead of what will be committed, with its effects.
-    /// The result can still vote. Drop it and open the directory again once it
-    /// [is idle](Self::is_idle).
+    /// The result can still vote. Once it [is idle](Self::is_idle), drop it and run
+    /// [`BackgroundJob::reopen`].
     #[must_use]
     pub fn deposed(node: Node<D>) -> Self {
         let (mut store, mut config) = (node.store, EngineConfig::default());
         config.memory_limit_bytes = node.memory.limit_bytes;
         store.backup.refuse(BackupRefused::Deposed);
+        store.is_closing = true;
         store.replicated_log().append_commit();
         if let Some(entries) = &mut store.entries {
             entries.set_leading(None);
         }
-        Self {
-            is_deposed: true,
-            ..Self::new(store, Replica::new(config.clone()), config)
-        }
+        Self::new(store, Replica::new(config.clone()), config)
     }
 
     /// Starts the engine, whose clock is `offset_ms` ahead of `now` unless the log has a later
-    /// time. The whole log must be applied.
+    /// time. The whole log must be applied. `start_ms` is an upper estimate of the call's duration.
     ///
     /// # Errors
     /// See [`tanda_engine::Engine::start`].
@@ -100,12 +95,14 @@ impl<D: Disk> Follower<D> {
         now: Millis,
         term: u32,
         offset_ms: i64,
+        start_ms: u64,
     ) -> Result<Node<D>, ReplayError> {
         self.store.advance(now);
         // The engine cannot continue the replica's snapshot.
         while self.store.snapshots.is_slicing() {
             self.store.take_slice(&mut self.replica);
         }
+        self.replica.set_start_ms(start_ms);
         let floor = self.replica.newest_time().after_ms(1);
         let floor_ms = floor.0.checked_signed_diff(self.store.now.0);
         self.store.engine_offset_ms = offset_ms.max(floor_ms.unwrap_or(i64::MAX));
@@ -215,11 +212,11 @@ impl<D: Disk> Follower<D> {
     pub fn run(&mut self, now: Millis, synced: u64) -> bool {
         self.store.advance(now);
         self.store.watch_backup();
-        if self.is_deposed && self.store.upkeep.take_idle(now) {
+        if self.is_deposed() && self.store.upkeep.take_idle(now) {
             // A full disk must be checked again, or the last records would never be written.
             self.store.log.on_idle();
         }
-        if self.is_deposed || self.store.failed.is_some() {
+        if self.is_deposed() || self.store.failed.is_some() {
             return false;
         }
         let has_entries = self.apply(synced).unwrap_or_else(|problem| {
@@ -286,13 +283,13 @@ impl<D: Disk> Follower<D> {
             .store
             .next_deadline()
             .map_or(self.sweep_at, |at| at.min(self.sweep_at));
-        (!self.is_deposed && self.store.failed.is_none()).then_some(next)
+        (!self.is_deposed() && self.store.failed.is_none()).then_some(next)
     }
 
     /// Applies the outcome of [`Store::take_flush`].
     pub fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<D>) {
         self.store.on_flushed(now, outcome);
-        if !self.is_deposed && self.store.failed.is_none() {
+        if !self.is_deposed() && self.store.failed.is_none() {
             self.store.note_start();
             self.store.sweep_segments(&mut self.replica);
         }
@@ -302,12 +299,12 @@ impl<D: Disk> Follower<D> {
     /// See [`Node::take_background`].
     #[must_use]
     pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
-        (!self.is_deposed).then(|| self.store.take_background(&mut self.replica))?
+        (!self.is_deposed()).then(|| self.store.take_background(&mut self.replica))?
     }
 
     /// See [`Node::on_background`].
     pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
-        if self.is_deposed {
+        if self.is_deposed() {
             self.store.is_background_running = false;
         } else {
             self.store.on_background(now, &mut self.replica, outcome);
@@ -317,7 +314,7 @@ impl<D: Disk> Follower<D> {
     /// Whether this is the result of [`Self::deposed`].
     #[must_use]
     pub const fn is_deposed(&self) -> bool {
-        self.is_deposed
+        self.store.is_closing
     }
 
     /// Whether no job is in flight.
@@ -336,7 +333,7 @@ impl<D: Disk> Follower<D> {
     /// The tables as of the applied entry; `None` without a complete state.
     #[must_use]
     pub fn tables(&self) -> Option<Tables<'_>> {
-        let is_complete = self.store.entries.as_ref()?.is_complete() && !self.is_deposed;
+        let is_complete = self.store.entries.as_ref()?.is_complete() && !self.is_deposed();
         is_complete.then(|| self.tables.current())
     }
 
@@ -351,7 +348,7 @@ impl<D: Disk> Follower<D> {
         self.store
             .entries
             .as_ref()
-            .filter(|it| it.is_stable() && !self.is_deposed)?;
+            .filter(|it| it.is_stable() && !self.is_deposed())?;
         let (log, pages) = (&mut self.store.log, self.store.pages.reader());
         let read_page = &mut |slot, into: &mut Vec<u8>| pages.read(slot, into).is_ok();
         (self.replica).digest(read_page, &mut |at, len| {

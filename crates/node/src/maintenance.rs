@@ -88,7 +88,7 @@ impl<D: Disk> Store<D> {
             }
             Outcome::Copy(outcome) => self.on_copied(state, outcome),
             Outcome::Export(exported) => self.exported = Some(exported),
-            Outcome::Dropped => {}
+            Outcome::Dropped | Outcome::Reopened(_) => {}
         }
     }
 

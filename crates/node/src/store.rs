@@ -36,6 +36,8 @@ pub struct Store<D: Disk> {
     pub(crate) failed: Option<String>,
     /// The caller reported low disk space.
     pub(crate) is_disk_low: bool,
+    /// The store only writes its last records. A snapshot in progress will not finish.
+    pub(crate) is_closing: bool,
     pub(crate) is_flushing: bool,
     pub(crate) is_background_running: bool,
     /// Contents that are to be copied in the background.
@@ -89,6 +91,7 @@ impl<D: Disk> Store<D> {
             engine_offset_ms: 0,
             failed: None,
             is_disk_low: false,
+            is_closing: false,
             is_flushing: false,
             is_background_running: false,
             copy: None,
@@ -121,6 +124,7 @@ impl<D: Disk> Store<D> {
         // Each flush takes at least a block. If acks used up the reserve, the snapshot that frees
         // it could never finish, so they wait for the snapshot and then share a batch.
         if self.log.is_nearly_exhausted()
+            && !self.is_closing
             && (self.snapshots).proceeds_without_log(self.log.proven(), self.recoverable())
         {
             return None;

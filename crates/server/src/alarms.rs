@@ -22,8 +22,8 @@ pub(crate) struct Alarms {
     pub(crate) disk_low: bool,
     /// The log has no space for more messages.
     pub(crate) disk_full: bool,
-    /// In a cluster, another node leads and is short of disk space.
-    pub(crate) leader_disk: bool,
+    /// In a cluster, another node is short of disk space.
+    pub(crate) peer_disk: bool,
     /// The log cannot open another file.
     pub(crate) descriptors: bool,
 }
@@ -39,7 +39,7 @@ impl Alarms {
     pub(crate) fn names(self) -> Vec<&'static str> {
         let all = [
             (self.memory, "memory"),
-            (self.disk_low || self.disk_full || self.leader_disk, "disk"),
+            (self.disk_low || self.disk_full || self.peer_disk, "disk"),
             (self.descriptors, "file_descriptors"),
         ];
         let set = all.into_iter().filter(|(is_set, _)| *is_set);
@@ -110,7 +110,7 @@ mod tests {
         ]
         .map(|(memory, disk_low, disk_full)| {
             let alarms = Alarms {
-                leader_disk: false,
+                peer_disk: false,
                 memory,
                 disk_low,
                 disk_full,

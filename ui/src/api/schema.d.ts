@@ -2354,6 +2354,158 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/cluster": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Cluster"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/cluster/nodes/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/cluster/nodes/{id}/drain": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/definitions/dry-run": {
         parameters: {
             query?: never;
@@ -4476,6 +4628,18 @@ export interface components {
             queue_deleted?: number | null;
             queue_deleted_details?: components["schemas"]["Rate"] | null;
         };
+        Cluster: {
+            cluster_id: string | null;
+            clustered: boolean;
+            commit_index: number;
+            has_quorum: boolean;
+            leader: number | null;
+            node_id: number | null;
+            nodes: components["schemas"]["Member"][];
+            problem: string | null;
+            state: components["schemas"]["NodeState"];
+            term: number;
+        };
         Config: {
             dedup_key: components["schemas"]["KeyPart"][] | null;
             dedup_window_ms: number;
@@ -4860,6 +5024,22 @@ export interface components {
             messages: number;
             overflow: components["schemas"]["Overflow"];
         };
+        Member: {
+            address: string;
+            clock_skew_ms: number;
+            disk_alarm: boolean;
+            draining: boolean;
+            id: number;
+            lag_entries: number;
+            listeners: {
+                [key: string]: string;
+            };
+            membership: components["schemas"]["Membership"];
+            name: string;
+            reachable: boolean;
+            role: components["schemas"]["Role"];
+        };
+        Membership: ("voter" | "learner") | string;
         Memory: {
             bytes: number;
             full: boolean;
@@ -4972,6 +5152,7 @@ export interface components {
             enabled_plugins: string[];
             fd_total: number;
             fd_used: number | null;
+            local: boolean;
             mem_alarm: boolean;
             mem_limit: number;
             mem_used: number;
@@ -4991,6 +5172,7 @@ export interface components {
             type: string;
             uptime: number;
         };
+        NodeState: ("joining" | "catching_up" | "stale" | "current" | "stopped") | string;
         Object: {
             kind: components["schemas"]["ObjectKind"];
             name: string;
@@ -5258,6 +5440,7 @@ export interface components {
             max_attempts: number;
             max_ms: number;
         };
+        Role: ("leader" | "follower" | "catching_up") | string;
         Route: {
             exchanges: string[];
             queues: string[];
@@ -5321,7 +5504,7 @@ export interface components {
             quantum: number;
             throttles: components["schemas"]["Throttle"][];
         };
-        Status: ("ok" | "restricted" | "alarm" | "memory_full" | "storage_full" | "failed") | string;
+        Status: ("ok" | "restricted" | "alarm" | "memory_full" | "storage_full" | "unavailable" | "failed") | string;
         StoredEntry: {
             bytes: number;
             encoding: string;

@@ -1,9 +1,9 @@
 // Helpers for lists that follow the virtual host chosen in the sidebar.
 
 import { useApi } from "../api/polling";
-import { account } from "../state/session";
 import type { Column } from "../components/Table";
 import { scope, vhostNames } from "../state/preferences";
+import { account } from "../state/session";
 import { useStore } from "../state/store";
 
 /** The route of a list and its parameters: `all`, or `one` when a virtual host is chosen. */

@@ -49,6 +49,8 @@ fn row(node: &Member) -> [String; 7] {
     // What an unreachable node reported last may be long outdated.
     let reported = |text| if node.reachable { text } else { "-".to_owned() };
     let state = match (node.reachable, node.draining) {
+        (true, false) if node.disk_alarm => "disk alarm",
+        (true, true) if node.disk_alarm => "disk alarm, drained",
         (true, false) => "up",
         (true, true) => "drained",
         (false, false) => "unreachable",

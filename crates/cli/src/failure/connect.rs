@@ -52,6 +52,14 @@ fn remedy(error: &ConnectError) -> Option<&'static str> {
             "another program or protocol listens there; if it is the TLS listener, pass --tls",
         );
     }
+    if let ConnectError::Rejected(rejection) = error
+        && matches!(
+            rejection.code,
+            ErrorCode::NodeNotReady | ErrorCode::AuthStateStale
+        )
+    {
+        return Some("`tanda cluster status` shows which nodes are missing");
+    }
     match error.tls_problem()? {
         TlsProblem::NotTls => Some(
             "it does not speak TLS: pass the TLS listener's address with --addr, or omit --tls \

@@ -57,7 +57,7 @@ impl Holder {
         self.consumer.ack(&self.held);
         self.consumer.ack(&next);
         wait_for("the acks", || {
-            let stats = cluster.node(index).json("queue inspect work");
+            let stats = cluster.node(index).json("queue inspect work")["counts"].take();
             (stats["depth"] == 0 && stats["in_flight"] == 0).then_some(())
         });
     }
@@ -102,7 +102,9 @@ async fn a_drain_and_sigterm_lose_no_lease_and_redeliver_nothing() {
             assert!(!cluster.log(leader).contains("no other node took over"));
         }
         assert_ne!(cluster.leader(), leader);
-        send_and_receive(&client, &queue, "next").await;
+        // The first client had followed the old leader, whose exit may cut a request off.
+        let other = Client::connect(&cluster.node(follower).addr).await.unwrap();
+        send_and_receive(&other, &queue, "next").await;
         held.ack().await.unwrap();
         holder.finish(&cluster, follower);
         cluster.node(follower).ok("queue delete work --yes");

@@ -12,7 +12,7 @@ fn store(node: &Broker) {
 }
 
 fn assert_stored(node: &Broker) {
-    assert_eq!(node.json("queue inspect orders")["depth"], 1);
+    assert_eq!(node.json("queue inspect orders")["counts"]["depth"], 1);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_wrong_secret_or_listener_is_logged_once_and_admits_no_node() {
     );
     cluster.wait_for_log(1, "does not speak the cluster protocol");
     // The node redials many times while it holds this request.
-    let refused = cluster.node(1).run("queue list");
+    let refused = cluster.node(1).run("user list");
     assert!(
         refused.err.contains("does not serve clients yet"),
         "{refused:?}"
@@ -94,7 +94,9 @@ fn a_node_of_another_cluster_is_not_admitted() {
     store(cluster.node(0));
     cluster.wipe(2);
     cluster.start_node(2, &["--cluster-init", "--cluster-join="]);
-    cluster.wait_for_log(2, "another cluster");
+    for index in 0..3 {
+        cluster.wait_for_log(index, "belongs to cluster");
+    }
     cluster.leader();
     assert_stored(cluster.node(1));
 }
@@ -127,7 +129,10 @@ fn a_removed_node_stops_and_stays_out() {
         cluster.status(other).filter(|it| it.members == 2)
     });
     store(cluster.node(other));
-    let refused = run(cluster.command(removed), b"");
+    // The others must be able to answer it, and its proxy no longer leads anywhere.
+    let mut restart = cluster.command(removed);
+    restart.env_remove("TANDA_CLUSTER_ADVERTISE");
+    let refused = run(restart, b"");
     assert!(
         refused.code != 0 && refused.err.contains("removed"),
         "{refused:?}"

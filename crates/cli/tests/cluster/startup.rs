@@ -13,11 +13,12 @@ use crate::{
 
 const KEY: &str = "the-bootstrap-key-of-the-cluster-under-test";
 
-fn assert_requires_credentials(node: &Broker) {
+/// The refusal must contain `reason`.
+fn assert_refuses_strangers(node: &Broker, reason: &str) {
     for command in ["queue create open", "user list"] {
         let refused = node.run(command);
         assert!(
-            refused.code != 0 && refused.err.contains("key"),
+            refused.code != 0 && refused.err.contains(reason),
             "{refused:?}"
         );
     }
@@ -61,7 +62,7 @@ fn a_node_without_the_bootstrap_option_requires_credentials_also_without_a_quoru
     let key = cluster.file("key", KEY);
     cluster.start_node(1, &[]);
     cluster.start_node(0, &["--auth-bootstrap-apikey-file", &key]);
-    assert_requires_credentials(cluster.node(1));
+    assert_refuses_strangers(cluster.node(1), "key");
     cluster.wait_for_log(1, "is a voter");
     cluster
         .node(1)
@@ -69,7 +70,8 @@ fn a_node_without_the_bootstrap_option_requires_credentials_also_without_a_quoru
     cluster.kill(0);
     cluster.kill(1);
     cluster.start_node(1, &[]);
-    assert_requires_credentials(cluster.node(1));
+    assert_refuses_strangers(cluster.node(1), "tanda cluster status");
+    assert!(cluster.node(1).run("cluster status").err.contains("key"));
     let status = cluster
         .node(1)
         .run(&format!("cluster status --api-key-file {key}"));
@@ -90,7 +92,7 @@ async fn a_later_bootstrap_key_closes_connections_without_credentials() {
     cluster.kill(2);
     cluster.start_node(2, &["--auth-bootstrap-apikey-file", &key]);
     cluster.wait_for_log(2, "made the bootstrap key");
-    assert_requires_credentials(cluster.node(1));
+    assert_refuses_strangers(cluster.node(1), "key");
     guest.expect("authentication is now on");
     assert!(anonymous.is_closed().await);
 }

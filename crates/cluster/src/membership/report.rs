@@ -72,6 +72,11 @@ impl Reporter {
         .0 != term
     }
 
+    /// The estimate of the last announcement.
+    pub(super) fn start_ms(&self) -> u64 {
+        self.start.1.into()
+    }
+
     pub(crate) fn busy_ms(&self, group: &Group, has_started: bool) -> u32 {
         let is_starting = group.is_leader() && group.term() == self.start.0 && !has_started;
         if is_starting && group.can_propose() {

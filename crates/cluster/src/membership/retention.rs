@@ -4,10 +4,12 @@ use tanda_engine::{Millis, NodeId, NodeRole};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
+use crate::packet::Outbox;
 use crate::peers::Peers;
 
-/// The most entries that are kept for a node that is down. Each takes 36 bytes of memory.
-const ENTRIES_MAX: u64 = 1 << 19;
+/// Entries count at least this much on average, because each takes 36 bytes of memory.
+const ENTRY_BYTES_MIN: u64 = 2 << 10;
+const ENTRIES_MIN: u64 = 1 << 19;
 /// A node that is up gets this many times as much, so that it can finish catching up.
 const REACHABLE_FACTOR: u64 = 4;
 /// The limit while the disk is short of space.
@@ -21,10 +23,12 @@ pub(super) fn compact<D: Disk>(
     peers: &Peers,
     mut bytes_max: u64,
     pinned: Option<(NodeId, u64)>,
+    out: &mut Outbox,
 ) -> u64 {
     let Some(entries) = store.entries() else {
         return 0;
     };
+    let count_max = (bytes_max / ENTRY_BYTES_MIN).max(ENTRIES_MIN);
     if store.is_disk_short() {
         bytes_max = bytes_max.min(DISK_SHORT_BYTES);
     }
@@ -46,8 +50,14 @@ pub(super) fn compact<D: Disk>(
         let oldest = oldest_within(
             entries,
             bytes_max.saturating_mul(factor),
-            ENTRIES_MAX * factor,
+            count_max.saturating_mul(factor),
         );
+        if factor > 1 && (base..oldest).contains(&needed) {
+            out.note(format!(
+                "node {id} is too far behind for the log, and needs a snapshot; if it never \
+                 catches up, raise cluster.log_retention or cluster.snapshot_rate"
+            ));
+        }
         (needed >= base || !is_behind).then(|| needed.max(oldest))
     });
     let target = needs.min().unwrap_or(u64::MAX);

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{NodeRole, OwnState};
-use tanda_node::Restore;
+use tanda_engine::{NodeRole, OwnState, QueueRequest, Request};
+use tanda_node::{NodeConfig, Restore, salvage};
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::net::{Net, node_config};
+use crate::client::{batch, batch_of};
+use crate::net::{Net, START, node_config};
 
 const DELAY_MS: u64 = 40_000;
 
@@ -92,6 +93,12 @@ fn a_followers_backup_has_everything_confirmed_and_founds_a_new_cluster() {
     net.create(0);
     net.cut.insert(2);
     net.publish(0, 0..100);
+    net.member(2).begin_backup().unwrap();
+    net.pass(5_100);
+    assert!(
+        matches!(net.member(2).take_backup(), Some(Err(_))),
+        "it would lack the messages"
+    );
     net.cut.clear();
     net.member(2).begin_backup().unwrap();
     let mut taken = None;
@@ -110,4 +117,71 @@ fn a_followers_backup_has_everything_confirmed_and_founds_a_new_cluster() {
     net.start_all();
     net.move_leader(1);
     net.assert_holds(2, 0..100);
+}
+
+#[test]
+fn any_member_can_be_salvaged_with_everything_that_it_has_synced() {
+    // The first host has its own snapshots, and the third has received one.
+    let mut net = with_lagging_host(2_000);
+    net.start(2);
+    net.assert_converges();
+    // This one is replaced by the next leader's entries.
+    net.cut.insert(0);
+    net.send(0, |reply| {
+        Request::Queue(reply, QueueRequest::Publish(batch(9_000..9_001, 0)))
+    });
+    net.until(|net| net.leader().is_some());
+    net.cut.clear();
+    net.assert_converges();
+    // The followers have not heard that the last of these is committed.
+    net.publish(1, 2_000..2_010);
+    for host in 0..3 {
+        let (from, to) = (Arc::new(net.hosts[host].disk.crash()), MemDisk::new(5));
+        let found = salvage(&from, None, Arc::new(to.clone()), node_config(1)).unwrap();
+        assert!(
+            found.skipped.is_empty() && found.lost_contents == 0,
+            "{found:?}"
+        );
+        let mut net = Net::new(1);
+        (net.hosts[0].disk, net.now) = (to, START.after_ms(10 * DELAY_MS));
+        net.start_all();
+        net.assert_holds(0, 0..2_010);
+    }
+}
+
+#[test]
+fn large_messages_reach_a_lagging_node_within_a_window() {
+    const MESSAGE_BYTES: u32 = 5 << 20;
+    let mut net = Net::new(3);
+    for host in &mut net.hosts {
+        host.config.log_retention_bytes = 1 << 30;
+        host.config.node = NodeConfig::new(host.config.node.log.log_id);
+    }
+    net.start_all();
+    net.create(0);
+    net.hosts[2].is_stalled = true;
+    net.recorded = Some(Vec::new());
+    for _ in 0..14 {
+        let batch = batch_of(0..1, 0, MESSAGE_BYTES);
+        let conn = net.send(0, |reply| {
+            Request::Queue(reply, QueueRequest::Publish(batch))
+        });
+        net.answer(0, conn);
+    }
+    net.pass(1_000);
+    let sent = net
+        .recorded
+        .take()
+        .unwrap()
+        .into_iter()
+        .filter(|it| it.0 == 2);
+    let sent: usize = sent.map(|(_, packet)| packet.len()).sum();
+    assert!((48 << 20..56 << 20).contains(&sent), "{sent}");
+    net.hosts[2].is_stalled = false;
+    net.assert_converges();
+    assert_eq!(
+        net.view(2).snapshots_received,
+        1,
+        "only the one of its admission"
+    );
 }

@@ -16,23 +16,26 @@ pub(crate) const LIMITS: ConnLimits = ConnLimits {
     subscriptions_max: 10,
 };
 pub(crate) const QUEUE: &str = "q";
-const PAYLOAD_BYTES: u32 = 200;
 
 /// Messages whose payloads start with these numbers.
 pub(crate) fn batch(numbers: Range<u32>, delay_ms: u64) -> PublishBatch {
+    batch_of(numbers, delay_ms, 200)
+}
+
+pub(crate) fn batch_of(numbers: Range<u32>, delay_ms: u64, payload_bytes: u32) -> PublishBatch {
     let mut data = QUEUE.as_bytes().to_vec();
     let items = numbers.map(|number| {
         let start = u32::try_from(data.len()).unwrap();
         data.extend(
             [0, 0]
                 .into_iter()
-                .chain(PAYLOAD_BYTES.to_be_bytes())
+                .chain(payload_bytes.to_be_bytes())
                 .chain(number.to_be_bytes()),
         );
-        data.resize((start + 6 + PAYLOAD_BYTES) as usize, 7);
+        data.resize((start + 6 + payload_bytes) as usize, 7);
         let (target, len) = (
             PublishTarget::Name(Span { start: 0, len: 1 }),
-            6 + PAYLOAD_BYTES,
+            6 + payload_bytes,
         );
         PublishItem {
             target,

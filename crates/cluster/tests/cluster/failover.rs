@@ -8,7 +8,7 @@ use tanda_engine::{
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::Fault;
 
-use crate::client::batch;
+use crate::client::{batch, create_request};
 use crate::net::Net;
 
 #[test]
@@ -115,6 +115,59 @@ fn a_drain_moves_the_leadership_without_failing_a_request() {
 }
 
 #[test]
+fn a_drained_leader_serves_its_clients_while_it_reopens_its_log() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.pass(300);
+    net.hosts[0].is_busy = true;
+    assert_eq!(net.change(0, ClusterChange::Drain(net.id(0))), Ok(()));
+    let term = net.view(0).term;
+    for number in 0..40 {
+        net.publish(0, number..number + 1);
+        net.pass(250);
+    }
+    assert!(net.member(0).store().is_none());
+    // Without the new key, the node must stop serving before the key is reported.
+    create_key(&mut net, 1, "new");
+    assert_ne!(net.view(0).own_state, OwnState::Current);
+    net.hosts[0].is_busy = false;
+    net.assert_converges();
+    assert_eq!(
+        (net.view(0).term, net.view(0).snapshots_received),
+        (term, 0)
+    );
+    net.assert_holds(0, 0..40);
+}
+
+#[test]
+fn requests_that_a_node_took_without_a_lease_fail_if_the_keys_have_changed() {
+    for has_changed in [false, true] {
+        let mut net = Net::formed();
+        net.cut.insert(2);
+        net.until(|net| net.view(2).own_state == OwnState::Stale);
+        if has_changed {
+            create_key(&mut net, 0, "new");
+        }
+        let request = create_request();
+        let conn = net.send(2, |reply| Request::Admin { reply, request });
+        net.cut.clear();
+        let is_refused = matches!(net.answer(2, conn), Event::Unavailable { .. });
+        assert_eq!(is_refused, has_changed);
+    }
+}
+
+fn create_key(net: &mut Net, host: usize, secret: &str) {
+    let key = NewApiKey {
+        name: "k".into(),
+        expires_at: None,
+        is_superadmin: false,
+        hash: ApiKeyHash::of(secret.as_bytes()),
+    };
+    let reply = net.admin(host, AdminRequest::CreateApiKey(Box::new(key)));
+    assert!(matches!(reply, AdminReply::ApiKeyCreated(Ok(_))));
+}
+
+#[test]
 fn a_leader_whose_disk_fails_stops_and_is_replaced() {
     let mut net = Net::formed();
     net.create(0);
@@ -134,16 +187,8 @@ fn a_new_key_is_answered_once_no_serving_node_lacks_it() {
     let mut net = Net::formed();
     for cut in [None, Some(2)] {
         net.cut.extend(cut);
-        let hash = ApiKeyHash::of(format!("{cut:?}").as_bytes());
-        let key = NewApiKey {
-            name: "k".into(),
-            expires_at: None,
-            is_superadmin: false,
-            hash,
-        };
         let (before, began) = (net.member(0).keys().iter().count(), net.now);
-        let reply = net.admin(0, AdminRequest::CreateApiKey(Box::new(key)));
-        assert!(matches!(reply, AdminReply::ApiKeyCreated(Ok(_))));
+        create_key(&mut net, 0, &format!("{cut:?}"));
         assert_eq!(began.until(net.now) > 1_000, cut.is_some());
         for host in 0..3 {
             let has_key = net.member(host).keys().iter().count() > before;

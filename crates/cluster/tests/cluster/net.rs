@@ -21,6 +21,8 @@ pub(crate) struct Host {
     pub(crate) notices: Vec<String>,
     /// Its disk completes no flush.
     pub(crate) is_stalled: bool,
+    /// It starts no background job.
+    pub(crate) is_busy: bool,
     pub(crate) clock_ahead_ms: u64,
 }
 
@@ -70,6 +72,7 @@ impl Net {
                 events: Vec::new(),
                 notices: Vec::new(),
                 is_stalled: false,
+                is_busy: false,
                 clock_ahead_ms: 0,
             }
         };
@@ -211,7 +214,7 @@ impl Net {
         if let Some(job) = (!it.is_stalled).then(|| member.take_flush()).flatten() {
             member.on_flushed(now, job.run());
         }
-        if let Some(job) = member.take_background() {
+        if let Some(job) = (!it.is_busy).then(|| member.take_background()).flatten() {
             member.on_background(now, job.run());
         }
         member.drain_released(&mut it.events);

@@ -133,6 +133,8 @@ pub struct NodeView {
     pub is_draining: bool,
     /// The node was heard within the last two seconds. A node always hears itself.
     pub is_reachable: bool,
+    /// The node reported last that it is short of disk space.
+    pub is_disk_short: bool,
     /// The role that the node reported last.
     pub role: NodeRole,
     /// The committed entries that the node had not applied at its last report.

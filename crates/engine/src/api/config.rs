@@ -19,6 +19,9 @@ pub struct EngineConfig {
     /// Whether followers apply the log. The leader then logs transient state too, and a new leader
     /// keeps it for the clients that are still connected.
     pub is_replicated: bool,
+    /// How long [`crate::Engine::start`] may take. Inherited leases and graces are this much
+    /// longer, because no client can act meanwhile.
+    pub start_ms: u64,
     /// The log's segment of position `p` is `p >> segment_shift`.
     pub segment_shift: u32,
     /// Messages per page.
@@ -54,6 +57,7 @@ impl Default for EngineConfig {
             quantum: 1,
             has_script_host: false,
             is_replicated: false,
+            start_ms: 0,
             segment_shift: 26,
             page_messages: 512,
             lane_hot: 8192,

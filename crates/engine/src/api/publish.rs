@@ -201,8 +201,8 @@ pub enum PublishError {
     ScriptFailed,
     /// The `on_enqueue` script timed out, and the queue rejects such messages.
     ScriptTimedOut,
-    /// The backlog of the queue's script is full. Applies to the entire batch, of which nothing was
-    /// stored.
+    /// The backlog of the queue's script is full, or that of the virtual host's publishes on a
+    /// cluster's leader. Applies to the entire batch, of which nothing was stored.
     Overloaded,
     /// The exchange does not exist.
     ExchangeNotFound,

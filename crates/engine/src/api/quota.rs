@@ -15,7 +15,7 @@ use crate::ApiKeyId;
 pub type QuotaTable = BTreeMap<Subject, Quota>;
 
 /// What a quota applies to.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Subject {
     /// A virtual host, by name.
     Vhost(Arc<str>),
@@ -36,7 +36,7 @@ impl fmt::Display for Subject {
 }
 
 /// What a limit counts. Records contain the numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Resource {
     /// Open connections of all messaging protocols.
@@ -81,7 +81,7 @@ impl Resource {
 }
 
 /// The limits of one subject. As in RabbitMQ, a negative value is stored and means no limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Quota(pub BTreeMap<Resource, i64>);
 
 impl Quota {

@@ -131,7 +131,7 @@ impl Engine {
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
         schedule_all(self.state.queues.at_mut(index), cx.now, config, is_hot);
         if self.config.is_replicated {
-            self.await_clients(cx.now, index);
+            self.await_clients(cx.now.after_ms(self.config.start_ms), index);
         }
         self.set_scripts(index);
         self.touch(index);
@@ -233,10 +233,16 @@ fn inherited_lease(queue: &Queue, slot: Slot, now: Millis, engine: &EngineConfig
         return None;
     }
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
+    let serves_at = now.after_ms(engine.start_ms);
     let (expires_at, reclaim) = match queue.lease_end(slot) {
-        Some(end) if end != Millis::NEVER => (end.max(now.after_ms(config.lease_ms)), false),
-        Some(_) if engine.is_replicated => return Some(Lease::unclaimed(slot, now)),
-        _ if queue.is_fast() && is_due => (now.after_ms(config.reclaim_grace_ms), true),
+        Some(end) if end != Millis::NEVER => (end.max(serves_at.after_ms(config.lease_ms)), false),
+        Some(_) if engine.is_replicated => {
+            return Some(Lease {
+                since: now,
+                ..Lease::unclaimed(slot, serves_at)
+            });
+        }
+        _ if queue.is_fast() && is_due => (serves_at.after_ms(config.reclaim_grace_ms), true),
         _ => return None,
     };
     Some(Lease {

@@ -92,6 +92,11 @@ impl Replica {
         self.order = Some(order);
     }
 
+    /// Sets [`EngineConfig::start_ms`].
+    pub const fn set_start_ms(&mut self, start_ms: u64) {
+        self.config.start_ms = start_ms;
+    }
+
     /// What the replica has applied.
     #[must_use]
     pub const fn counts(&self) -> ReplayCounts {

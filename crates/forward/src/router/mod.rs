@@ -120,6 +120,11 @@ impl Router {
         }
     }
 
+    /// Answers the unsent requests as if they had waited too long.
+    pub fn refuse_waiting(&mut self, now: Millis) {
+        self.connections.refuse_backlog(now);
+    }
+
     /// Takes a packet from the gateway of node `from`.
     pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) {
         self.advance(now);

@@ -122,6 +122,7 @@ mod tests {
                 membership: Membership::Voter,
                 is_draining: false,
                 is_reachable: false,
+                is_disk_short: false,
                 role: NodeRole::Follower,
                 lag_entries: 0,
                 clock_skew_ms: 0,

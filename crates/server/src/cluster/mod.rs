@@ -148,6 +148,7 @@ fn member_config(config: &Config, node: NodeConfig, info: NodeInfo) -> MemberCon
         voters_max: settings::count(config.cluster_replication),
         log_retention_bytes: config.cluster_log_retention.0,
         transfer_bytes_per_second: config.cluster_snapshot_rate.0,
+        backlog_bytes_max: settings::inbox(config).backlog_bytes_max(node.memory_limit_bytes),
         ..MemberConfig::new(node, info)
     }
 }

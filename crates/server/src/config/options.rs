@@ -223,8 +223,9 @@ options! {
     /// Number of nodes that vote; a confirm waits for a majority of them. Further nodes keep a copy
     /// and serve clients, but do not vote.
     cluster_replication: u32 = "cluster.replication", "3", "1" ..= "9";
-    /// Maximum bytes of log that are kept for a node that lags. A node that is further behind
-    /// receives a snapshot.
+    /// Maximum bytes of log that are kept for a node that is down; a running node gets four times
+    /// as much. The number of records is limited to one per 2 KiB, or 524,288 if that is more. A
+    /// node that is further behind receives a snapshot.
     cluster_log_retention: ByteSize = "cluster.log_retention", "1GiB", "1MiB" ..= "1TiB";
     /// Bytes per second at which a snapshot is sent to another node.
     cluster_snapshot_rate: ByteSize = "cluster.snapshot_rate", "64MiB", "64KiB" ..= "16GiB";

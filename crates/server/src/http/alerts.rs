@@ -42,6 +42,11 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         let advice = "Enlarge the volume, or add consumers to the longest queues.";
         add("disk", cause, advice);
     }
+    if let Some(nodes) = view.and_then(availability::short_of_disk) {
+        let cause = format!("Disk space is short on {nodes}. {}", effect(false));
+        let advice = "Enlarge that volume, stop that node, or add consumers to the longest queues.";
+        add("disk", cause, advice);
+    }
     if alarms.memory || node.memory_full {
         let state = if node.memory_full {
             "has reached"

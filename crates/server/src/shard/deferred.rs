@@ -13,7 +13,10 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use tanda_engine::{ConnId, Event, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
 
-use super::pieces::{Pieces, Split};
+use super::{
+    inbox::InboxLimits,
+    pieces::{Pieces, Split},
+};
 
 /// Routing steps ([`tanda_engine::Engine::routing_steps`]) of a turn: a few milliseconds of work.
 const TURN_STEPS: usize = 256 << 10;
@@ -104,6 +107,18 @@ impl Deferred {
     /// The virtual hosts with deferred requests.
     pub(super) fn vhosts(&self) -> impl Iterator<Item = VhostId> {
         self.tenants.iter().map(|tenant| tenant.vhost)
+    }
+
+    /// The virtual hosts that have more deferred than an inbox would admit.
+    pub(super) fn overloaded(&self, limits: InboxLimits) -> Vec<VhostId> {
+        let is_overloaded = |tenant: &&Tenant| {
+            let backlogs = tenant.conns.iter().filter_map(|conn| self.conns.get(conn));
+            let requests = backlogs.flat_map(|it| &it.requests);
+            requests.clone().count() >= limits.requests_max
+                || requests.map(Request::weight_bytes).sum::<usize>() >= limits.bytes_max
+        };
+        let overloaded = self.tenants.iter().filter(is_overloaded);
+        overloaded.map(|tenant| tenant.vhost).collect()
     }
 
     pub(super) fn handle_or_defer(&mut self, request: Request, node: &mut impl Handler) {

@@ -33,9 +33,23 @@ pub(crate) struct InboxLimits {
     pub(crate) bytes_max: usize,
 }
 
+/// Records that wait for the disk take at most 1/N of the memory limit. Nothing else slows a
+/// publisher whose confirms wait for no sync.
+const BACKLOG_OF_LIMIT: usize = 8;
+
+impl InboxLimits {
+    /// The most that may wait for a commit before the thread stops taking requests.
+    pub(crate) fn backlog_bytes_max(self, memory_limit_bytes: u64) -> usize {
+        match usize::try_from(memory_limit_bytes) {
+            Ok(0) | Err(_) => self.bytes_max,
+            Ok(limit) => self.bytes_max.min(limit / BACKLOG_OF_LIMIT),
+        }
+    }
+}
+
 /// `O` is the outcome of a flush or background job, and `Q` is a control message.
 pub(crate) struct Inbox<O, Q> {
-    limits: InboxLimits,
+    pub(super) limits: InboxLimits,
     state: Mutex<State<O, Q>>,
     wake: Condvar,
     /// Signalled when the thread sleeps, or is about to, while quietly sent requests wait.

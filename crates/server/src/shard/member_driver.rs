@@ -11,7 +11,8 @@ use std::{
 
 use tanda_cluster::{Member, Packet};
 use tanda_engine::{
-    ClusterView, ConnId, ConnRequest, Event, Millis, PublishBatch, PublishItem, Request, ScriptJob,
+    ClusterView, ConnId, ConnRequest, Event, Millis, PublishBatch, PublishItem, QueueRequest,
+    Request, ScriptJob, VhostId,
 };
 use tanda_node::{Node, Tables};
 use tanda_wal::Disk;
@@ -212,8 +213,9 @@ impl<D: Disk> MemberDriver<D> {
                 now,
                 began,
             };
+            let overloaded = self.engine.deferred.overloaded(self.inbox.limits);
             handle_slice(&mut dispatch, &mut self.engine.deferred, |it| {
-                it.member.next_request()
+                it.next_request(&overloaded)
             });
         }
         let has_more = self.member.run(now);
@@ -272,18 +274,18 @@ impl<D: Disk> MemberDriver<D> {
     }
 
     fn report(&mut self, now: Millis) {
-        let (alarms, of_leader) = (&self.watches.alarms, self.member.leader_alarms());
+        let (alarms, of_peers) = (&self.watches.alarms, self.member.peer_alarms());
         if let Some(store) = self.member.store() {
             self.store_report.follow(store, alarms);
         }
-        if alarms.borrow().leader_disk != of_leader.disk {
-            alarms.send_modify(|alarms| alarms.leader_disk = of_leader.disk);
+        if alarms.borrow().peer_disk != of_peers.disk {
+            alarms.send_modify(|alarms| alarms.peer_disk = of_peers.disk);
         }
         for notice in self.member.take_notices() {
             tracing::warn!("{notice}");
         }
         let Some(node) = self.member.node_mut() else {
-            return self.memory_report.follow_leader(of_leader.memory, alarms);
+            return self.memory_report.follow_leader(of_peers.memory, alarms);
         };
         self.memory_report.follow(node, alarms);
         self.store_report.follow_reads(node);
@@ -349,6 +351,22 @@ struct Dispatch<'a, D: Disk> {
     member: &'a mut Member<D>,
     now: Millis,
     began: Instant,
+}
+
+impl<D: Disk> Dispatch<'_, D> {
+    /// Other nodes' inboxes do not count what is deferred here, so the leader refuses the excess.
+    fn next_request(&mut self, overloaded: &[VhostId]) -> Option<Request> {
+        loop {
+            match self.member.next_request()? {
+                Request::Queue(reply, QueueRequest::Publish(batch))
+                    if overloaded.contains(&batch.vhost) =>
+                {
+                    self.member.refuse_publish(reply, batch.items.len());
+                }
+                request => return Some(request),
+            }
+        }
+    }
 }
 
 impl<D: Disk> Handler for Dispatch<'_, D> {

@@ -76,10 +76,6 @@ use crate::{
 type ShardInbox<D> = Inbox<Finished<D>, Control<D>>;
 type ShardTaken<D> = Taken<Finished<D>, Control<D>>;
 
-/// Records that wait for the disk take at most 1/N of the memory limit. Nothing else slows a
-/// publisher whose confirms wait for no sync.
-const BACKLOG_OF_LIMIT: usize = 8;
-
 /// The memory for packets that wait for the shard. Small ones have their own, so that heartbeats
 /// never wait for entries.
 const PACKET_BYTES_MAX: u32 = 32 << 20;
@@ -163,10 +159,7 @@ impl Shard {
         script_limits: tanda_script::Limits,
     ) -> io::Result<(Self, Threads)> {
         let (shard, watches) = Self::new(limits, node.tables(), 1);
-        let backlog_bytes_max = match usize::try_from(node.stats().memory_limit_bytes) {
-            Ok(0) | Err(_) => limits.bytes_max,
-            Ok(limit) => limits.bytes_max.min(limit / BACKLOG_OF_LIMIT),
-        };
+        let backlog_bytes_max = limits.backlog_bytes_max(node.stats().memory_limit_bytes);
         let threads = Threads::spawn(&shard.inbox, script_limits, move |inbox, helpers| {
             Driver::new(node, watches, clock, inbox, helpers, backlog_bytes_max).run();
         })?;

@@ -33,7 +33,7 @@ impl Link {
         let asked = Asked::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
             PublishResult::Refused(PublishError::Overloaded) => {
-                Some(self.overloaded("too many messages are waiting for the queue's script"))
+                Some(self.overloaded("too many messages are waiting for a script or for routing"))
             }
             PublishResult::Refused(PublishError::QueueNotFound) => Some(no_queue(queue)),
             PublishResult::Refused(PublishError::ReservedQueueName) => {
@@ -110,7 +110,7 @@ impl Link {
             ),
             PublishError::Overloaded => {
                 return Some(
-                    self.overloaded("too many messages are waiting for the queue's script"),
+                    self.overloaded("too many messages are waiting for a script or for routing"),
                 );
             }
             PublishError::ExchangeNotFound => (ErrorCode::NotFound, "key not found"),

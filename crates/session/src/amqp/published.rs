@@ -117,7 +117,7 @@ fn silent_fault(
         // Closing the channel would stop the other keys of the same publisher.
         PublishError::Limited(Limit::KeyLength(..)) => return None,
         PublishError::Limited(limit) => reasons.of_limit(limit),
-        PublishError::Overloaded => "too many messages are waiting for its queue's script",
+        PublishError::Overloaded => "too many messages are waiting for a script or for routing",
         PublishError::TooLarge => "with its keys it is too large for this many queues",
         PublishError::RouteTooCostly => crate::batch::ROUTE_TOO_COSTLY,
         PublishError::ReservedQueueName => "dead-letter queues take no messages from outside",

@@ -199,7 +199,7 @@ fn refusal(
         ),
         PublishError::Overloaded => (
             ReplyCode::ResourceError,
-            "too many messages are waiting for the queue's script".to_owned(),
+            "too many messages are waiting for a script or for routing".to_owned(),
         ),
         PublishError::Limited(limit) => (ReplyCode::ResourceError, reasons.of_limit(limit).into()),
         PublishError::Storage => (

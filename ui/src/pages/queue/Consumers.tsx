@@ -25,7 +25,11 @@ export function Consumers({ queue }: { queue: QueueId }) {
               {
                 label: "Connection",
                 cell: ({ channel_details: { connection_name: name } }) =>
- name ? <Link to={["connections", name]} /> : <span class="muted">on another node</span>,
+                  name ? (
+                    <Link to={["connections", name]} />
+                  ) : (
+                    <span class="muted">on another node</span>
+                  ),
               },
               { label: "Tag", minor: true, cell: (it) => <p>{it.consumer_tag}</p> },
               {

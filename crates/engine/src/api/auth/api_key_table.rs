@@ -34,7 +34,7 @@ impl fmt::Display for ApiKeyId {
 }
 
 /// An API key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ApiKey {
     /// The id.
     pub id: ApiKeyId,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tanda_base::glob::{is_everything, matches_glob};
 
 /// A class of operations on a queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Permission {
     /// Enqueue.
@@ -30,7 +30,7 @@ impl Permission {
 }
 
 /// A permission on all queues whose names match a pattern.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Grant {
     /// The permitted operations.
     pub permission: Permission,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct UserId(pub u64);
 
 /// A password hash, opaque to the engine and redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PasswordHash(Arc<str>);
 
 impl PasswordHash {
@@ -36,7 +36,7 @@ impl fmt::Debug for PasswordHash {
 }
 
 /// A user's permissions in one virtual host, as regular expressions over exchange and queue names.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct VhostPermissions {
     /// Resources that may be created and deleted.
     pub configure: Arc<str>,
@@ -47,7 +47,7 @@ pub struct VhostPermissions {
 }
 
 /// The routing keys that a user may use with one exchange, as regular expressions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TopicPermissions {
     /// When publishing.
     pub write: Arc<str>,
@@ -56,7 +56,7 @@ pub struct TopicPermissions {
 }
 
 /// A user.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct User {
     /// The id.
     pub id: UserId,
@@ -98,7 +98,7 @@ impl User {
 }
 
 /// An immutable version of all users; cheap to share.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct UserTable {
     by_name: BTreeMap<Arc<str>, Arc<User>>,
     pub(crate) is_seeded: bool,

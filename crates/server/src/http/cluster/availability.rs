@@ -17,7 +17,7 @@ use crate::http::{ApiState, auth, login, problem::Problem};
 /// How long a request waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why a node cannot serve requests. The texts name nodes only by ID, because anyone may see them.
+/// Why a node cannot serve requests. Anyone may see the texts, so they name members only by ID.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::http) struct Outage {
     pub(super) code: &'static str,
@@ -134,10 +134,19 @@ pub(super) fn is_local(path: &str, is_read: bool) -> bool {
     path == login::PATH || is_read && (is_check || is_status || path.starts_with("/api/nodes"))
 }
 
-/// `node 2` or `nodes 2, 3`; `None` if all are reachable.
+/// The other nodes that are short of disk space, as in [`names`].
+pub(in crate::http) fn short_of_disk(view: &ClusterView) -> Option<String> {
+    let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
+    names(others.filter(|it| it.is_reachable && it.is_disk_short))
+}
+
 fn missing<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
-    let ids = nodes.filter(|it| !it.is_reachable);
-    let ids: Vec<_> = ids.map(|it| it.id.to_string()).collect();
+    names(nodes.filter(|it| !it.is_reachable))
+}
+
+/// `node 2` or `nodes 2, 3`; `None` if there are none.
+fn names<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
+    let ids: Vec<_> = nodes.map(|it| it.id.to_string()).collect();
     let plural = if ids.len() == 1 { "" } else { "s" };
     (!ids.is_empty()).then(|| format!("node{plural} {}", ids.join(", ")))
 }

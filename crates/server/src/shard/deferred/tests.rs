@@ -113,6 +113,22 @@ fn costly_messages_go_in_pieces_of_one_turn() {
 }
 
 #[test]
+fn only_the_virtual_host_with_too_much_deferred_is_overloaded() {
+    let mut shard = Shard::default();
+    for conn in [1, 100, 101, 101] {
+        assert!(!shard.send(publish(conn, 10, TURN_STEPS)));
+    }
+    let bytes = 3 * publish(1, 10, 0).weight_bytes();
+    for (requests_max, bytes_max, count) in [(3, bytes + 1, 1), (4, bytes, 1), (4, bytes + 1, 0)] {
+        let limits = InboxLimits {
+            requests_max,
+            bytes_max,
+        };
+        assert_eq!(shard.deferred.overloaded(limits), [VhostId(1)][..count]);
+    }
+}
+
+#[test]
 fn small_requests_of_others_pass_and_those_of_its_connection_wait_in_order() {
     let mut shard = Shard::default();
     assert!(shard.send(publish(1, PIECE_ITEMS, 20)));

@@ -176,7 +176,7 @@ fn a_rejected_publish_without_confirms_closes_the_channel() {
         (PublishError::Storage, "storage is full or failed"),
         (
             PublishError::Overloaded,
-            "too many messages are waiting for its queue's script",
+            "too many messages are waiting for a script or for routing",
         ),
         (
             PublishError::ReservedQueueName,
