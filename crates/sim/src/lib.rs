@@ -131,6 +131,8 @@ pub enum Canary {
     AlteredRecords,
     /// A leader confirms messages before they are committed.
     UncommittedConfirms,
+    /// A member loses its files in a crash, but keeps its identity.
+    EmptiedDisk,
     /// A node answers reads of keys from its own cache.
     StaleReads,
     /// The leader's clock runs too fast.

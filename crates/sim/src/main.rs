@@ -22,7 +22,7 @@ usage: tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log]
                            transient-fire|fresh-fire|immortal-queues|
                            forgotten-additions|double-items|
                            altered-records|uncommitted-confirms|stale-reads|
-                           fast-clock|abrupt-drain]
+                           emptied-disk|fast-clock|abrupt-drain]
 
   --cluster     runs clusters instead of single nodes
   --seeds A..B  runs the seeds from A up to B, B left out (default 0..100)
@@ -145,6 +145,7 @@ fn canary(name: &str) -> Option<Canary> {
         "double-items" => Canary::DoubleItems,
         "altered-records" => Canary::AlteredRecords,
         "uncommitted-confirms" => Canary::UncommittedConfirms,
+        "emptied-disk" => Canary::EmptiedDisk,
         "stale-reads" => Canary::StaleReads,
         "fast-clock" => Canary::FastClock,
         "abrupt-drain" => Canary::AbruptDrain,

@@ -64,8 +64,8 @@ fn confirms_before_the_commit_are_found() {
 }
 
 #[test]
-fn disks_that_lie_about_syncs_are_found() {
-    assert_found(Canary::SyncLies, "no effect precedes its commit");
+fn committed_entries_that_leave_a_disk_are_found() {
+    assert_found(Canary::EmptiedDisk, "no effect precedes its commit");
 }
 
 #[test]
@@ -79,6 +79,6 @@ fn leases_that_a_fast_clock_shortens_are_found() {
 }
 
 #[test]
-fn a_drain_that_loses_leases_is_found() {
-    assert_found(Canary::AbruptDrain, "a drain redelivers nothing");
+fn a_drain_without_a_handover_is_found() {
+    assert_found(Canary::AbruptDrain, "a drain fails no request");
 }

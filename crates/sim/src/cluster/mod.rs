@@ -54,8 +54,8 @@ pub(crate) struct Cluster {
     pub(crate) plan: ClusterPlan,
     pub(crate) operator: Operator,
     pub(crate) leader: Option<Leader>,
-    /// The run has no faults, and an operator has asked the leader to hand over.
-    pub(crate) expects_handover: bool,
+    /// The leader that an operator has drained after the faults.
+    pub(crate) drained: Option<Leader>,
     pub(crate) attachments: Attachments,
     pub(crate) commits: Commits,
     pub(crate) digests: Digests,
@@ -72,7 +72,7 @@ impl Cluster {
             plan: ClusterPlan::draw(seed),
             operator: Operator::new(seed),
             leader: None,
-            expects_handover: false,
+            drained: None,
             attachments: Attachments::default(),
             commits: Commits::default(),
             digests: Digests::default(),

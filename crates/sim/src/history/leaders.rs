@@ -8,20 +8,11 @@ use tanda_engine::Millis;
 pub(crate) struct Leaders {
     /// The broker is a cluster.
     pub(crate) exist: bool,
-    /// When leaders took over from one that may have failed.
-    pub(super) failovers: Vec<Millis>,
-    /// When a leader took over from a healthy one that an operator had drained.
-    pub(crate) handover_at: Option<Millis>,
     /// The times from which the engine's clock jumped ahead, and how far.
     pub(crate) jumps: Vec<(Millis, u64)>,
 }
 
 impl Leaders {
-    /// The first failover that may have lost a fast lease of this time.
-    pub(super) fn failover_after(&self, leased_at: Millis) -> Option<Millis> {
-        self.failovers.iter().copied().find(|at| *at >= leased_at)
-    }
-
     /// How much of the span passed only on the engine's clock.
     pub(crate) fn skipped_ms(&self, span: &RangeInclusive<Millis>) -> u64 {
         let jumps = self.jumps.iter();

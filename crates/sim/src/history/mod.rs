@@ -245,22 +245,6 @@ impl History {
     pub(crate) fn on_crash(&mut self, now: Millis, death: Death) {
         self.amqp.on_crash(death);
         self.keys.on_crash();
-        self.forget_fast_leases(now);
-    }
-
-    /// Records that a leader took over from one that may have failed.
-    pub(crate) fn on_failover(&mut self, now: Millis) {
-        self.leaders.failovers.push(now);
-        self.forget_fast_leases(now);
-    }
-
-    /// Records that a leader took over from a healthy one.
-    pub(crate) fn on_handover(&mut self, now: Millis) {
-        self.leaders.handover_at.get_or_insert(now);
-        self.decided.clear();
-    }
-
-    fn forget_fast_leases(&mut self, now: Millis) {
         self.decided.clear();
         let Self {
             queues,
@@ -305,16 +289,13 @@ impl History {
     fn hold(&mut self, id: u128, message: &DeliveryMessage<'_>) -> Check {
         let is_draining = self.is_draining;
         let leased_at = Millis(message.meta.leased_at_ms);
-        // A former leader's delivery can arrive after the failover.
-        let is_fast = !self.queue(message.queue)?.is_committed();
-        let forgotten_at = self.leaders.failover_after(leased_at).filter(|_| is_fast);
         let facts = self.messages.get_mut(&id).ok_or_else(|| unsent(0))?;
         facts.was_drained |= is_draining;
         self.counts.inherited += u64::from(core::mem::take(&mut facts.is_orphan));
         facts.holdings.push(Holding {
             leased_at,
             expires_at: Millis(message.meta.lease_expires_at_ms),
-            forgotten_at,
+            forgotten_at: None,
             redrives: message.meta.redrive_count,
             is_main: !main_of(message.queue).1,
         });

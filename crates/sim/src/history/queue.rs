@@ -155,6 +155,8 @@ pub(crate) struct QueueFacts {
     /// The queue is deleted occasionally, so its messages may vanish.
     pub(crate) is_scratch: bool,
     pub(crate) was_fast: bool,
+    /// The queue has only existed in a cluster, which treats fast queues as committed ones.
+    pub(crate) is_replicated: bool,
     pub(crate) lease_ms: BTreeSet<u64>,
     pub(crate) attempts_max: u32,
     pub(crate) dedup_window_ms_min: u64,
@@ -170,6 +172,7 @@ impl QueueFacts {
             exists: false,
             is_scratch,
             was_fast: draw.is_fast,
+            is_replicated: false,
             lease_ms: BTreeSet::from([draw.lease_ms]),
             attempts_max: draw.attempts_max,
             dedup_window_ms_min: draw.dedup_window_ms,
@@ -187,7 +190,7 @@ impl QueueFacts {
 
     /// Leases and settlements survive a crash.
     pub(crate) const fn is_committed(&self) -> bool {
-        !self.was_fast && !self.is_scratch
+        (!self.was_fast || self.is_replicated) && !self.is_scratch
     }
 }
 

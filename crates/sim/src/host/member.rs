@@ -6,6 +6,9 @@ use tanda_node::NodeConfig;
 
 use crate::random::Random;
 
+/// More than any run writes.
+const WHOLE_LOG_BYTES: u64 = 64 << 20;
+
 /// The options of one member's command line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemberSettings {
@@ -42,9 +45,16 @@ impl MemberSettings {
             is_founder: false,
             founder_asks: random.one_in(2),
             // Mostly so small that a node needs a snapshot after a short outage.
-            log_retention_bytes: *random.pick(&[4 << 10, 16 << 10, 64 << 20]).unwrap_or(&0),
+            log_retention_bytes: *random
+                .pick(&[4 << 10, 16 << 10, WHOLE_LOG_BYTES])
+                .unwrap_or(&0),
             transfer_bytes_per_second: *random.pick(&[256 << 10, 64 << 20]).unwrap_or(&0),
         }
+    }
+
+    /// Whether no member that runs can fall so far behind that it needs a snapshot.
+    pub(crate) const fn keeps_whole_log(&self) -> bool {
+        self.log_retention_bytes == WHOLE_LOG_BYTES
     }
 
     pub(super) fn config(&self, host: usize, node: NodeConfig, seed: u64) -> MemberConfig {

@@ -237,6 +237,9 @@ impl Host {
         if self.canary == Canary::FreedSegment {
             self.free_oldest_segment();
         }
+        if self.canary == Canary::EmptiedDisk && self.member_settings.is_some() {
+            self.disk = MemDisk::new(0);
+        }
         let conns = std::mem::take(&mut self.conns);
         conns
             .into_values()

@@ -1,12 +1,10 @@
 //! A leased message is not delivered again until its lease is settled or has ended. A new leader
-//! keeps the leases of committed queues, whatever its clock reads, and a planned change of leader
-//! keeps those of fast queues too.
+//! keeps the leases of all queues, whatever its clock reads.
 
 use crate::failure::{Check, ensure};
 use crate::history::{History, Holding};
 
 pub(crate) const NAME: &str = "a lease is never shortened";
-pub(crate) const NAME_FOR_DRAIN: &str = "a drain redelivers nothing";
 
 /// Compares the newest lease of a message with its others. They may arrive in any order.
 pub(crate) fn on_delivery(history: &History, id: u128) -> Check {
@@ -26,10 +24,8 @@ pub(crate) fn on_delivery(history: &History, id: u128) -> Check {
             // The time that the engine skipped does not count toward the lease.
             end = end.after_ms(history.leaders.skipped_ms(&span));
         }
-        let is_drain = (history.leaders.handover_at).is_some_and(|at| span.contains(&at));
-        let name = if is_drain { NAME_FOR_DRAIN } else { NAME };
         let end = first.forgotten_at.map_or(end, |at| at.min(end));
-        ensure(end <= second.leased_at, name, || {
+        ensure(end <= second.leased_at, NAME, || {
             format!("{id:032x} was held until {end:?} with {first:?}, and then with {second:?}")
         })?;
     }

@@ -24,6 +24,9 @@ impl World {
         self.history.keys.lack_root = !self.cluster.operator.has_root_key;
         self.history.leaders.exist = true;
         self.history.amqp.is_replicated = true;
+        for facts in self.history.queues.values_mut() {
+            facts.is_replicated = !has_data;
+        }
         self.weights = super::step::Weights::for_cluster(&mut self.schedule);
         for (index, host) in self.hosts.iter_mut().enumerate() {
             let mut settings: MemberSettings = self.cluster.settings;

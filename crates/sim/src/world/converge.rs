@@ -89,7 +89,7 @@ impl World {
             let leader = self.leading_host().and_then(|it| self.hosts[it].member());
             let nodes = leader.into_iter().flat_map(|it| &it.view().nodes);
             let drained = nodes.filter(|it| it.is_draining).map(|it| it.id).next();
-            if let Some(id) = drained.filter(|_| !self.cluster.expects_handover) {
+            if let Some(id) = drained.filter(|_| self.cluster.drained.is_none()) {
                 let change = ClusterChange::CancelDrain(id);
                 self.cluster.operator.change(&mut self.hosts, change);
             }
@@ -107,8 +107,8 @@ impl World {
             return false;
         };
         let (view, cluster) = (leader.view(), &self.cluster);
-        let is_settled = if cluster.expects_handover {
-            self.history.leaders.handover_at.is_some()
+        let is_settled = if cluster.drained.is_some() {
+            cluster.leader != cluster.drained
         } else {
             !view.nodes.iter().any(|it| it.is_draining)
         };
@@ -127,7 +127,7 @@ impl World {
         (0..self.hosts.len()).try_for_each(|index| self.compare_keys(index))
     }
 
-    /// Drains the leader while the clients work. The checks allow nothing that a failover allows.
+    /// Drains the leader while the clients work.
     fn hand_over(&mut self) -> Check {
         self.run_steps(HANDOVER_STEPS)?;
         let leader = self.leading_host();
@@ -138,7 +138,7 @@ impl World {
             ));
         };
         self.trace.event(self.now, "drain", leader as u64, &[]);
-        self.cluster.expects_handover = true;
+        self.cluster.drained = self.cluster.leader;
         if self.canary == Canary::AbruptDrain {
             self.die(leader, Death::Kill)?;
         } else {

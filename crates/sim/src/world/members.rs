@@ -9,7 +9,7 @@ use crate::cluster::Leader;
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{Death, Host, host_of};
 use crate::invariants::commit_first::Indexes;
-use crate::invariants::{engine_clock, recovers};
+use crate::invariants::{engine_clock, handover, recovers};
 
 /// Simulated time between the members' turns while the clients do nothing.
 const SLICE_MS: u64 = 100;
@@ -70,6 +70,10 @@ impl World {
         self.observe(index)?;
         for (conn, event) in self.hosts[index].take_released() {
             self.cluster.commits.on_released(conn.0, event)?;
+            // A member that needs a snapshot stops serving.
+            if self.cluster.drained.is_some() && self.cluster.settings.keeps_whole_log() {
+                handover::on_released(conn.0, event)?;
+            }
             if matches!(event, Event::Unavailable { .. }) {
                 self.history.amqp.disturbed.insert(conn.0);
             }
@@ -230,11 +234,7 @@ impl World {
         self.cluster.counts.leader_changes += u64::from(is_change && !self.is_healed);
         self.cluster.counts.leaders += 1;
         self.cluster.attachments.on_new_leader(self.now);
-        if self.cluster.expects_handover {
-            self.history.on_handover(self.now);
-        } else {
-            self.history.on_failover(self.now);
-        }
+        self.history.decided.clear();
     }
 
     /// Keeps the time of the run equal to the engine's, with which the checks compare it.
@@ -322,6 +322,9 @@ impl World {
             let mut moved = 0;
             for index in 0..self.hosts.len() {
                 moved += self.turn(index, Effort::Full)?;
+                if self.is_healed {
+                    moved += self.finish_script(index);
+                }
             }
             if moved == 0 {
                 return Ok(turns);

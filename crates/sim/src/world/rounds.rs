@@ -80,7 +80,6 @@ impl World {
         }
         if self.history.leaders.exist {
             moved += self.run_members()?;
-            moved += self.leading_host().map_or(0, |it| self.finish_script(it));
         } else {
             moved += self.run_single_node()?;
         }

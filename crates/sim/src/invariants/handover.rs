@@ -1,0 +1,16 @@
+//! A planned change of leader fails no request.
+//!
+//! Source: `docs/cluster.md`, "What clients see".
+
+use tanda_engine::Event;
+
+use crate::failure::{Check, ensure};
+
+pub(crate) const NAME: &str = "a drain fails no request";
+
+/// Checks an event that a member passes to a connection during or after a drain.
+pub(crate) fn on_released(conn: u64, event: &Event) -> Check {
+    ensure(!matches!(event, Event::Unavailable { .. }), NAME, || {
+        format!("c{conn} got {event:?}")
+    })
+}
