@@ -25,6 +25,8 @@ const BACKLOG_BYTES_MAX: u64 = 32 << 20;
 const HANDOVER_STEP_MS: u64 = 1_000;
 /// A leader whose sync takes this long gives way to a follower.
 const SYNC_MS_MAX: u64 = 5_000;
+/// A leader that commits nothing for this long is stalled.
+const STALL_MS: u64 = 3_000;
 /// Allowance for clocks that run at different rates during a lease.
 const DRIFT_MS: u64 = 100;
 /// The bits of a script job's ticket from here on name the term, since each engine counts from 0.
@@ -37,6 +39,8 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) changes: Changes,
     since: Millis,
     backlog_bytes_max: usize,
+    /// The commit index, and since when later entries have waited.
+    progress: (u64, Millis),
     handover: Option<Handover>,
     /// The newest change of the tables that another node may lack: its commit index and time.
     table_change: Option<(u64, Millis)>,
@@ -84,6 +88,7 @@ impl<D: Disk> Leadership<D> {
             changes: Changes::default(),
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
+            progress: (0, now),
             handover: None,
             table_change: None,
             held: VecDeque::new(),
@@ -93,6 +98,10 @@ impl<D: Disk> Leadership<D> {
     /// Whether the engine may decide anything.
     pub(crate) fn is_running(&self) -> bool {
         self.handover.is_none_or(|it| !it.is_committing)
+    }
+
+    pub(crate) fn is_stalled(&self, now: Millis) -> bool {
+        self.progress.1.after_ms(STALL_MS) <= now
     }
 
     /// Whether the engine may take more requests.
@@ -199,6 +208,10 @@ impl<D: Disk> Leadership<D> {
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<NodeId> {
+        let commit = members.group.commit();
+        if commit != self.progress.0 || commit == members.group.last().index {
+            self.progress = (commit, now);
+        }
         self.gateway.run(now);
         self.node
             .note_followers_full(members.are_followers_full(now));

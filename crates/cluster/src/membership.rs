@@ -400,6 +400,10 @@ impl<D: Disk> Membership<D> {
         if let Some(to) = successor {
             self.with_group(cx, |group| group.transfer(to.0));
             self.depose(cx);
+        } else if it.is_stalled(cx.now) && self.sender.is_awaited(cx.now) {
+            // An engine's snapshot waits for a commit, which may need the receiver. A replica has
+            // only committed state, and this node can send that once it is elected again.
+            self.depose(cx);
         }
     }
 

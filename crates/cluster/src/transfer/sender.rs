@@ -19,6 +19,8 @@ const RESEND_BYTES_PER_MS: u64 = 2 << 10;
 pub(crate) struct Sender<D: Disk> {
     bytes_per_second: u64,
     current: Option<Sending<D>>,
+    /// When a member last asked for the first part of a snapshot.
+    asked_at: Option<Millis>,
 }
 
 struct Sending<D: Disk> {
@@ -51,6 +53,7 @@ impl<D: Disk> Sender<D> {
         Self {
             bytes_per_second,
             current: None,
+            asked_at: None,
         }
     }
 
@@ -59,6 +62,13 @@ impl<D: Disk> Sender<D> {
         self.current
             .as_ref()
             .is_some_and(|it| !matches!(it.source, Source::Finished))
+    }
+
+    /// Whether a member waits for a snapshot that the store has not completed.
+    pub(crate) fn is_awaited(&self, now: Millis) -> bool {
+        self.asked_at
+            .is_some_and(|at| now < at.after_ms(SILENCE_MS))
+            && (self.current.as_ref()).is_none_or(|it| matches!(it.source, Source::Awaited))
     }
 
     /// The receiver, and the entry after which it needs the log.
@@ -80,6 +90,7 @@ impl<D: Disk> Sender<D> {
         (id, number): (u64, u64),
         may_begin: bool,
     ) {
+        self.asked_at = (number == 0).then_some(now);
         if let Some(it) = self
             .current
             .as_mut()

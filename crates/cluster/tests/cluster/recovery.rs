@@ -1,5 +1,8 @@
 //! Failures that meet: a restart with a wrong clock, and the loss of a node while another lags.
 
+use tanda_engine::Request;
+
+use crate::client::create_request;
 use crate::net::Net;
 
 #[test]
@@ -16,4 +19,24 @@ fn a_restarted_node_with_a_clock_ahead_continues_the_engines_time() {
     net.start(1);
     net.move_leader(1);
     assert!(net.lease(1, 1).is_none(), "the delay has ended early");
+}
+
+#[test]
+fn a_leader_with_uncommitted_entries_can_send_a_snapshot_to_its_last_follower() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.crash(2);
+    net.pass(2_500);
+    net.publish(0, 0..1_000);
+    net.pass(500);
+    net.crash(1);
+    let conn = net.send(0, |reply| Request::Admin {
+        reply,
+        request: create_request(),
+    });
+    net.start(2);
+    net.answer(0, conn);
+    net.until_healthy();
+    assert_eq!(net.view(2).snapshots_received, 1);
+    net.assert_holds(2, 0..1_000);
 }
