@@ -59,6 +59,18 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    /// The defaults for a cluster. It has fewer steps, because each does more.
+    #[must_use]
+    pub fn for_cluster() -> Self {
+        Self {
+            steps: 4_000,
+            is_cluster: true,
+            ..Self::default()
+        }
+    }
+}
+
 /// A deliberate bug in the simulator's glue code, to verify that the invariants detect it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Canary {
@@ -137,6 +149,6 @@ pub enum Canary {
     StaleReads,
     /// The leader's clock runs too fast.
     FastClock,
-    /// A drain kills the leader instead of handing its leadership over.
+    /// A drain pauses the leader instead of handing its leadership over.
     AbruptDrain,
 }

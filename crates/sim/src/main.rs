@@ -27,7 +27,7 @@ usage: tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log]
   --cluster     runs clusters instead of single nodes
   --seeds A..B  runs the seeds from A up to B, B left out (default 0..100)
   --seed N      runs one seed
-  --steps N     steps of the phase with faults (default 6000)
+  --steps N     steps of the phase with faults (default 6000, or 4000 for clusters)
   --log         prints every event of a seed that fails
   --canary      builds a bug in, to see it found";
 
@@ -89,6 +89,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
         to: 100,
         options: Options::default(),
     };
+    let mut steps = None;
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--seeds" => {
@@ -100,13 +101,15 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
                 parsed.from = arguments.next()?.parse().ok()?;
                 parsed.to = parsed.from + 1;
             }
-            "--steps" => parsed.options.steps = arguments.next()?.parse().ok()?,
+            "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
             "--log" => parsed.options.keeps_log = true,
             "--canary" => parsed.options.canary = canary(&arguments.next()?)?,
             _ => return None,
         }
     }
+    let cluster_steps = (parsed.options.is_cluster).then(|| Options::for_cluster().steps);
+    parsed.options.steps = steps.or(cluster_steps).unwrap_or(parsed.options.steps);
     Some(parsed)
 }
 

@@ -13,8 +13,7 @@ const FOUND: &[u64] = &[];
 fn options(canary: Canary) -> Options {
     Options {
         canary,
-        is_cluster: true,
-        ..Options::default()
+        ..Options::for_cluster()
     }
 }
 

@@ -10,7 +10,6 @@ use tanda_wal::mem_disk::MemDisk;
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation, ensure};
-use crate::history::amqp::Amqp;
 use crate::host::BackupStep;
 use crate::invariants::one_moment::{self, Span};
 use crate::invariants::{amqp, recovers};
@@ -26,8 +25,6 @@ const BEGIN_OF: u64 = 10;
 const DROP_OF: u64 = 60;
 /// Simulated time limit for an idle broker's backup to become ready.
 const READY_MS_MAX: u64 = 60_000;
-/// A member that reaches no leader for this long backs up the state that it has.
-const STALE_AFTER_MS: u64 = 5_000;
 
 impl World {
     /// Begins or continues a backup. Returns 0 if there was nothing to do.
@@ -55,7 +52,6 @@ impl World {
         self.trace.event(self.now, "backup", 0, &[]);
         if matches!(step, BackupStep::Asked) {
             self.backup_asked = self.history.amqp.clone();
-            self.backup_asked_ms = self.cluster.elapsed_ms(self.now);
             self.backup_span = Span {
                 asked: tick,
                 ready: tick,
@@ -66,7 +62,7 @@ impl World {
     fn continue_backup(&mut self) -> Result<usize, Violation> {
         match self.hosts.operated_mut().continue_backup(&mut self.process) {
             BackupStep::Nothing => return Ok(0),
-            BackupStep::Ready => self.on_backup_ready(),
+            BackupStep::Ready => self.backup_span.ready = self.history.tick(),
             BackupStep::Asked | BackupStep::Read | BackupStep::Refused => {}
             BackupStep::Failed(error) => {
                 self.trace.note(self.now, || format!("  {error}"));
@@ -85,14 +81,6 @@ impl World {
             }
         }
         Ok(1)
-    }
-
-    fn on_backup_ready(&mut self) {
-        self.backup_span.ready = self.history.tick();
-        let waited_ms = self.cluster.elapsed_ms(self.now) - self.backup_asked_ms;
-        if self.history.leaders.exist && waited_ms >= STALE_AFTER_MS {
-            (self.backup_span.asked, self.backup_asked) = (0, Amqp::default());
-        }
     }
 
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.

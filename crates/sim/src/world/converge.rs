@@ -7,7 +7,7 @@ use crate::Canary;
 use crate::clients::{Client, Role};
 use crate::cluster::Operator;
 use crate::failure::{Check, ensure};
-use crate::host::{Death, Host};
+use crate::host::Host;
 use crate::invariants::recovers;
 
 /// Simulated time limit for a cluster without faults to become complete.
@@ -140,7 +140,8 @@ impl World {
         self.trace.event(self.now, "drain", leader as u64, &[]);
         self.cluster.drained = self.cluster.leader;
         if self.canary == Canary::AbruptDrain {
-            self.die(leader, Death::Kill)?;
+            let host = &mut self.hosts[leader];
+            host.paused_until = Some(host.clock.local(self.now).after_ms(3_000));
         } else {
             (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
         }

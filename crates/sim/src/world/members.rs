@@ -266,7 +266,7 @@ impl World {
         (0..self.hosts.len()).try_for_each(|index| self.compare_replica(index))
     }
 
-    fn compare_replica(&mut self, index: usize) -> Check {
+    pub(super) fn compare_replica(&mut self, index: usize) -> Check {
         let Some(mut probe) = self.hosts[index].probe() else {
             return Ok(());
         };

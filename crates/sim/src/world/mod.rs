@@ -173,8 +173,6 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
-    /// The time of that request, by [`Cluster::elapsed_ms`].
-    backup_asked_ms: u64,
     weights: Weights,
 }
 
@@ -230,7 +228,6 @@ impl World {
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
-            backup_asked_ms: 0,
             schedule,
             network: Random::stream(seed, "network"),
             clock: Random::stream(seed, "clock"),
@@ -358,7 +355,7 @@ impl World {
             Step::Clock => self.pass_time(),
             Step::Turn => self.turn(index, Effort::Random)?,
             Step::Replicate => self.run_members()?,
-            Step::Compare => self.compare_replicas().map(|()| 0)?,
+            Step::Compare => self.compare_replica(index).map(|()| 0)?,
             Step::Http => self.step_http()?,
             Step::Backup => self.back_up()?,
             Step::Script => self.finish_script(index),
