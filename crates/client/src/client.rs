@@ -156,7 +156,7 @@ impl ClientBuilder {
     }
 
     /// Sets the idle time before the client pings the server (15 s by default) and the timeout for
-    /// the pong (30 s).
+    /// the pong (30 s). With a node of a cluster, the defaults are 2 s and 3 s.
     pub fn keepalive(mut self, idle: Duration, answer_timeout: Duration) -> Self {
         self.config.connection.keepalive = KeepaliveConfig {
             ping_idle_ms: whole_ms(idle),

@@ -214,6 +214,7 @@ impl<C> Connection<C> {
     /// Records that `bytes` bytes of the output were sent.
     pub fn on_sent(&mut self, bytes: usize) {
         self.output.on_sent(bytes);
+        self.keepalive.on_sent(bytes);
     }
 
     /// When to call [`on_timer`](Self::on_timer) next, in milliseconds on the caller's clock.
@@ -227,7 +228,7 @@ impl<C> Connection<C> {
     /// # Errors
     /// `Silent` if the peer did not respond in time.
     pub fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {
-        match self.keepalive.on_timer(now_ms) {
+        match self.keepalive.on_timer(now_ms, !self.output().is_empty()) {
             Due::Nothing => Ok(()),
             Due::Dead => Err(ProtocolError::Silent),
             Due::Ping => {
@@ -326,6 +327,9 @@ impl<C> Connection<C> {
                 self.peer_frame_bytes_max = effective_max_frame(ok.max_frame_size);
                 self.splitter.allow_frame_bytes(self.peer_frame_bytes_max);
                 self.phase = Phase::Open;
+                if ok.node_id != 0 {
+                    self.keepalive.on_cluster();
+                }
                 self.events.push_back(Event::Ready(ok));
                 Ok(())
             }
