@@ -6,7 +6,7 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run cluster dist test check sim clients ui bench fuzz lint verify fix
+.PHONY: run cluster dist test check sim clients ui bench fuzz lint lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
@@ -88,6 +88,13 @@ lint: clients ## format, linters and documentation, warnings are errors
 	npm run --silent --prefix ui check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
+
+COMPOSE ?= docker-compose
+
+lint-containers: ## the Helm chart and the Compose files; needs helm and Docker Compose
+	helm lint --strict --quiet packaging/helm/tanda --set image.repository=tanda
+	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f compose.yaml config --quiet
+	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f packaging/compose.cluster.yaml config --quiet
 
 verify: lint test ## what CI runs
 

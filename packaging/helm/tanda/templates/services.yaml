@@ -1,0 +1,30 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "tanda.labels" . | nindent 4 }}
+  annotations: {{- toYaml .Values.service.annotations | nindent 4 }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "tanda.selector" . | nindent 4 }}
+  # A session of the web UI belongs to one node.
+  sessionAffinity: ClientIP
+  ports:
+    {{- range $name, $port := include "tanda.clientPorts" . | fromYaml }}
+    - name: {{ $name }}
+      port: {{ $port }}
+    {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-nodes
+  labels: {{- include "tanda.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  # Nodes must find each other before they can become ready.
+  publishNotReadyAddresses: true
+  selector: {{- include "tanda.selector" . | nindent 4 }}
+  ports:
+    - name: cluster
+      port: 5560
