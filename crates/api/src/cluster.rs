@@ -48,6 +48,8 @@ pub struct Member {
     pub draining: bool,
     /// Whether the node last reported that it is short of disk space.
     pub disk_alarm: bool,
+    /// Whether the node has found damage in its data, and waits to be rebuilt.
+    pub damaged: bool,
     /// Committed entries that the node had not applied at its last report.
     pub lag_entries: u64,
     /// How far the node's clock is ahead of the answering node's.

@@ -28,6 +28,8 @@ pub(crate) type Answer = (ReplyTo, Result<(), ClusterChangeError>);
 pub(crate) struct Cluster<'a> {
     pub(crate) now: Millis,
     pub(crate) own_id: NodeId,
+    /// This node is neither stopping nor damaged.
+    pub(crate) is_intact: bool,
     pub(crate) roster: &'a Roster,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
@@ -110,7 +112,10 @@ impl Changes {
             }
         }
         self.check_at = cluster.now.after_ms(TICK_MS);
-        cluster.update(config).map(Action::Commit)
+        cluster
+            .without_damaged(out)
+            .or_else(|| cluster.update(config))
+            .map(Action::Commit)
     }
 }
 
@@ -131,8 +136,17 @@ impl Cluster<'_> {
         })
     }
 
+    pub(crate) fn has_intact_majority(&self) -> bool {
+        let is_intact = |id: &NodeId| *id == self.own_id && self.is_intact || self.can_lead(*id);
+        2 * self.roster.voters().filter(is_intact).count() > self.roster.voters().count()
+    }
+
     fn can_lead(&self, id: NodeId) -> bool {
-        self.is_caught_up(id) && self.peers.status(id).is_some_and(|it| !it.is_leaving)
+        self.is_caught_up(id)
+            && self
+                .peers
+                .status(id)
+                .is_some_and(|it| !it.is_leaving && !it.is_damaged)
     }
 
     fn is_caught_up(&self, id: NodeId) -> bool {
@@ -213,6 +227,24 @@ impl Cluster<'_> {
             ));
         }
         Ok(roster)
+    }
+
+    /// The roster without a damaged node, if the intact voters are a majority even with it. The
+    /// cluster thus rebuilds one of three nodes at a time.
+    fn without_damaged(&self, out: &mut Outbox) -> Option<Roster> {
+        let is_damaged = |id: &NodeId| {
+            self.peers
+                .live_status(self.now, *id)
+                .is_some_and(|it| it.is_damaged)
+        };
+        let id = self.roster.nodes.keys().copied().find(is_damaged)?;
+        if !self.has_intact_majority() {
+            return None;
+        }
+        out.note(format!(
+            "the data of node {id} is damaged; it is removed, and joins again as a new node"
+        ));
+        self.without(id).ok()
     }
 
     fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {

@@ -12,6 +12,9 @@ pub struct MemberConfig {
     pub info: NodeInfo,
     /// Found a cluster, unless the directory or one of `join` belongs to one.
     pub init: bool,
+    /// The directory has belonged to a cluster. If it has lost its data, the node waits for that
+    /// cluster, and lets no node found an empty one in its place.
+    pub has_belonged: bool,
     /// The addresses of other nodes.
     pub join: Vec<String>,
     /// Random, and different at each start.
@@ -35,6 +38,7 @@ impl MemberConfig {
             node,
             info,
             init: false,
+            has_belonged: false,
             join: Vec::new(),
             seed: 0,
             voters_max: 3,

@@ -54,7 +54,8 @@ impl Joining {
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<Joined> {
-        if config.init && self.found.is_none() && self.awaited(config).next().is_none() {
+        let may_found = config.init && !config.has_belonged;
+        if may_found && self.found.is_none() && self.awaited(config).next().is_none() {
             let roster = Roster::of_founder(config.instance(), config.info.clone());
             return Some(Joined::Founded(roster));
         }
@@ -79,7 +80,7 @@ impl Joining {
         out: &mut Outbox,
     ) -> Option<Joined> {
         match body {
-            Body::Join(other) if is_valid_info(&other.info) => {
+            Body::Join(other) if is_valid_info(&other.info) && !config.has_belonged => {
                 let answer = Body::NoCluster(self.applicant(config, &other.dialled));
                 out.send_to_address(&other.info.address, answer);
             }
@@ -121,6 +122,10 @@ impl Joining {
             Some(None) => {
                 "waiting for the cluster to elect a leader, which admits this node".to_owned()
             }
+            None if config.has_belonged => format!(
+                "this node has lost its data, and waits for its cluster at {}",
+                list(config.join.iter().map(String::as_str).collect())
+            ),
             None if config.init => format!(
                 "waiting for {} to say whether a cluster exists, or to found one",
                 list(self.awaited(config).collect())

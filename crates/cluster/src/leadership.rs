@@ -55,6 +55,7 @@ pub(crate) struct Members<'a> {
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
     pub(crate) is_leaving: bool,
+    pub(crate) is_damaged: bool,
     /// When this node's flush in flight began.
     pub(crate) flush_began: Option<Millis>,
 }
@@ -221,6 +222,7 @@ impl<D: Disk> Leadership<D> {
         let cluster = Cluster {
             now,
             own_id: members.own_id,
+            is_intact: !members.is_leaving && !members.is_damaged,
             roster: members.roster,
             peers: members.peers,
             group: members.group,
@@ -235,7 +237,10 @@ impl<D: Disk> Leadership<D> {
         let may_change = cluster.group.can_change_members()
             && cluster.entries.is_roster_recoverable()
             && self.changes.is_due(now);
-        let must_leave = members.is_leaving || cluster.roster.is_draining(cluster.own_id);
+        // A damaged node may fail to reopen its log, so the others must be able to do without it.
+        let must_leave = members.is_leaving
+            || members.is_damaged && cluster.has_intact_majority()
+            || cluster.roster.is_draining(cluster.own_id);
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
         match change.flatten().or_else(|| leave().flatten())? {

@@ -11,6 +11,7 @@
 mod backup;
 mod changes;
 mod config;
+mod forced;
 mod joining;
 mod leadership;
 mod lease;
@@ -28,6 +29,7 @@ mod transfer;
 mod view;
 
 pub use config::MemberConfig;
+pub use forced::{Survivor, force_recover};
 pub use member::{Member, OpenError};
 pub use packet::{Lane, PROTOCOL_VERSION, Packet};
 pub use peers::PeerAlarms;

@@ -223,6 +223,7 @@ impl<D: Disk> Member<D> {
     /// Updates what connections read, and the router. The view's details change only if `in_full`.
     fn publish(&mut self, in_full: bool) {
         let (now, role) = (self.now, &mut self.role);
+        self.published.follow_damage(role);
         let Some(it) = self.stage.membership() else {
             self.router.set_leader(now, None);
             return self

@@ -24,7 +24,7 @@ use crate::{MemberConfig, view};
 
 /// A follower takes no entries while more than this waits for its disk.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-/// A drained node starts an election only if no other has won one within this time.
+/// A drained or damaged node starts an election only if no other has won one within this time.
 const DRAINED_WAIT_MS: u64 = 1_500;
 /// The longest that a follower waits for a leader to start its engine.
 const BUSY_MS_MAX: u32 = 120_000;
@@ -325,7 +325,8 @@ impl<D: Disk> Membership<D> {
         if self.group().leader().is_some() {
             self.led_at = cx.now;
         }
-        let drained_ms = u64::from(self.roster.is_draining(self.id)) * DRAINED_WAIT_MS;
+        let is_last_resort = self.roster.is_draining(self.id) || cx.published.damage.is_some();
+        let drained_ms = u64::from(is_last_resort) * DRAINED_WAIT_MS;
         let may_campaign = self.quiet_until.max(self.led_at.after_ms(drained_ms)) <= cx.now
             && cx.role.follower().is_some_and(|it| it.replica().is_some())
             && !self.is_leaving;
@@ -394,6 +395,7 @@ impl<D: Disk> Membership<D> {
             peers: &self.peers,
             group: &self.replication.group,
             is_leaving: self.is_leaving,
+            is_damaged: cx.published.damage.is_some(),
             flush_began: self.flush_began,
         };
         let successor = it.run(cx.now, &members, cx.config, cx.out);
@@ -417,7 +419,7 @@ impl<D: Disk> Membership<D> {
         }
         let status = Status {
             wants_reply,
-            ..view::status(cx.now, self, cx.role, cx.config)
+            ..view::status(cx.now, self, cx.role, cx.config, cx.published)
         };
         for id in self.peers.ids() {
             self.peers

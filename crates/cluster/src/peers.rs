@@ -42,6 +42,8 @@ pub(crate) struct Status {
     pub(crate) is_disk_full: bool,
     pub(crate) alarms: PeerAlarms,
     pub(crate) is_leaving: bool,
+    /// The node has found damage in its data, and should be removed so that it can join again.
+    pub(crate) is_damaged: bool,
     /// The recipient should send its status at once.
     pub(crate) wants_reply: bool,
 }

@@ -2,12 +2,12 @@
 //! changes of role, during which the node has no state.
 
 use std::cell::OnceCell;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
+use ahash::RandomState;
 use tanda_engine::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
 use tanda_forward::Leader;
-use tanda_node::{Entries, Tables};
+use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
 use crate::membership::Membership;
@@ -20,6 +20,8 @@ pub(crate) struct Published {
     pub(crate) users: Arc<UserTable>,
     pub(crate) quotas: Arc<QuotaTable>,
     digest: OnceCell<u64>,
+    /// The first damage that the node has found in its data.
+    pub(crate) damage: Option<String>,
     pub(crate) view: Arc<ClusterView>,
     /// The virtual hosts that were seen, in order.
     vhosts: Vec<VhostId>,
@@ -29,6 +31,12 @@ pub(crate) struct Published {
 }
 
 impl Published {
+    pub(crate) fn follow_damage<D: Disk>(&mut self, role: &Role<D>) {
+        if self.damage.is_none() {
+            self.damage = role.store().and_then(Store::damage).map(str::to_owned);
+        }
+    }
+
     /// Takes the role's tables. Returns `true` if the node had other ones while it had no lease, so
     /// that its connections may have sent requests with revoked permissions.
     pub(crate) fn follow_tables<D: Disk>(
@@ -58,7 +66,7 @@ impl Published {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
         if in_full || has_moved || role.is_deposed() {
-            self.set_view(view::describe(now, it, role, config, own_state));
+            self.set_view(view::describe(now, it, role, config, self));
             self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }
         let id = leader.filter(|_| self.view.own_state == OwnState::Current)?;
@@ -73,6 +81,7 @@ impl Published {
     pub(crate) fn set_outside(&mut self, own_state: OwnState) {
         self.set_view(ClusterView {
             own_state,
+            damage: self.damage.clone(),
             leader: None,
             ..ClusterView::clone(&self.view)
         });
@@ -96,13 +105,11 @@ impl Published {
         has_changed
     }
 
-    /// Equal for equal tables, at least between nodes of one release.
+    /// Equal for equal tables, at least between nodes of one build.
     pub(crate) fn digest(&self) -> u64 {
         *self.digest.get_or_init(|| {
-            let mut hasher = DefaultHasher::new();
-            (&self.users, &self.quotas).hash(&mut hasher);
-            self.keys.iter().for_each(|key| key.hash(&mut hasher));
-            hasher.finish()
+            let keys: Vec<_> = self.keys.iter().collect();
+            RandomState::with_seeds(1, 2, 3, 4).hash_one((&self.users, &self.quotas, keys))
         })
     }
 

@@ -37,6 +37,7 @@ pub(crate) fn status<D: Disk>(
     it: &Membership<D>,
     role: &Role<D>,
     config: &MemberConfig,
+    published: &Published,
 ) -> Status {
     let is_stable = role.entries().is_some_and(Entries::is_stable);
     Status {
@@ -67,6 +68,7 @@ pub(crate) fn status<D: Disk>(
         },
         // A deposed node cannot lead before it has reopened its log.
         is_leaving: it.is_leaving || role.is_deposed(),
+        is_damaged: published.damage.is_some(),
         wants_reply: false,
     }
 }
@@ -76,9 +78,13 @@ pub(crate) fn describe<D: Disk>(
     it: &Membership<D>,
     role: &Role<D>,
     config: &MemberConfig,
-    own_state: OwnState,
+    published: &Published,
 ) -> ClusterView {
-    let (own, group, leader) = (status(now, it, role, config), it.group(), leader(it, role));
+    let (own, group, leader) = (
+        status(now, it, role, config, published),
+        it.group(),
+        leader(it, role),
+    );
     let commits = it
         .peers
         .ids()
@@ -101,6 +107,7 @@ pub(crate) fn describe<D: Disk>(
             membership: node.membership,
             is_draining: node.is_draining,
             is_reachable: *id == it.id || it.peers.is_reachable(now, *id),
+            is_damaged: status.is_some_and(|status| status.is_damaged),
             is_disk_short: status.is_some_and(|status| status.alarms.disk),
             role,
             lag_entries: match status {
@@ -115,7 +122,8 @@ pub(crate) fn describe<D: Disk>(
     ClusterView {
         cluster_id: it.roster.cluster_id,
         own_id: Some(it.id),
-        own_state,
+        own_state: own_state(now, it, role, published),
+        damage: published.damage.clone(),
         leader,
         term: group.term().into(),
         leader_changes: it.reporter.leader_changes,

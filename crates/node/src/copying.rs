@@ -1,9 +1,10 @@
 //! Executes the copying steps that [`crate::reclaim`] schedules.
 
 use tanda_engine::{SegmentUse, Survivor};
-use tanda_wal::Disk;
+use tanda_wal::{Disk, ReadError};
 
 use crate::Store;
+use crate::background::CopyError;
 use crate::background::{CopyOutcome, CopyWork};
 use crate::log_journal::LogJournal;
 use crate::machine::Machine;
@@ -109,6 +110,9 @@ impl<D: Disk> Store<D> {
         let (positions, written) = match outcome.result {
             Ok(copied) => copied,
             Err(error) => {
+                if matches!(error, CopyError::Read(ReadError::Corrupt(_))) {
+                    self.damage.get_or_insert_with(|| error.to_string());
+                }
                 self.reclaim
                     .on_failed(self.now, begun, outcome.writer, error.to_string());
                 self.close_copies();

@@ -112,7 +112,25 @@ impl Entries {
     /// Whether the state is complete, and no part of it is newer than the applied entry.
     #[must_use]
     pub const fn is_stable(&self) -> bool {
-        self.is_complete && self.applied >= self.stable_from
+        self.is_stable_at(self.applied)
+    }
+
+    /// Whether the state is exact once this entry is applied.
+    #[must_use]
+    pub const fn is_stable_at(&self, index: u64) -> bool {
+        self.is_complete && index >= self.stable_from
+    }
+
+    /// The term of the newest entry.
+    #[must_use]
+    pub fn last_term(&self) -> u32 {
+        self.entries.back().map_or(self.base.0, |it| it.term)
+    }
+
+    /// The members as of the newest entry, which may not be committed.
+    #[must_use]
+    pub fn newest_roster(&self) -> &[u8] {
+        self.rosters.back().map_or(&[], |(_, roster)| roster)
     }
 
     /// The log space from entry `index` to the newest.

@@ -87,7 +87,14 @@ impl<D: Disk> Store<D> {
                 }
             }
             Outcome::Copy(outcome) => self.on_copied(state, outcome),
-            Outcome::Export(exported) => self.exported = Some(exported),
+            Outcome::Export(exported) => {
+                if let Err(error) = &exported.1
+                    && error.is_damage()
+                {
+                    self.damage.get_or_insert_with(|| error.to_string());
+                }
+                self.exported = Some(exported);
+            }
             Outcome::Dropped | Outcome::Reopened(_) => {}
         }
     }

@@ -67,6 +67,15 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    /// Whether stored data is corrupt or missing.
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Corrupt(_) | Self::Snapshot { .. } | Self::Pages { .. }
+        )
+    }
+
     /// Advice for the operator.
     #[must_use]
     pub const fn help(&self) -> &'static str {

@@ -63,6 +63,8 @@ pub(crate) struct PageFile<D: Disk> {
     buffer: Vec<u8>,
     errors: u64,
     last_error: Option<String>,
+    /// The first damaged page that a read has found.
+    pub(crate) damage: Option<String>,
 }
 
 /// Bytes of a slot for pages of at most `page_bytes`.
@@ -105,6 +107,7 @@ impl<D: Disk> PageFile<D> {
             buffer: Vec::new(),
             errors: 0,
             last_error: None,
+            damage: None,
         })
     }
 
@@ -186,6 +189,9 @@ impl<D: Disk> PageFile<D> {
         let read = self.try_read(slot, into);
         if let Err(error) = &read {
             self.note(error);
+        }
+        if let Err(error @ PageError::Damaged(_)) = &read {
+            self.damage.get_or_insert_with(|| error.to_string());
         }
         read
     }

@@ -46,6 +46,20 @@ impl<D: Disk> ReplicatedLog<'_, D> {
         }
     }
 
+    /// Commits the whole log and then a change of the members, in a new term, without consensus.
+    pub fn force_roster(&mut self, roster: &[u8]) {
+        let Some(entries) = &self.0.entries else {
+            return;
+        };
+        let last = entries.last_term();
+        let (term, index) = (entries.vote().0.max(last) + 1, entries.last() + 1);
+        self.append((term, index), true, roster, 0);
+        self.entries()
+            .into_iter()
+            .for_each(|it| it.on_committed(index));
+        self.append_vote((term, 0));
+    }
+
     /// Appends a vote for a candidate in a term.
     pub fn append_vote(&mut self, vote: (u32, u64)) {
         let Some(entries) = &mut self.0.entries else {

@@ -72,7 +72,8 @@ impl<D: Disk> Node<D> {
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         let (log, counters) = (&mut self.store.log, &mut self.counters);
-        let (shared, mut damaged) = (&mut self.shared_bodies, true);
+        // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
+        let (shared, mut damaged) = (&mut self.shared_bodies, self.store.entries.is_none());
         let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
             Ok(chunk) => Some(chunk),
             Err(error) => {

@@ -34,6 +34,8 @@ pub struct Store<D: Disk> {
     /// How far the engine's clock is ahead of that. A new leader continues the previous one's.
     pub(crate) engine_offset_ms: i64,
     pub(crate) failed: Option<String>,
+    /// Corruption that a background job has found.
+    pub(crate) damage: Option<String>,
     /// The caller reported low disk space.
     pub(crate) is_disk_low: bool,
     /// The store only writes its last records. A snapshot in progress will not finish.
@@ -90,6 +92,7 @@ impl<D: Disk> Store<D> {
             now,
             engine_offset_ms: 0,
             failed: None,
+            damage: None,
             is_disk_low: false,
             is_closing: false,
             is_flushing: false,
@@ -170,6 +173,13 @@ impl<D: Disk> Store<D> {
     #[must_use]
     pub fn failed(&self) -> Option<&str> {
         self.failed.as_deref()
+    }
+
+    /// Stored data that was found to differ from what was written, if any.
+    #[must_use]
+    pub fn damage(&self) -> Option<&str> {
+        let elsewhere = self.damage.as_deref().or(self.pages.damage.as_deref());
+        elsewhere.or_else(|| self.log.corruption())
     }
 
     /// Whether more than two segments wait to be written. The caller then accepts no requests until

@@ -25,6 +25,7 @@ const HEADER: &str = "tanda data directory, version 1";
 const IDENTITY: &str = "identity";
 const NODE_KEY: &str = "node-key";
 const SHARD: &str = "shard-0";
+const DAMAGED: &str = "damaged";
 
 /// A data directory that this process owns.
 #[derive(Debug)]
@@ -125,6 +126,44 @@ impl DataDir {
         })
     }
 
+    /// Moves the log into a data directory of its own, for `tanda repair`.
+    pub(crate) fn set_aside(self) -> Result<(), DataDirError> {
+        let aside = damaged_path(&self.path);
+        if aside.join(SHARD).exists() {
+            let problem =
+                "the log is damaged again; check the disk, and then delete this directory";
+            return Err(DataDirError::Identity {
+                path: aside,
+                problem: problem.to_owned(),
+            });
+        }
+        let moved = RealDisk::open(&aside).map(drop).and_then(|()| {
+            replace_file(&aside, IDENTITY, &identity_text(self.log_id))?;
+            fs::rename(self.path.join(SHARD), aside.join(SHARD))?;
+            File::open(&aside)?.sync_all()?;
+            File::open(&self.path)?.sync_all()
+        });
+        moved.map_err(failed(&self.path, "move the damaged log aside in"))
+    }
+
+    /// Gives the directory a new log ID if it has no log. A cluster's node that has lost its log
+    /// must not return under its old identity, because it has forgotten its votes.
+    pub(crate) fn renew_if_empty(self) -> Result<Self, DataDirError> {
+        let path = self.path.clone();
+        let is_empty = self
+            .shard()?
+            .list()
+            .map_err(failed(&path, "list"))?
+            .is_empty();
+        if !is_empty {
+            return Ok(self);
+        }
+        let renewed = replace_file(&path, IDENTITY, &identity_text(random::u128()));
+        renewed.map_err(failed(&path, "write the identity of"))?;
+        drop(self);
+        Self::open(&path)
+    }
+
     /// The log's segment size and space settings. A new log is sized to the volume.
     pub(crate) fn layout(&self) -> Result<Layout, DataDirError> {
         let disk = self.shard()?;
@@ -197,6 +236,30 @@ pub(crate) fn shard_path(path: &Path) -> PathBuf {
     path.join(SHARD)
 }
 
+pub(crate) fn damaged_path(path: &Path) -> PathBuf {
+    path.join(DAMAGED)
+}
+
+/// Atomically replaces a small file in a directory that this process has locked.
+pub(crate) fn replace_file(path: &Path, name: &str, text: &str) -> io::Result<()> {
+    let new = path.join(format!("{name}.new"));
+    let mut options = OpenOptions::new();
+    let file = options
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&new)?;
+    file.write_all_at(text.as_bytes(), 0)?;
+    file.sync_all()?;
+    fs::rename(new, path.join(name))?;
+    File::open(path)?.sync_all()
+}
+
+fn identity_text(log_id: u128) -> String {
+    format!("{HEADER}\nlog {log_id:032x}\n")
+}
+
 /// Locks out brokers without modifying the directory. Returns `None` if the identity file is
 /// unreadable, in which case no broker can use the directory anyway.
 ///
@@ -241,7 +304,7 @@ fn create_identity(path: &Path, disk: &RealDisk) -> Result<File, DataDirError> {
             ),
         });
     }
-    let text = format!("{HEADER}\nlog {:032x}\n", random::u128());
+    let text = identity_text(random::u128());
     write_new(path, disk, IDENTITY, &text).map_err(failed(path, "write the identity of"))
 }
 

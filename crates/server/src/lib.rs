@@ -63,10 +63,11 @@ pub use huge_pages::defer_huge_pages;
 pub use keys::BootstrapError;
 pub use node_key::NodeKeyProblem;
 pub use read_only_disk::{ReadOnlyDisk, ReadOnlyFile};
-pub use repair::{Inspection, RepairError, Verdict};
+pub use repair::{ForceRefused, Inspection, RepairError, Verdict, force_recover};
 pub use restore::{RestoreFailure, Restored, check_backup, restore};
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
+pub use tanda_cluster::Survivor;
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
 // Names from earlier releases.

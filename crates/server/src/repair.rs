@@ -1,17 +1,19 @@
 //! `tanda repair`: inspects a data directory and salvages its readable data.
 //!
-//! The directory is locked against brokers and opened read-only.
+//! The directory is locked against brokers. Only a forced recovery changes it.
 
 use std::{
-    fs, io,
+    fmt, fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
+use tanda_cluster::Survivor;
 use tanda_node::{Follower, Node, NodeConfig, OpenError, SalvageError, Salvaged, examine, salvage};
 use tanda_wal::{
     Disk, DiskError,
     inspect::{Overlay, Survey},
+    stored_segment_bytes,
 };
 
 use crate::{
@@ -84,6 +86,11 @@ pub enum RepairError {
     Open(String),
 }
 
+/// Why a node cannot continue its cluster alone.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ForceRefused(String);
+
 impl Inspection {
     /// Locks the directory against brokers until this is dropped.
     ///
@@ -144,14 +151,34 @@ impl Inspection {
     }
 
     fn try_to_open(&self, config: NodeConfig) -> Result<(), String> {
-        let disk = ReadOnlyDisk::open(&self.shard).map_err(|error| error.to_string())?;
-        let overlay = Overlay::new(disk).map_err(|error| error.to_string())?;
-        let (disk, now) = (Arc::new(overlay), wall_now());
+        let (disk, now) = (self.overlay()?, wall_now());
         let opened = match Node::open(Arc::clone(&disk), config.clone(), now) {
             Err(OpenError::Clustered) => Follower::open(disk, config, now, &mut |_| ()).map(drop),
             opened => opened.map(drop),
         };
         opened.map_err(|error| error.to_string())
+    }
+
+    /// What [`force_recover`] would do. It keeps any writes in memory.
+    ///
+    /// # Errors
+    /// If the directory is not that of a member with a complete state.
+    pub fn survivor(&self) -> Result<Survivor, ForceRefused> {
+        let log_id = self.identity.clone().map_err(ForceRefused)?;
+        let mut config = NodeConfig::new(log_id);
+        let stored = stored_segment_bytes(&*self.disk, log_id);
+        stored
+            .into_iter()
+            .for_each(|it| config.log.set_segment_bytes(it));
+        let overlay = self.overlay().map_err(ForceRefused)?;
+        tanda_cluster::force_recover(overlay, config, wall_now()).map_err(forced)
+    }
+
+    fn overlay(&self) -> Result<Arc<Overlay<ReadOnlyDisk>>, String> {
+        let disk = ReadOnlyDisk::open(&self.shard).map_err(|error| error.to_string())?;
+        Overlay::new(disk)
+            .map(Arc::new)
+            .map_err(|error| error.to_string())
     }
 
     /// Copies all readable data into a new data directory, which must not exist or must be empty.
@@ -190,4 +217,22 @@ impl Inspection {
     fn log_id(&self) -> Option<u128> {
         self.identity.as_ref().ok().copied()
     }
+}
+
+/// Turns a stopped node into the only member of its cluster. Messages that only the other nodes
+/// had are lost.
+///
+/// # Errors
+/// See [`Inspection::survivor`].
+pub fn force_recover(path: &Path) -> Result<Survivor, ForceRefused> {
+    let dir = DataDir::open(path).map_err(forced)?;
+    let (disk, config) = (
+        dir.shard().map_err(forced)?,
+        dir.node_config().map_err(forced)?,
+    );
+    tanda_cluster::force_recover(Arc::new(disk), config, wall_now()).map_err(forced)
+}
+
+fn forced(error: impl fmt::Display) -> ForceRefused {
+    ForceRefused(error.to_string())
 }

@@ -9,6 +9,7 @@ use std::{
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
+    cluster::rebuild,
     config::{Loaded, LogFormat},
     huge_pages, logging,
     notify::Notifier,
@@ -81,49 +82,70 @@ fn io_threads() -> usize {
     cores.saturating_sub(1).max(1)
 }
 
-async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
+async fn serve(loaded: Loaded, mut began: Instant) -> Result<(), RunError> {
     // Install the handlers first: a supervisor may send a signal as soon as it reads the
     // announcement.
-    let mut terminate = on_signal(SignalKind::terminate())?;
-    let mut interrupt = on_signal(SignalKind::interrupt())?;
-    let mut hangup = on_signal(SignalKind::hangup())?;
-    let notifier = Notifier::from_env();
-    let mut server = Server::start_with_notifier(Arc::new(loaded.config), &notifier)
-        .await
-        .map_err(RunError::Start)?;
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), "ready");
-    // Testcontainers waits for this text, which RabbitMQ logs.
-    tracing::info!("Server startup complete");
-    notifier.ready();
-    announce(&server, began);
-    let mut failure = None;
-    loop {
-        tokio::select! {
-            error = server.failure() => failure = Some(error),
-            _ = terminate.recv() => tracing::info!("SIGTERM: stopping"),
-            _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),
-            _ = hangup.recv() => {
-                on_hangup(&server);
-                continue;
-            }
-        }
-        break;
-    }
-    notifier.stopping();
-    let finished = tokio::select! {
-        finished = server.stop() => finished,
-        // A second signal forces the exit.
-        _ = terminate.recv() => false,
-        _ = interrupt.recv() => false,
+    let mut signals = Signals {
+        terminate: on_signal(SignalKind::terminate())?,
+        interrupt: on_signal(SignalKind::interrupt())?,
+        hangup: on_signal(SignalKind::hangup())?,
     };
-    if let Some(error) = failure {
-        return Err(error);
-    }
-    if !finished {
-        return Err(RunError::Unfinished);
+    let (notifier, config) = (Notifier::from_env(), Arc::new(loaded.config));
+    loop {
+        let started = Server::start_with_notifier(Arc::clone(&config), &notifier).await;
+        let mut server = started.map_err(RunError::Start)?;
+        tracing::info!(version = env!("CARGO_PKG_VERSION"), "ready");
+        // Testcontainers waits for this text, which RabbitMQ logs.
+        tracing::info!("Server startup complete");
+        notifier.ready();
+        announce(&server, began);
+        let failure = signals.wait(&mut server).await;
+        let damage = failure.as_ref().and_then(|_| server.fatal_damage());
+        if damage.is_none() {
+            notifier.stopping();
+        }
+        let finished = tokio::select! {
+            finished = server.stop() => finished,
+            // A second signal forces the exit.
+            _ = signals.terminate.recv() => false,
+            _ = signals.interrupt.recv() => false,
+        };
+        let begin = |damage: String| rebuild::begin(&config, &damage);
+        let rebuilds = damage.filter(|_| finished).map_or(Ok(false), begin);
+        match failure {
+            Some(_) if rebuilds.map_err(|it| RunError::Start(StartError::DataDir(it)))? => {}
+            Some(error) => return Err(error),
+            None if finished => break,
+            None => return Err(RunError::Unfinished),
+        }
+        began = Instant::now();
     }
     tracing::info!("stopped");
     Ok(())
+}
+
+struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+    hangup: Signal,
+}
+
+impl Signals {
+    /// Waits until the server must stop, and returns its failure if that is the reason.
+    async fn wait(&mut self, server: &mut Server) -> Option<RunError> {
+        loop {
+            tokio::select! {
+                error = server.failure() => return Some(error),
+                _ = self.terminate.recv() => tracing::info!("SIGTERM: stopping"),
+                _ = self.interrupt.recv() => tracing::info!("SIGINT: stopping"),
+                _ = self.hangup.recv() => {
+                    on_hangup(server);
+                    continue;
+                }
+            }
+            return None;
+        }
+    }
 }
 
 fn on_hangup(server: &Server) {

@@ -22,7 +22,7 @@ use crate::{
     admin_handle::AdminHandle,
     alarms,
     clock::{Clock, wall_now},
-    cluster::{self, Cluster},
+    cluster::{self, Belonging, Cluster, rebuild},
     config::{Config, ConfiguredSecret},
     data_dir::{DataDir, DataDirError},
     disk::RealDisk,
@@ -76,6 +76,7 @@ struct Startup {
     node_key: NodeKey,
     bootstrap_secret: Option<ConfiguredSecret>,
     http_connections_max: u32,
+    belonging: Option<Belonging>,
 }
 
 impl Server {
@@ -94,7 +95,17 @@ impl Server {
         config: Arc<Config>,
         notifier: &Notifier,
     ) -> Result<Self, StartError> {
-        let (mut server, startup) = Self::start_shard(Arc::unwrap_or_clone(config), notifier)?;
+        let start = || Self::start_shard(Config::clone(&config), notifier);
+        let (mut server, startup) = match start() {
+            Err(StartError::Open { source, .. })
+                if source.is_damage()
+                    && rebuild::begin(&config, &source.to_string())
+                        .map_err(StartError::DataDir)? =>
+            {
+                start()?
+            }
+            started => started?,
+        };
         let setup = server.listen(startup).map_err(StartError::DataDir)?;
         match server.shard.cluster() {
             None => setup.run().await?,
@@ -113,7 +124,7 @@ impl Server {
         let mut sockets = Sockets::bind(&config)?;
         let addresses = sockets.addresses();
         let temporary = config.ephemeral.then(|| use_temp_dir(&mut config));
-        let data_dir = DataDir::open(&config.data_dir).map_err(StartError::DataDir)?;
+        let (data_dir, belonging) = open_data_dir(&config).map_err(StartError::DataDir)?;
         let node_key = data_dir.node_key().map_err(StartError::DataDir)?;
         let host = Host {
             memory_bytes: platform::memory_bytes(),
@@ -131,7 +142,8 @@ impl Server {
         let (running, cluster) = match sockets.cluster.take().zip(cluster_secret) {
             None => (start_single_node(&recovery)?, None),
             Some((socket, secret)) => {
-                let (running, cluster) = Cluster::start(&recovery, socket, secret, &addresses)?;
+                let (running, cluster) =
+                    Cluster::start(&recovery, socket, secret, &addresses, belonging.as_ref())?;
                 (running, Some(cluster))
             }
         };
@@ -155,6 +167,7 @@ impl Server {
             node_key,
             bootstrap_secret,
             http_connections_max,
+            belonging,
         };
         Ok((server, startup))
     }
@@ -162,7 +175,7 @@ impl Server {
     /// Starts the helpers and the listeners, which serve clients once the returned setup has run.
     fn listen(&mut self, startup: Startup) -> Result<Setup, DataDirError> {
         let Startup { config, clock, .. } = startup;
-        self.spawn_helpers(&config);
+        self.spawn_helpers(&config, startup.belonging);
         let disk = self.watch_disk(&config)?;
         let (admin, mailbox) = AdminHandle::connect(&self.shard);
         self.helpers.spawn(admin.clone().serve(mailbox));
@@ -193,7 +206,7 @@ impl Server {
         Ok(Setup::new(deps, startup.bootstrap_secret))
     }
 
-    fn spawn_helpers(&mut self, config: &Config) {
+    fn spawn_helpers(&mut self, config: &Config, belonging: Option<Belonging>) {
         if let Some(certificates) = self.certificates.clone() {
             let watching = certificates.watch(config.tls_reload_interval);
             self.helpers.spawn(watching);
@@ -204,7 +217,9 @@ impl Server {
         self.helpers.spawn(self.shard.clone().gather());
         self.helpers.spawn(freed_memory::release_periodically());
         if let Some(view) = self.shard.cluster() {
-            self.helpers.spawn(cluster::log_changes(view));
+            self.helpers.spawn(cluster::log_changes(view.clone()));
+            self.helpers
+                .spawn(rebuild::follow(config.data_dir.clone(), belonging, view));
         }
     }
 
@@ -257,6 +272,11 @@ impl Server {
                 source: io::Error::other(reason),
             },
         }
+    }
+
+    /// The damage to this node's data that caused [`Server::failure`], if that was the cause.
+    pub(crate) fn fatal_damage(&self) -> Option<String> {
+        self.cluster.as_ref()?.fatal_damage()
     }
 
     /// Stops accepting, lets connections finish their work in progress, and syncs everything to
@@ -312,6 +332,18 @@ fn start_single_node(recovery: &Recovery<'_>) -> Result<RunningShard, StartError
         threads,
         clock,
     })
+}
+
+/// Also returns the cluster to which a node's directory has belonged.
+fn open_data_dir(config: &Config) -> Result<(DataDir, Option<Belonging>), DataDirError> {
+    let data_dir = DataDir::open(&config.data_dir)?;
+    if config.cluster_listen.is_none() {
+        return Ok((data_dir, None));
+    }
+    Ok((
+        data_dir.renew_if_empty()?,
+        Belonging::read(&config.data_dir)?,
+    ))
 }
 
 fn use_temp_dir(config: &mut Config) -> TempDir {

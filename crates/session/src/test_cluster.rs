@@ -19,6 +19,7 @@ pub(crate) fn view(leader: Option<u64>, own_state: OwnState) -> Arc<ClusterView>
             is_draining: id == 2,
             is_reachable: id != 3,
             is_disk_short: false,
+            is_damaged: false,
             role: NodeRole::Follower,
             lag_entries: 0,
             clock_skew_ms: 0,

@@ -5027,6 +5027,7 @@ export interface components {
         Member: {
             address: string;
             clock_skew_ms: number;
+            damaged: boolean;
             disk_alarm: boolean;
             draining: boolean;
             id: number;

@@ -1,5 +1,6 @@
 //! `tanda cluster`: shows the nodes, drains or removes one, and moves the leadership.
 
+mod force_recover;
 mod status;
 
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub(crate) enum ClusterCommand {
     Rebalance(RebalanceCommand),
     /// Remove a node for good; it can rejoin only with an empty data directory.
     Remove(RemoveArgs),
+    /// Continue from one stopped node after a majority has lost its data; this may lose messages.
+    ForceRecover(force_recover::ForceRecoverArgs),
 }
 
 #[derive(Args, Debug)]
@@ -83,6 +86,10 @@ pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(
         ClusterCommand::Drain(args) => drain(args, before).await,
         ClusterCommand::Move(args) => move_leader(args, before).await,
         ClusterCommand::Rebalance(command) => rebalance(command, before).await,
+        ClusterCommand::ForceRecover(_) if before.has_login_or_vhost() => Err(Failure::Usage(
+            "force-recover works on a data directory, and takes no user or virtual host".to_owned(),
+        )),
+        ClusterCommand::ForceRecover(args) => force_recover::run(&args, before.json),
         ClusterCommand::Remove(args) => remove(args, before).await,
     }
 }

@@ -48,20 +48,24 @@ fn summary(cluster: &Cluster) -> String {
 fn row(node: &Member) -> [String; 7] {
     // What an unreachable node reported last may be long outdated.
     let reported = |text| if node.reachable { text } else { "-".to_owned() };
-    let state = match (node.reachable, node.draining) {
-        (true, false) if node.disk_alarm => "disk alarm",
-        (true, true) if node.disk_alarm => "disk alarm, drained",
-        (true, false) => "up",
-        (true, true) => "drained",
-        (false, false) => "unreachable",
-        (false, true) => "unreachable, drained",
+    let states = [
+        (!node.reachable, "unreachable"),
+        (node.reachable && node.damaged, "damaged"),
+        (node.reachable && node.disk_alarm, "disk alarm"),
+        (node.draining, "drained"),
+    ];
+    let states: Vec<_> = states.iter().filter(|it| it.0).map(|it| it.1).collect();
+    let state = if states.is_empty() {
+        "up".to_owned()
+    } else {
+        states.join(", ")
     };
     [
         node.id.to_string(),
         node.address.clone(),
         reported(node.role.to_string().replace('_', " ")),
         node.membership.to_string(),
-        state.to_owned(),
+        state,
         reported(grouped(node.lag_entries)),
         reported(format!("{} ms", node.clock_skew_ms)),
     ]

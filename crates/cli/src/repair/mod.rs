@@ -27,7 +27,7 @@ pub(crate) enum RepairCommand {
 }
 
 #[derive(Args, Debug)]
-struct DataDirArgs {
+pub(crate) struct DataDirArgs {
     /// The data directory [env: TANDA_DATA_DIR] [default: tanda-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -36,11 +36,14 @@ struct DataDirArgs {
 }
 
 impl DataDirArgs {
-    fn open(&self) -> Result<Inspection, Failure> {
+    pub(crate) fn path(&self) -> PathBuf {
         let set = || env::var_os(DATA_DIR_ENV).filter(|it| !it.is_empty());
         let path = self.data_dir.clone().or_else(|| set().map(PathBuf::from));
-        let path = path.unwrap_or_else(|| PathBuf::from(DATA_DIR_DEFAULT));
-        Inspection::open(&path).map_err(|error| failure(&error))
+        path.unwrap_or_else(|| PathBuf::from(DATA_DIR_DEFAULT))
+    }
+
+    pub(crate) fn open(&self) -> Result<Inspection, Failure> {
+        Inspection::open(&self.path()).map_err(|error| failure(&error))
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod across_nodes;
 mod chaos;
+mod damage;
 mod failover;
 mod forming;
 pub(crate) mod harness;

@@ -9,6 +9,7 @@
 
 mod catching_up;
 mod client;
+mod damage;
 mod failover;
 mod fixture;
 mod membership;

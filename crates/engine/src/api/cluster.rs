@@ -63,6 +63,8 @@ pub struct ClusterView {
     pub own_id: Option<NodeId>,
     /// Whether this node can serve requests.
     pub own_state: OwnState,
+    /// The damage that this node has found in its own data.
+    pub damage: Option<String>,
     /// The leader, if this node knows one.
     pub leader: Option<NodeId>,
     /// The Raft term.
@@ -135,6 +137,8 @@ pub struct NodeView {
     pub is_reachable: bool,
     /// The node reported last that it is short of disk space.
     pub is_disk_short: bool,
+    /// The node has found damage in its data, and waits to be rebuilt.
+    pub is_damaged: bool,
     /// The role that the node reported last.
     pub role: NodeRole,
     /// The committed entries that the node had not applied at its last report.

@@ -29,12 +29,24 @@ pub enum BackupError {
     /// A page cannot be read.
     #[error("{0}")]
     Page(String),
+    /// A page is corrupt.
+    #[error("{0}")]
+    DamagedPage(String),
     /// A message's content cannot be read.
     #[error("a message cannot be read: {error}", error = .0)]
     Content(#[source] ReadError),
     /// A record of the snapshot is invalid.
     #[error("the snapshot is invalid: {}", .0.problem)]
     Record(ReplayError),
+}
+
+impl BackupError {
+    pub(crate) const fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::DamagedPage(_) | Self::Content(ReadError::Corrupt(_))
+        )
+    }
 }
 
 /// Bytes per [`SnapshotPart`], unless one record is larger.
@@ -165,12 +177,13 @@ impl<D: Disk> BackupSource<D> {
         let (pages, mut failed) = (&self.pages, None);
         let read = &mut |slot, into: &mut Vec<u8>| {
             let read = pages.read(slot, into);
-            failed = read.err().map(|error: PageError| error.to_string());
+            failed = read.err();
             failed.is_none()
         };
         let mut bare = Vec::new();
         expand(record, read, &mut bare).map_err(|error| match failed {
-            Some(problem) => BackupError::Page(problem),
+            Some(PageError::Disk(error)) => BackupError::Page(error.to_string()),
+            Some(error @ PageError::Damaged(_)) => BackupError::DamagedPage(error.to_string()),
             None => BackupError::Record(error),
         })?;
         self.bare.extend(bare);

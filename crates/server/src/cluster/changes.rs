@@ -18,6 +18,7 @@ enum Line {
 #[derive(Debug, Default)]
 struct Logged {
     own_state: Option<OwnState>,
+    is_damaged: bool,
     leader: Option<(NodeId, u64)>,
     members: BTreeMap<NodeId, Membership>,
     /// A member counts as unreachable only once it has been heard, because none has at startup.
@@ -61,6 +62,12 @@ impl Logged {
             let term = view.term;
             lines.push(Line::Info(format!(
                 "node {id}{own} is the leader in term {term}"
+            )));
+        }
+        if let Some(damage) = view.damage.as_ref().filter(|_| !self.is_damaged) {
+            self.is_damaged = true;
+            lines.push(Line::Warning(format!(
+                "{damage}; this node is rebuilt once a majority of the voters is up without it"
             )));
         }
         if self.own_state.as_ref() != Some(&view.own_state) {
@@ -123,6 +130,7 @@ mod tests {
                 is_draining: false,
                 is_reachable: false,
                 is_disk_short: false,
+                is_damaged: false,
                 role: NodeRole::Follower,
                 lag_entries: 0,
                 clock_skew_ms: 0,

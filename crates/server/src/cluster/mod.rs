@@ -1,8 +1,10 @@
 //! A node's part in a cluster: starts its member, connects it to the other nodes, and hands over
 //! the leadership at shutdown.
 
+mod belonging;
 mod changes;
 pub(crate) mod link;
+pub(crate) mod rebuild;
 
 use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -12,8 +14,8 @@ use tanda_engine::{ClusterView, Millis, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tokio::{sync::watch, time::timeout};
 
-pub(crate) use self::changes::log_changes;
 use self::link::{LinkSettings, Links, Receiver};
+pub(crate) use self::{belonging::Belonging, changes::log_changes};
 use crate::{
     clock::Clock,
     config::{Config, ConfiguredSecret},
@@ -43,6 +45,7 @@ impl Cluster {
         socket: Socket,
         secret: ConfiguredSecret,
         addresses: &[(&'static str, SocketAddr)],
+        belonging: Option<&Belonging>,
     ) -> Result<(RunningShard, Self), StartError> {
         let config = recovery.config;
         let info = node_info(config, socket.addr, addresses);
@@ -50,7 +53,7 @@ impl Cluster {
         let member = recovery.run(|disk, node, progress| {
             Member::open(
                 disk,
-                member_config(config, node, info),
+                member_config(config, node, info, belonging),
                 clock.now(),
                 progress,
             )
@@ -82,6 +85,13 @@ impl Cluster {
                 String::new()
             }
         }
+    }
+
+    /// The damage because of which the member has stopped, if it has.
+    pub(crate) fn fatal_damage(&self) -> Option<String> {
+        let view = Arc::clone(&self.shard.cluster()?.borrow());
+        let has_stopped = matches!(view.own_state, OwnState::Stopped(_));
+        view.damage.clone().filter(|_| has_stopped)
     }
 
     /// Stops campaigning. A leader also hands over, if another voter can take its place.
@@ -138,11 +148,20 @@ pub(crate) fn secret(config: &Config) -> Result<Option<ConfiguredSecret>, String
     }
 }
 
-fn member_config(config: &Config, node: NodeConfig, info: NodeInfo) -> MemberConfig {
-    let join = config.cluster_peers(&info.address);
+fn member_config(
+    config: &Config,
+    node: NodeConfig,
+    info: NodeInfo,
+    belonging: Option<&Belonging>,
+) -> MemberConfig {
+    let mut join = config.cluster_peers(&info.address);
+    if let Some(belonging) = belonging.filter(|_| join.is_empty()) {
+        join.clone_from(&belonging.peers);
+    }
     let [seed, ..] = random::seed();
     MemberConfig {
         init: config.cluster_init,
+        has_belonged: belonging.is_some(),
         join,
         seed,
         voters_max: settings::count(config.cluster_replication),

@@ -216,7 +216,7 @@ options! {
     /// File that contains only the secret that all nodes share: at least 32 characters.
     cluster_secret_file: Option<PathBuf> = "cluster.secret_file", "";
     /// Found a cluster with this node's data, unless the node or a peer in `cluster.join` already
-    /// belongs to one. Set it on one node only.
+    /// belongs to one. Set it on one node, or on several if each lists all the others.
     cluster_init: bool = "cluster.init", "false";
     /// `HOST:PORT` of other nodes' cluster listeners, through which a new node joins.
     cluster_join: Vec<String> = "cluster.join", "";

@@ -357,14 +357,14 @@ impl<D: Disk> Dispatch<'_, D> {
     /// Other nodes' inboxes do not count what is deferred here, so the leader refuses the excess.
     fn next_request(&mut self, overloaded: &[VhostId]) -> Option<Request> {
         loop {
-            match self.member.next_request()? {
-                Request::Queue(reply, QueueRequest::Publish(batch))
-                    if overloaded.contains(&batch.vhost) =>
-                {
-                    self.member.refuse_publish(reply, batch.items.len());
-                }
-                request => return Some(request),
+            let request = self.member.next_request()?;
+            let Request::Queue(reply, QueueRequest::Publish(batch)) = &request else {
+                return Some(request);
+            };
+            if !overloaded.contains(&batch.vhost) {
+                return Some(request);
             }
+            self.member.refuse_publish(*reply, batch.items.len());
         }
     }
 }

@@ -33,6 +33,7 @@ pub struct Log<D: Disk> {
     tail: Tail,
     cache: WriteCache,
     read_cache: ReadCache,
+    corruption: Option<String>,
     segments: Segments<D::File>,
     /// `None` while a flush job is in flight.
     slots: Option<Box<Slots<D>>>,
@@ -194,6 +195,7 @@ impl<D: Disk> Log<D> {
             ),
             cache: WriteCache::new(config.cache_bytes),
             read_cache: ReadCache::new(config.read_cache_bytes),
+            corruption: None,
             segments,
             space: Space {
                 alarm: slots.alarm(),

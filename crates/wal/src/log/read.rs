@@ -59,6 +59,12 @@ impl<D: Disk> Log<D> {
         Some(found.into_range(at.0, len))
     }
 
+    /// The first corruption that a read has found.
+    #[must_use]
+    pub fn corruption(&self) -> Option<&str> {
+        self.corruption.as_deref()
+    }
+
     fn find(&mut self, at: Lsn, len: u32) -> Result<Found, ReadError> {
         if let Some(found) = self.find_cached(at, len) {
             return Ok(found);
@@ -75,10 +81,15 @@ impl<D: Disk> Log<D> {
         let seed = Seed::new(self.config.log_id, segment.epoch);
         let ahead = self.config.read_ahead_bytes;
         let run = if segment.is_unread() {
-            search::read_run(segment, seed, at.0, len, ahead)?
+            search::read_run(segment, seed, at.0, len, ahead).map(Some)
         } else {
-            read_run::<D>(segment, seed, at.0, ahead)?.ok_or(ReadError::OutOfRange { at, len })?
+            read_run::<D>(segment, seed, at.0, ahead)
         };
+        if let Err(ReadError::Corrupt(corruption)) = &run {
+            self.corruption
+                .get_or_insert_with(|| corruption.to_string());
+        }
+        let run = run?.ok_or(ReadError::OutOfRange { at, len })?;
         let found = run.find(at.0, len);
         self.read_cache.insert(run);
         found.ok_or(ReadError::OutOfRange { at, len })

@@ -74,10 +74,22 @@ impl IntoResponse for Outage {
     }
 }
 
-/// An alert if the node cannot serve requests, or serves them without some of its peers.
+/// An alert if the node cannot serve requests, or serves them with a missing or damaged node.
 pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     let (resource, cause, advice) = match Outage::of(view) {
         Some(outage) => ("cluster", outage.cause, outage.advice),
+        None if let Some(nodes) = names(
+            view.nodes
+                .iter()
+                .filter(|it| it.is_reachable && it.is_damaged),
+        ) =>
+        {
+            (
+                "peer",
+                format!("the data of {nodes} is damaged"),
+                "check the disk, and start any missing node so that the rebuild can begin",
+            )
+        }
         None => (
             "peer",
             format!("this node does not reach {}", missing(view.nodes.iter())?),

@@ -98,6 +98,7 @@ fn member(node: &NodeView) -> Member {
         reachable: node.is_reachable,
         draining: node.is_draining,
         disk_alarm: node.is_disk_short,
+        damaged: node.is_damaged,
         lag_entries: node.lag_entries,
         clock_skew_ms: node.clock_skew_ms,
     }

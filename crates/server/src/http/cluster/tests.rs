@@ -15,6 +15,7 @@ pub(in crate::http) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) 
         is_draining: false,
         is_reachable: !down.contains(&id),
         is_disk_short: false,
+        is_damaged: false,
         role: NodeRole::Follower,
         lag_entries: id,
         clock_skew_ms: -1500,

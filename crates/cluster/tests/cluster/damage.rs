@@ -1,0 +1,126 @@
+//! Damage on a minority of the nodes, and the loss of a majority.
+
+use std::sync::Arc;
+
+use tanda_cluster::force_recover;
+use tanda_engine::{OwnState, QueueRequest, Request};
+
+use crate::client::batch;
+use crate::net::Net;
+
+const MESSAGES: u32 = 2_000;
+/// Longer than a lease that a new leader has inherited, and the backoff after it.
+const LEASES_MS: u64 = 40_000;
+
+/// Most contents are in no cache, and many messages are in pages.
+fn with_backlog() -> Net {
+    let mut net = Net::formed();
+    net.create(0);
+    net.publish(0, 0..MESSAGES);
+    net.assert_converges();
+    net.pass(2_000);
+    net
+}
+
+fn damage(net: &Net, host: usize, suffix: &str) {
+    let disk = &net.hosts[host].disk;
+    for name in disk.names().iter().filter(|it| it.ends_with(suffix)) {
+        let len = disk.content(name).unwrap().len();
+        (4_200..len)
+            .step_by(4_096)
+            .for_each(|at| disk.damage(name, at));
+    }
+}
+
+/// Leases messages until the leader has read a damaged one.
+fn provoke(net: &mut Net, host: usize) {
+    net.until(|net| {
+        net.lease(1, 5_000);
+        net.view(host).damage.is_some()
+    });
+}
+
+/// As the server does once its member has stopped.
+fn rebuild(net: &mut Net, host: usize) {
+    net.until(|net| matches!(net.view(host).own_state, OwnState::Stopped(_)));
+    assert!(net.view(host).damage.is_some());
+    net.wipe(host);
+    net.hosts[host].config.has_belonged = true;
+    net.start(host);
+    net.assert_converges();
+}
+
+#[test]
+fn a_leader_that_finds_damage_is_rebuilt_and_no_message_is_lost() {
+    for suffix in [".seg", ".pages"] {
+        let mut net = with_backlog();
+        damage(&net, 0, suffix);
+        provoke(&mut net, 0);
+        rebuild(&mut net, 0);
+        net.move_leader(0);
+        net.pass(LEASES_MS);
+        net.assert_holds(0, 0..MESSAGES);
+    }
+}
+
+#[test]
+fn a_damaged_node_keeps_leading_while_another_is_down() {
+    let mut net = with_backlog();
+    net.crash(2);
+    net.pass(2_500);
+    damage(&net, 0, ".pages");
+    provoke(&mut net, 0);
+    net.pass(5_000);
+    assert_eq!((net.leader(), net.view(1).nodes.len()), (Some(0), 3));
+    net.publish(1, MESSAGES..MESSAGES + 1);
+    net.start(2);
+    rebuild(&mut net, 0);
+    net.pass(LEASES_MS);
+    net.assert_holds(0, 0..MESSAGES + 1);
+}
+
+#[test]
+fn nodes_that_have_lost_their_data_let_no_node_found_an_empty_cluster() {
+    let mut net = Net::new(3);
+    for host in 0..3 {
+        let config = &mut net.hosts[host].config;
+        (config.init, config.has_belonged) = (true, host > 0);
+        net.start(host);
+    }
+    net.pass(5_000);
+    assert!((0..3).all(|host| matches!(net.view(host).own_state, OwnState::Joining(_))));
+}
+
+#[test]
+fn a_forced_recovery_keeps_all_that_the_survivor_has_and_stops_a_returning_node() {
+    for survivor in [0, 1] {
+        let mut net = Net::formed();
+        net.create(0);
+        net.publish(0, 0..100);
+        // The survivor cannot know whether the last message was confirmed.
+        net.hosts[0].is_stalled = survivor != 0;
+        net.cut.insert(2 - usize::from(survivor == 0));
+        net.hosts[2].is_stalled = true;
+        let publish = QueueRequest::Publish(batch(100..101, 0));
+        net.send(0, |reply| Request::Queue(reply, publish));
+        net.pass(100);
+        (0..3).for_each(|host| net.crash(host));
+        net.hosts.iter_mut().for_each(|it| it.is_stalled = false);
+        net.cut.clear();
+        let host = &net.hosts[survivor];
+        let found = force_recover(
+            Arc::new(host.disk.clone()),
+            host.config.node.clone(),
+            net.now,
+        );
+        assert_eq!(found.unwrap().removed.len(), 2);
+        net.crash(survivor);
+        net.wipe(1 - survivor);
+        (0..3).for_each(|host| net.start(host));
+        net.until(|net| matches!(net.view(2).own_state, OwnState::Stopped(_)));
+        net.wipe(2);
+        net.start(2);
+        net.move_leader(2);
+        net.assert_holds(2, 0..101);
+    }
+}
