@@ -39,8 +39,9 @@ check: lint ## lint and the quick tests
 
 SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 
-sim: ## the simulator on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
+sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
+	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
 
 CLIENTS := target/clients
 

@@ -73,7 +73,8 @@ impl<D: Disk> Probe<'_, D> {
         let replica = self.role.follower().and_then(|it| it.replica());
         let unknown = replica.map_or(0, |it| it.counts().unknown_positions);
         assert_eq!(unknown, 0, "entries change messages that the replica lacks");
-        if self.stage.membership().is_some() {
+        // There are no entries while the log is being reopened.
+        if self.stage.membership().is_some() && self.role.entries().is_some() {
             let (applied, commit) = (self.applied_index(), self.commit_index());
             assert!(
                 applied <= commit,

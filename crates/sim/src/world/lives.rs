@@ -36,10 +36,8 @@ impl World {
     }
 
     fn wait_for_expiry(&mut self) -> Check {
-        let queues = self.history.amqp.queues.values();
-        let longest = queues.filter_map(|it| it.draw.expires_ms).max();
         self.run_until_idle()?;
-        let until = self.now.after_ms(longest.unwrap_or(0) + 1);
+        let until = self.now.after_ms(self.history.amqp.expires_ms_max() + 1);
         while self.now < until {
             self.wait()?;
             self.run_until_idle()?;

@@ -6,6 +6,7 @@ use crate::random::Random;
 
 /// Maximum server-named queues per run.
 const NAMES_MAX: u64 = 8;
+const EXPIRES_MS_MAX: u64 = 15_000;
 
 /// Adds ephemeral queues, some with a permanent dead-letter queue, and makes some dead-letter
 /// queues ephemeral.
@@ -49,7 +50,7 @@ pub(super) fn draw(
 
 fn expiry(random: &mut Random) -> u64 {
     if random.one_in(3) {
-        random.between(5_000, 15_000)
+        random.between(5_000, EXPIRES_MS_MAX)
     } else {
         random.between(100, 3_000)
     }
@@ -110,6 +111,13 @@ impl Amqp {
             expires_ms: (!exclusive).then(|| expiry(random)),
             ..QueueDraw::default()
         })
+    }
+
+    /// The longest `x-expires` of a queue that may exist, including those that no client knows.
+    pub(crate) fn expires_ms_max(&self) -> u64 {
+        let known = self.queues.values().filter_map(|it| it.draw.expires_ms);
+        let unknown = (self.names_lost > 0).then_some(EXPIRES_MS_MAX);
+        known.chain(unknown).max().unwrap_or(0)
     }
 
     /// Registers the bindings that clients may add to `queue`.

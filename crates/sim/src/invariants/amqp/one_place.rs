@@ -13,6 +13,10 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived, copy: 
     let is_sure = |copy: &Copy, holder: &Holder| {
         !history.is_unsure(holder) && !history.may_have_timed_out(now, &copy.place, *holder)
     };
+    // The broker may have taken this delivery back, and its redelivery may have arrived first.
+    if message.holder.is_some_and(|it| history.is_unsure(&it)) {
+        return Ok(());
+    }
     let holder = copy.holder.filter(|holder| is_sure(copy, holder));
     ensure(holder.is_none() || facts.draw.is_scratch, NAME, || {
         format!(
