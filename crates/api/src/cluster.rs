@@ -12,6 +12,8 @@ pub struct Cluster {
     /// False for a single node, which has no ID, term or members.
     pub clustered: bool,
     pub cluster_id: Option<String>,
+    /// Decides what the nodes may send and store. A finalized upgrade raises it.
+    pub version: u16,
     /// The answering node; null until it has joined.
     pub node_id: Option<u64>,
     pub state: NodeState,
@@ -23,6 +25,15 @@ pub struct Cluster {
     pub has_quorum: bool,
     pub commit_index: u64,
     pub nodes: Vec<Member>,
+}
+
+impl Cluster {
+    /// The version to which finalizing would raise the cluster.
+    #[must_use]
+    pub fn newest_version(&self) -> u16 {
+        let versions = self.nodes.iter().map(|it| it.version);
+        versions.fold(self.version, u16::max)
+    }
 }
 
 string_enum! {
@@ -40,6 +51,11 @@ pub struct Member {
     pub address: String,
     /// The `host:port` that clients dial, by listener.
     pub listeners: BTreeMap<String, String>,
+    /// The node's `cluster.zone`.
+    pub zone: String,
+    pub release: String,
+    /// The newest cluster version that the node's release supports.
+    pub version: u16,
     pub membership: Membership,
     /// As last reported, so it is outdated for an unreachable node.
     pub role: Role,
@@ -77,6 +93,6 @@ pub struct SetRebalancing {
 }
 
 string_enum! {
-    /// Whether leaderships are balanced automatically.
+    /// Whether votes move between nodes automatically.
     RebalancingMode { Enabled, Paused, Disabled }
 }

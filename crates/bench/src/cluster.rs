@@ -22,24 +22,10 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts the nodes, and waits until all vote.
     pub(crate) fn start(lab: &Lab, options: &[&str]) -> Result<Self, BenchError> {
-        let dir = lab.fresh_dir("secret");
-        let secret = dir.join("secret");
-        fs::create_dir_all(&dir)
-            .and_then(|()| fs::write(&secret, "the-secret-of-a-cluster-on-loopback"))
-            .map_err(BenchError::io("writing the cluster's secret"))?;
-        let start = |own: String| {
-            let secret = format!("--cluster-secret-file={}", secret.display());
-            let mut all = vec!["--cluster-listen=127.0.0.1:0".to_owned(), secret, own];
-            all.extend(options.iter().map(|it| (*it).to_owned()));
-            lab.server_with(&all)
-        };
-        let started = start("--cluster-init".to_owned()).and_then(|leader| {
-            let join = format!("--cluster-join={}", leader.endpoint("cluster")?);
-            let followers = [start(join.clone())?, start(join)?];
-            Ok(Self { leader, followers })
-        });
-        drop(fs::remove_dir_all(&dir));
-        let cluster = started?;
+        let leader = start_node(lab, options, None)?;
+        let join = || start_node(lab, options, Some(&leader));
+        let followers = [join()?, join()?];
+        let cluster = Self { leader, followers };
         // Joining moves no leadership, so the founder leads.
         let founder = poll(lab, || status(&cluster.leader, "node_id"))?;
         for node in &cluster.followers {
@@ -47,6 +33,31 @@ impl Cluster {
         }
         Ok(cluster)
     }
+}
+
+/// Starts a node that joins the cluster of `peer`, or founds one.
+pub(crate) fn start_node(
+    lab: &Lab,
+    options: &[&str],
+    peer: Option<&Server>,
+) -> Result<Server, BenchError> {
+    let dir = lab.fresh_dir("secret");
+    let secret = dir.join("secret");
+    let mut all = vec![
+        "--cluster-listen=127.0.0.1:0".to_owned(),
+        format!("--cluster-secret-file={}", secret.display()),
+        match peer {
+            Some(peer) => format!("--cluster-join={}", peer.endpoint("cluster")?),
+            None => "--cluster-init".to_owned(),
+        },
+    ];
+    all.extend(options.iter().map(|it| (*it).to_owned()));
+    fs::create_dir_all(&dir)
+        .and_then(|()| fs::write(&secret, "the-secret-of-a-cluster-on-loopback"))
+        .map_err(BenchError::io("writing the cluster's secret"))?;
+    let started = lab.server_with(&all);
+    drop(fs::remove_dir_all(&dir));
+    started
 }
 
 /// A field of a node's cluster status that is not null.

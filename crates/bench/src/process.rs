@@ -1,4 +1,4 @@
-//! Reads the CPU time and memory of a process from `/proc`. Linux only.
+//! Reads the CPU time, memory and disk writes of a process from `/proc`. Linux only.
 
 use std::fs;
 use std::time::Duration;
@@ -26,6 +26,13 @@ impl Process {
         let ticks = cpu_ticks(&stat)?;
         let per_second = rustix::param::clock_ticks_per_second().max(1);
         Some(Duration::from_micros(ticks * 1_000_000 / per_second))
+    }
+
+    /// The bytes that it has sent to disks so far.
+    pub(crate) fn written_bytes(self) -> Option<u64> {
+        let io = fs::read_to_string(format!("/proc/{}/io", self.pid)).ok()?;
+        let count = io.lines().find_map(|it| it.strip_prefix("write_bytes: "));
+        count?.parse().ok()
     }
 
     /// The current resident set size.

@@ -6,6 +6,7 @@ mod backlog;
 mod beside;
 mod big;
 mod cluster;
+mod cluster_cost;
 mod enqueue;
 mod firemq;
 mod flood;
@@ -62,6 +63,7 @@ pub(crate) const ALL: &[Workload] = &[
     footprint::WORKLOAD,
     isolation::WORKLOAD,
     cluster::WORKLOAD,
+    cluster_cost::WORKLOAD,
 ];
 
 /// The case list of a single-case workload.

@@ -1,4 +1,4 @@
-//! The leader's decisions about the members: operators' changes, admissions and promotions.
+//! The leader's decisions about the members: operators' changes, admissions and votes.
 //!
 //! A change describes a state to reach, so the next leader can continue one that is sent again.
 
@@ -13,6 +13,7 @@ use tanda_node::Entries;
 use crate::MemberConfig;
 use crate::packet::{Applicant, Outbox};
 use crate::peers::Peers;
+use crate::placement::{Health, Move, Placement, Seat};
 use crate::roster::{NODES_MAX, Roster};
 
 /// A change that has not taken effect after this time is refused.
@@ -28,6 +29,9 @@ pub(crate) type Answer = (ReplyTo, Result<(), ClusterChangeError>);
 pub(crate) struct Cluster<'a> {
     pub(crate) now: Millis,
     pub(crate) own_id: NodeId,
+    /// When this node began to lead.
+    pub(crate) since: Millis,
+    pub(crate) is_rebalancing: bool,
     /// This node is neither stopping nor damaged.
     pub(crate) is_intact: bool,
     pub(crate) roster: &'a Roster,
@@ -114,7 +118,8 @@ impl Changes {
         self.check_at = cluster.now.after_ms(TICK_MS);
         cluster
             .without_damaged(out)
-            .or_else(|| cluster.update(config))
+            .or_else(|| cluster.with_newest_info(config))
+            .or_else(|| cluster.with_moved_vote(config))
             .map(Action::Commit)
     }
 }
@@ -161,9 +166,11 @@ impl Cluster<'_> {
 
     /// `None` if the change has taken effect.
     fn step_toward(&self, change: ClusterChange) -> Result<Option<Action>, ClusterChangeError> {
-        use ClusterChange::{CancelDrain, Drain, MoveLeader, Remove};
+        use ClusterChange::{CancelDrain, Drain, Finalize, MoveLeader, Remove};
 
-        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | Remove(id)) = change;
+        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | Remove(id)) = change else {
+            return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
+        };
         let mut roster = self.roster.clone();
         let Some(node) = roster.nodes.get_mut(&id) else {
             let is_done = change == Remove(id) && self.roster.was_removed(id);
@@ -186,6 +193,7 @@ impl Cluster<'_> {
             Drain(_) => node.is_draining = true,
             CancelDrain(_) => node.is_draining = false,
             MoveLeader(_) if id == self.own_id => {}
+            Finalize => {}
             // Fila calls a node that is not a member of the queue's group not found.
             MoveLeader(_) if node.membership == Membership::Learner => {
                 return Err(ClusterChangeError::NodeNotFound);
@@ -209,6 +217,34 @@ impl Cluster<'_> {
             }
         }
         Ok((roster != *self.roster).then_some(Action::Commit(roster)))
+    }
+
+    /// The roster with the newest cluster version, unless it has that already.
+    fn finalized(&self) -> Result<Option<Roster>, String> {
+        let versions = self.roster.nodes.values().map(|it| it.info.version);
+        let Some(version) = versions.max().filter(|it| *it > self.roster.version) else {
+            return Ok(None);
+        };
+        for (id, node) in &self.roster.nodes {
+            let status = self.peers.live_status(self.now, *id);
+            let own = (*id == self.own_id).then_some(&node.info);
+            let Some(info) = own.or_else(|| Some(&status?.info)) else {
+                return Err(format!(
+                    "node {id} is unreachable; start or remove it first"
+                ));
+            };
+            if !info.supports(version) {
+                return Err(format!(
+                    "node {id} runs release {}, which lacks cluster version {version}; upgrade it \
+                     first",
+                    info.release
+                ));
+            }
+        }
+        Ok(Some(Roster {
+            version,
+            ..self.roster.clone()
+        }))
     }
 
     /// The roster without a node, unless the rest would have no quorum.
@@ -276,20 +312,54 @@ impl Cluster<'_> {
         Ok(Some(roster))
     }
 
-    /// The roster with changed addresses, or with one more voter, if either is due.
-    fn update(&self, config: &MemberConfig) -> Option<Roster> {
+    /// The roster with what the members announce now, if that has changed.
+    fn with_newest_info(&self, config: &MemberConfig) -> Option<Roster> {
         let mut roster = self.roster.clone();
-        let mut promotes = roster.voters().count() < config.voters_max;
         for (id, node) in &mut roster.nodes {
             let reported = self.peers.status(*id).map(|status| &status.info);
             if let Some(info) = reported.or_else(|| (*id == self.own_id).then_some(&config.info)) {
                 node.info.clone_from(info);
             }
-            if promotes && node.membership == Membership::Learner && self.is_caught_up(*id) {
-                (node.membership, promotes) = (Membership::Voter, false);
-            }
         }
         (roster != *self.roster).then_some(roster)
+    }
+
+    /// The roster with one voter more or less, if that is due.
+    fn with_moved_vote(&self, config: &MemberConfig) -> Option<Roster> {
+        let nodes = &self.roster.nodes;
+        let seats = nodes.iter().map(|(id, node)| Seat {
+            id: *id,
+            zone: &node.info.zone,
+            is_voter: node.membership == Membership::Voter,
+            is_draining: node.is_draining,
+            health: self.health(*id, config),
+        });
+        let placement = Placement {
+            seats: seats.collect(),
+            leader: self.own_id,
+            // One node with a wrong setting cannot lower the cluster's tolerance of failures.
+            replication: nodes.values().map(|it| it.info.replication).max()? as usize,
+            is_rebalancing: self.is_rebalancing,
+        };
+        let (id, membership) = match placement.next()? {
+            Move::Promote(id) => (id, Membership::Voter),
+            Move::Demote(id) => (id, Membership::Learner),
+        };
+        let mut roster = self.roster.clone();
+        roster.nodes.get_mut(&id)?.membership = membership;
+        Some(roster)
+    }
+
+    fn health(&self, id: NodeId, config: &MemberConfig) -> Health {
+        let heard_at = self.peers.get(id).and_then(|it| it.heard_at);
+        let silent_since = heard_at.map_or(self.since, |it| it.max(self.since));
+        if id == self.own_id || self.can_lead(id) {
+            Health::Up
+        } else if silent_since.after_ms(config.replace_after_ms) <= self.now {
+            Health::Lost
+        } else {
+            Health::Down
+        }
     }
 }
 

@@ -3,12 +3,15 @@
 use tanda_engine::NodeInfo;
 use tanda_node::NodeConfig;
 
+/// The newest cluster version of this release (docs/formats/replication.md).
+pub const CLUSTER_VERSION: u16 = 1;
+
 /// The settings of one member of a cluster.
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
     /// The settings of the node. The ID of its log also identifies the member.
     pub node: NodeConfig,
-    /// The member's addresses.
+    /// What the member announces to the others.
     pub info: NodeInfo,
     /// Found a cluster, unless the directory or one of `join` belongs to one.
     pub init: bool,
@@ -19,8 +22,8 @@ pub struct MemberConfig {
     pub join: Vec<String>,
     /// Random, and different at each start.
     pub seed: u64,
-    /// While this member leads, it promotes learners until there are this many voters.
-    pub voters_max: usize,
+    /// While this member leads, a learner takes the vote of a node that is silent for this long.
+    pub replace_after_ms: u64,
     /// How much of the log is kept for a member that is down. One that is catching up gets four
     /// times as much.
     pub log_retention_bytes: u64,
@@ -33,15 +36,22 @@ pub struct MemberConfig {
 impl MemberConfig {
     /// The defaults, with which the member neither founds nor joins a cluster.
     #[must_use]
-    pub const fn new(node: NodeConfig, info: NodeInfo) -> Self {
+    pub fn new(node: NodeConfig, address: String) -> Self {
         Self {
             node,
-            info,
+            info: NodeInfo {
+                address,
+                listeners: Vec::new(),
+                zone: String::new(),
+                replication: 3,
+                release: env!("CARGO_PKG_VERSION").to_owned(),
+                version: CLUSTER_VERSION,
+            },
             init: false,
             has_belonged: false,
             join: Vec::new(),
             seed: 0,
-            voters_max: 3,
+            replace_after_ms: 30_000,
             log_retention_bytes: 1 << 30,
             transfer_bytes_per_second: 64 << 20,
             backlog_bytes_max: 64 << 20,

@@ -8,7 +8,7 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 
 use crate::packet::{Applicant, Body, Outbox};
-use crate::roster::{Roster, is_plain, is_valid_info};
+use crate::roster::{Roster, check_version, is_plain, is_valid_info};
 use crate::{MemberConfig, OpenError};
 
 const ASK_MS: u64 = 100;
@@ -98,6 +98,11 @@ impl Joining {
                 return roster
                     .id_of(config.instance())
                     .map(|_| Joined::Admitted(roster));
+            }
+            Body::OtherVersion(version) => {
+                return check_version(&config.info, version)
+                    .err()
+                    .map(Joined::Refused);
             }
             Body::Raft(_)
             | Body::Status(_)

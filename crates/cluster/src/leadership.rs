@@ -222,6 +222,8 @@ impl<D: Disk> Leadership<D> {
         let cluster = Cluster {
             now,
             own_id: members.own_id,
+            since: self.since,
+            is_rebalancing: self.node.is_rebalancing(),
             is_intact: !members.is_leaving && !members.is_damaged,
             roster: members.roster,
             peers: members.peers,

@@ -18,7 +18,7 @@ use crate::peers::{EngineClock, Peers, Status};
 use crate::published::Published;
 use crate::replication::{Io, Replication};
 use crate::role::Role;
-use crate::roster::Roster;
+use crate::roster::{Roster, check_version};
 use crate::transfer::{CatchUp, Sender};
 use crate::{MemberConfig, view};
 
@@ -29,7 +29,8 @@ const DRAINED_WAIT_MS: u64 = 1_500;
 /// The longest that a follower waits for a leader to start its engine.
 const BUSY_MS_MAX: u32 = 120_000;
 
-pub(crate) const REMOVED: &str =
+/// The reason for which a removed member stops.
+pub const REMOVED: &str =
     "this node was removed from its cluster; to add it again, delete its data directory first";
 
 /// The parts of the member that outlast its membership.
@@ -86,7 +87,7 @@ impl<D: Disk> Membership<D> {
         config: &MemberConfig,
         entries: &Entries,
     ) -> Result<Self, String> {
-        let roster = roster_of(entries)?;
+        let roster = roster_of(entries, config)?;
         let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
         let mut peers = Peers::default();
         peers.on_roster(now, &roster, id);
@@ -119,7 +120,7 @@ impl<D: Disk> Membership<D> {
     /// Rebuilds the group from a log that was reopened or replaced.
     pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
         let entries = cx.role.entries().ok_or("the log has lost its entries")?;
-        self.set_roster(cx.now, entries)?;
+        self.set_roster(cx.now, entries, cx.config)?;
         self.sender = Sender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
         let seed = cx.config.seed ^ cx.now.0;
@@ -133,8 +134,13 @@ impl<D: Disk> Membership<D> {
         Ok(())
     }
 
-    fn set_roster(&mut self, now: Millis, entries: &Entries) -> Result<(), String> {
-        (self.roster, self.roster_index) = (roster_of(entries)?, entries.roster().0);
+    fn set_roster(
+        &mut self,
+        now: Millis,
+        entries: &Entries,
+        config: &MemberConfig,
+    ) -> Result<(), String> {
+        (self.roster, self.roster_index) = (roster_of(entries, config)?, entries.roster().0);
         self.peers.on_roster(now, &self.roster, self.id);
         self.roster
             .nodes
@@ -268,7 +274,7 @@ impl<D: Disk> Membership<D> {
         let applied = entries.applied();
         let (is_stable, mut changed) = (entries.is_stable() && !cx.role.is_deposed(), Ok(()));
         if entries.roster().0 != self.roster_index {
-            self.set_roster(cx.now, entries)?;
+            self.set_roster(cx.now, entries, cx.config)?;
             let members = self.roster.members();
             self.with_group(cx, |group| changed = group.on_members(&members));
         }
@@ -440,7 +446,8 @@ impl<D: Disk> Membership<D> {
     }
 }
 
-fn roster_of(entries: &Entries) -> Result<Roster, String> {
+fn roster_of(entries: &Entries, config: &MemberConfig) -> Result<Roster, String> {
     let (index, bytes) = entries.roster();
+    Roster::version_of(bytes).map_or(Ok(()), |it| check_version(&config.info, it))?;
     Roster::decode(bytes).ok_or_else(|| format!("the list of members in entry {index} is invalid"))
 }

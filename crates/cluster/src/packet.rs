@@ -11,7 +11,8 @@ use tanda_forward::{Downstream, Upstream};
 use crate::peers::Status;
 use crate::roster::Roster;
 
-/// The version of the packets. Links reject a node with another one.
+/// The version of the links, which reject a node with another one. Adjacent releases must share it,
+/// so a new kind of packet waits for a new [`CLUSTER_VERSION`](crate::CLUSTER_VERSION) instead.
 pub const PROTOCOL_VERSION: u16 = 1;
 
 /// A class of packets with its own connection, so that one class never waits for another.
@@ -87,6 +88,8 @@ pub(crate) enum Body {
     OtherCluster(String),
     /// The digest of the leader's tables when it got this request for a lease.
     Digest(ReadId, u64),
+    /// The cluster runs this version, which the applicant does not support.
+    OtherVersion(u16),
 }
 
 /// A node without a cluster.
@@ -175,6 +178,7 @@ impl Outbox {
             | Body::Welcome(_)
             | Body::Removed
             | Body::Digest(..)
+            | Body::OtherVersion(_)
             | Body::OtherCluster(_) => Lane::Control,
         };
         let envelope = Envelope {

@@ -51,7 +51,7 @@ pub(crate) struct Status {
 #[derive(Debug)]
 pub(crate) struct Peer {
     address: Arc<str>,
-    heard_at: Option<Millis>,
+    pub(crate) heard_at: Option<Millis>,
     pub(crate) status: Option<Status>,
     pub(crate) clock_skew_ms: i64,
     /// When the node last asked this one for a lease.

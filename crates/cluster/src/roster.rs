@@ -11,6 +11,8 @@ pub(crate) const NODES_MAX: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roster {
+    /// The first field, so that a release can refuse a roster that it cannot decode.
+    pub(crate) version: u16,
     pub(crate) cluster_id: u128,
     /// IDs are never reused, so a lower one that is missing was removed.
     pub(crate) next_id: u64,
@@ -29,6 +31,7 @@ pub(crate) struct Node {
 impl Roster {
     pub(crate) fn of_founder(instance: u128, info: NodeInfo) -> Self {
         let mut roster = Self {
+            version: info.version,
             cluster_id: instance.max(1),
             next_id: 1,
             nodes: BTreeMap::new(),
@@ -50,6 +53,11 @@ impl Roster {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok().filter(Self::is_valid)
+    }
+
+    /// The cluster version of an encoded roster.
+    pub(crate) fn version_of(bytes: &[u8]) -> Option<u16> {
+        Some(postcard::take_from_bytes(bytes).ok()?.0)
     }
 
     pub(crate) fn is_valid(&self) -> bool {
@@ -102,13 +110,30 @@ impl Roster {
     }
 }
 
-/// Whether the addresses are small enough to be stored and repeated.
+/// Why a node cannot be a member of a cluster that runs `version`, if it cannot.
+pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> {
+    if own.supports(version) {
+        return Ok(());
+    }
+    let advice = if version > own.version {
+        "upgrade this node to the release of the others"
+    } else {
+        "upgrade one release at a time, and run `tanda cluster finalize` after each"
+    };
+    Err(format!(
+        "the cluster runs version {version}, and this node's release {} is for version {}; {advice}",
+        own.release, own.version
+    ))
+}
+
+/// Whether the texts are small enough to be stored and repeated.
 pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
     let listeners = info
         .listeners
         .iter()
         .flat_map(|(name, address)| [name, address]);
-    info.listeners.len() <= 16 && listeners.chain([&info.address]).all(|it| is_plain(it))
+    let mut texts = listeners.chain([&info.address, &info.zone, &info.release]);
+    info.listeners.len() <= 16 && texts.all(|it| is_plain(it))
 }
 
 /// Whether another node's text may be logged and dialled.

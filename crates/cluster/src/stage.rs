@@ -253,6 +253,7 @@ fn receive<D: Disk>(
         | Body::Welcome(_)
         | Body::Removed
         | Body::Digest(..)
+        | Body::OtherVersion(_)
         | Body::OtherCluster(_) => {}
     }
     Ok(())
@@ -261,6 +262,10 @@ fn receive<D: Disk>(
 /// Tells a node that asks to join where it stands. A leader also begins to admit it.
 fn answer_applicant<D: Disk>(it: &Membership<D>, cx: &mut Cx<'_, D>, applicant: Applicant) {
     let address = applicant.info.address.clone();
+    if !applicant.info.supports(it.roster.version) {
+        let answer = Body::OtherVersion(it.roster.version);
+        return cx.out.send_to_address(&address, answer);
+    }
     if it.roster.id_of(applicant.instance).is_some() {
         return cx
             .out

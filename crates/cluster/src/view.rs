@@ -121,6 +121,7 @@ pub(crate) fn describe<D: Disk>(
     });
     ClusterView {
         cluster_id: it.roster.cluster_id,
+        version: it.roster.version,
         own_id: Some(it.id),
         own_state: own_state(now, it, role, published),
         damage: published.damage.clone(),

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use tanda_cluster::{Member, MemberConfig};
 use tanda_engine::{
     AdminRequest, ClusterChange, ConnId, ConnLimits, ConnRequest, GetSpec, Millis, NodeId,
-    NodeInfo, PublishBatch, PublishItem, PublishTarget, QueueRequest, QueueSpec, ReplyTo, Request,
-    Span, Take,
+    PublishBatch, PublishItem, PublishTarget, QueueRequest, QueueSpec, ReplyTo, Request, Span,
+    Take,
 };
 use tanda_node::NodeConfig;
 use tanda_wal::mem_disk::MemDisk;
@@ -76,11 +76,7 @@ fn member(number: u8) -> Option<Member<MemDisk>> {
         log: tanda_wal::Config::small(number.into(), 0),
         ..NodeConfig::new(number.into())
     };
-    let info = NodeInfo {
-        address: number.to_string(),
-        listeners: Vec::new(),
-    };
-    let mut config = MemberConfig::new(node, info);
+    let mut config = MemberConfig::new(node, number.to_string());
     (config.init, config.seed) = (number == 1, number.into());
     config.join = vec!["1".to_owned()];
     let disk = Arc::new(MemDisk::new(number.into()));

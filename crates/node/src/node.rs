@@ -96,6 +96,12 @@ impl<D: Disk> Node<D> {
         &mut self.store
     }
 
+    /// See [`Engine::is_rebalancing`].
+    #[must_use]
+    pub fn is_rebalancing(&self) -> bool {
+        self.engine.is_rebalancing(self.store.engine_now())
+    }
+
     /// The engine, whose state includes changes that are not durable yet.
     #[must_use]
     pub const fn engine(&self) -> &Engine {

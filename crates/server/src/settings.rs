@@ -244,7 +244,7 @@ pub(crate) fn scripts(config: &Config) -> tanda_script::Limits {
     }
 }
 
-fn ms(duration: Duration) -> u64 {
+pub(crate) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -323,6 +323,8 @@ fn cluster_options_need_the_listener() {
         ("cluster.init", "true"),
         ("cluster.join", "node-2:5560"),
         ("cluster.replication", "5"),
+        ("cluster.zone", "a"),
+        ("cluster.replace_after", "1m"),
         ("cluster.log_retention", "2GiB"),
         ("cluster.snapshot_rate", "1MiB"),
     ] {
@@ -350,6 +352,8 @@ fn cluster_addresses_must_be_dialable() {
         ("cluster.advertise", "[::]:5560", "a wildcard address"),
         ("cluster.advertise", "node-1:0", "port 0"),
         ("cluster.advertise", "[node-1]", "neither a name nor"),
+        ("cluster.zone", "rack\n1", "at most 63 letters"),
+        ("cluster.zone", &"z".repeat(64), "at most 63 letters"),
         ("cluster.join", "node-2", "the port is missing"),
         (
             "cluster.join",

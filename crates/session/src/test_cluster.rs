@@ -14,6 +14,7 @@ pub(crate) fn view(leader: Option<u64>, own_state: OwnState) -> Arc<ClusterView>
             info: NodeInfo {
                 address: format!("n{id}:7000"),
                 listeners,
+                ..NodeInfo::default()
             },
             membership: Membership::Voter,
             is_draining: id == 2,

@@ -116,6 +116,11 @@ impl Plan {
         self.rates.iter().any(|(strike, _)| strike.is_of_disk())
     }
 
+    /// Whether bits may flip for a while on any host.
+    pub(crate) fn has_rot(&self) -> bool {
+        self.rates.iter().any(|it| it.0 == FaultKind::Rot)
+    }
+
     /// Returns the fault for this step, if any.
     pub(crate) fn next(&mut self) -> Option<FaultKind> {
         let mut struck = None;

@@ -4639,6 +4639,7 @@ export interface components {
             problem: string | null;
             state: components["schemas"]["NodeState"];
             term: number;
+            version: number;
         };
         Config: {
             dedup_key: components["schemas"]["KeyPart"][] | null;
@@ -5038,7 +5039,10 @@ export interface components {
             membership: components["schemas"]["Membership"];
             name: string;
             reachable: boolean;
+            release: string;
             role: components["schemas"]["Role"];
+            version: number;
+            zone: string;
         };
         Membership: ("voter" | "learner") | string;
         Memory: {

@@ -63,6 +63,12 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
             { label: "State", cell: (it) => <State node={it} /> },
             { label: "Role", cell: (it) => reported(it, format.words(it.role)) },
             { label: "Membership", minor: true, cell: (it) => it.membership },
+            cluster.nodes.some((it) => it.zone) && {
+              label: "Zone",
+              minor: true,
+              cell: (it) => it.zone,
+            },
+            { label: "Release", minor: true, cell: (it) => it.release },
             {
               label: "Lag in entries",
               numeric: true,

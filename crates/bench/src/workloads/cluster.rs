@@ -1,17 +1,17 @@
-//! Three nodes on one machine: failover, draining, and the cost of replication.
+//! Three nodes on one machine: failover, draining, joining, and the cost of replication.
 
 use std::time::Instant;
 
 use tanda_wire::fila::queue_admin::DeliveryDurability;
 
 use super::{Workload, enqueue};
-use crate::cluster::{Cluster, poll, status};
+use crate::cluster::{Cluster, poll, start_node, status};
 use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::http;
 use crate::lab::{Lab, Producers, check_done, preload};
-use crate::meter::as_f64;
+use crate::meter::{as_f64, mib};
 use crate::peers::consumer::{Acks, Consumer, Payloads, Reading};
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
@@ -30,7 +30,7 @@ const MESSAGES: u64 = 10_000;
 const BATCHES: [(&str, u32); 2] = [("batches of 100", 100), ("batches of 1000", 1000)];
 
 fn cases(lab: &Lab) -> Vec<String> {
-    let all = ["failover", "drain"]
+    let all = ["failover", "drain", "join"]
         .into_iter()
         .chain(BATCHES.map(|it| it.0));
     all.filter(|_| lab.starts_servers())
@@ -42,6 +42,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     match BATCHES.into_iter().find(|it| it.0 == case) {
         Some((_, batch)) => compare(lab, case, batch),
         None if case == "failover" => failover(lab).map(|it| vec![it]),
+        None if case == "join" => join(lab).map(|it| vec![it]),
         None => drain(lab).map(|it| vec![it]),
     }
 }
@@ -100,6 +101,35 @@ fn drain(lab: &Lab) -> Result<CaseResult, BenchError> {
     check_done(&next, reached, "consuming from the new leader")?;
     result.push("leases", as_f64(MESSAGES));
     result.push("leases_lost", as_f64(next.counters.delivered - 1));
+    Ok(result)
+}
+
+/// A new node copies a backlog that is several times its memory limit.
+fn join(lab: &Lab) -> Result<CaseResult, BenchError> {
+    let options = ["--memory-limit=256MiB", "--cluster-log-retention=64MiB"];
+    let founder = start_node(lab, &options, None)?;
+    let queue = poll(lab, || lab.queue(&founder))?;
+    let (messages, payload_bytes) = (2 * lab.scale.backlog, 1024);
+    let backlog = Shape {
+        payload_bytes,
+        ..shape(&queue, 1000)
+    };
+    preload(lab, &founder, &backlog, messages)?;
+    let began = Instant::now();
+    let node = start_node(lab, &options, Some(&founder))?;
+    poll(lab, || match status(&node, "state")? {
+        state if state == "current" => Ok(()),
+        state => Err(BenchError::Stuck(format!("the new node is still {state}"))),
+    })?;
+    let mut result = CaseResult::new("join");
+    result.push("backlog_mib", mib(messages * payload_bytes as u64));
+    result.push("copy_s", began.elapsed().as_secs_f64());
+    for (name, node) in [("sender_peak_mib", &founder), ("receiver_peak_mib", &node)] {
+        result.push_some(
+            name,
+            node.process.and_then(|it| it.peak_rss_bytes()).map(mib),
+        );
+    }
     Ok(result)
 }
 

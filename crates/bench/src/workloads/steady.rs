@@ -9,6 +9,7 @@ use crate::meter::Meter;
 use crate::peers::consumer::{Acks, Consumer, Payloads, Reading};
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
+use crate::server::Server;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "steady",
@@ -22,11 +23,11 @@ const CONSUMERS: u32 = 2;
 const BATCHES: &[u32] = &[1, 100];
 const PAYLOADS: &[usize] = &[100, 1024];
 
-fn name(batch: u32, payload_bytes: usize) -> String {
+pub(super) fn name(batch: u32, payload_bytes: usize) -> String {
     format!("batch {batch} x {payload_bytes} B")
 }
 
-fn points() -> impl Iterator<Item = (u32, usize)> {
+pub(super) fn points() -> impl Iterator<Item = (u32, usize)> {
     BATCHES
         .iter()
         .flat_map(|batch| PAYLOADS.iter().map(|bytes| (*batch, *bytes)))
@@ -42,7 +43,26 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
         return Ok(Vec::new());
     };
     let server = lab.server()?;
-    let queue = lab.queue(&server)?;
+    let mut pump = warm_up(lab, &server, batch, payload_bytes)?;
+    let before = pump.counters.acked;
+    let meter = Meter::start(server.process);
+    pump.run(lab.scale.measure, Goal::Time)?;
+    let lap = meter.lap();
+    let acked = pump.counters.acked - before;
+    let mut result = CaseResult::new(case);
+    lap.describe(acked, server.process, &mut result);
+    settle(lab, &mut pump)?;
+    Ok(vec![result])
+}
+
+/// Starts the producers and consumers on a new queue.
+pub(super) fn warm_up(
+    lab: &Lab,
+    server: &Server,
+    batch: u32,
+    payload_bytes: usize,
+) -> Result<Pump, BenchError> {
+    let queue = lab.queue(server)?;
     let limits = Limits {
         lag_max: LAG_MAX,
         ..Limits::NONE
@@ -58,7 +78,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
         connections: if batch == 1 { 16 } else { 2 },
         outstanding: if batch == 1 { 16 } else { 4 },
     };
-    add_producers(&mut pump, &server, &shape, producers)?;
+    add_producers(&mut pump, server, &shape, producers)?;
     let reading = Reading {
         window: 8000,
         acks: Acks::Batches(1),
@@ -66,16 +86,8 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     };
     for _ in 0..CONSUMERS {
         let consumer = Consumer::new(&queue, reading);
-        pump.add(Lab::link(&server)?, consumer, Timing::Answering)?;
+        pump.add(Lab::link(server)?, consumer, Timing::Answering)?;
     }
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    let before = pump.counters.acked;
-    let meter = Meter::start(server.process);
-    pump.run(lab.scale.measure, Goal::Time)?;
-    let lap = meter.lap();
-    let acked = pump.counters.acked - before;
-    let mut result = CaseResult::new(case);
-    lap.describe(acked, server.process, &mut result);
-    settle(lab, &mut pump)?;
-    Ok(vec![result])
+    Ok(pump)
 }

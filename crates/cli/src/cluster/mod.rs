@@ -1,4 +1,5 @@
-//! `tanda cluster`: shows the nodes, drains or removes one, and moves the leadership.
+//! `tanda cluster`: shows the nodes, drains or removes one, moves the leadership, and finalizes an
+//! upgrade.
 
 mod force_recover;
 mod status;
@@ -7,10 +8,13 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tanda_api::cluster::{RebalancingMode, SetRebalancing};
+use tanda_api::cluster::{Cluster, RebalancingMode, SetRebalancing};
 
 use crate::{
-    confirm::ConfirmArgs, failure::Failure, http_client::queue_path, output::done,
+    confirm::ConfirmArgs,
+    failure::Failure,
+    http_client::{decode, queue_path},
+    output::done,
     target::TargetArgs,
 };
 
@@ -24,11 +28,13 @@ pub(crate) enum ClusterCommand {
     Drain(DrainArgs),
     /// Move the leadership of a queue, and with it that of all others, to a node.
     Move(MoveArgs),
-    /// Store the rebalancing mode; it has no effect while all queues share one leader.
+    /// Allow or stop the automatic moves of votes between nodes.
     #[command(subcommand)]
     Rebalance(RebalanceCommand),
     /// Remove a node for good; it can rejoin only with an empty data directory.
     Remove(RemoveArgs),
+    /// Raise the cluster version once all nodes are upgraded; they cannot be downgraded afterwards.
+    Finalize(FinalizeArgs),
     /// Continue from one stopped node after a majority has lost its data; this may lose messages.
     ForceRecover(force_recover::ForceRecoverArgs),
 }
@@ -80,6 +86,14 @@ pub(crate) struct RemoveArgs {
     target: TargetArgs,
 }
 
+#[derive(Args, Debug)]
+pub(crate) struct FinalizeArgs {
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
 pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
         ClusterCommand::Status(args) => status::run(&args.or(before)).await,
@@ -91,6 +105,7 @@ pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(
         )),
         ClusterCommand::ForceRecover(args) => force_recover::run(&args, before.json),
         ClusterCommand::Remove(args) => remove(args, before).await,
+        ClusterCommand::Finalize(args) => finalize(args, before).await,
     }
 }
 
@@ -132,8 +147,7 @@ async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), 
         }
     };
     let target = target.or(before);
-    let sentence =
-        format!("rebalancing is {mode}; this has no effect while all queues share one leader");
+    let sentence = format!("rebalancing is {mode}");
     let pause_ms = pause.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
     let body = SetRebalancing { mode, pause_ms };
     let path = format!("{PATH}/rebalancing");
@@ -151,4 +165,26 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     api.delete(&format!("{PATH}/nodes/{node}")).await?;
     let document = json!({"node": node, "removed": true});
     done(target.json, &document, &format!("removed node {node}"))
+}
+
+async fn finalize(args: FinalizeArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http_of_same_broker()?;
+    let cluster: Cluster = decode(&api.read(PATH).await?)?;
+    let version = cluster.newest_version();
+    let sentence = if version > cluster.version {
+        args.confirm.ask(
+            "finalize the upgrade",
+            &format!(
+                "Raise the cluster to version {version}? Earlier releases then cannot run it."
+            ),
+        )?;
+        api.put(&format!("{PATH}/version"), &json!({})).await?;
+        format!("the cluster now runs version {version}")
+    } else if cluster.clustered {
+        format!("the cluster runs version {version} already")
+    } else {
+        "this broker is a single node, whose upgrades need no finalizing".to_owned()
+    };
+    done(target.json, &json!({"version": version}), &sentence)
 }

@@ -23,11 +23,22 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
             out.line(escape_controls(problem))?;
         }
         let mut table = Table::new(
-            &["NODE", "ADDRESS", "ROLE", "MEMBERSHIP", "STATE"],
+            &[
+                "NODE",
+                "ADDRESS",
+                "ZONE",
+                "RELEASE",
+                "ROLE",
+                "MEMBERSHIP",
+                "STATE",
+            ],
             &["LAG", "CLOCK SKEW"],
         );
         cluster.nodes.iter().for_each(|it| table.row(row(it)));
         out.table(&table)?;
+        if cluster.newest_version() > cluster.version {
+            out.line("run `tanda cluster finalize` once all nodes have the new release")?;
+        }
     } else {
         out.line("this broker is a single node, not a cluster")?;
     }
@@ -45,7 +56,7 @@ fn summary(cluster: &Cluster) -> String {
     )
 }
 
-fn row(node: &Member) -> [String; 7] {
+fn row(node: &Member) -> [String; 9] {
     // What an unreachable node reported last may be long outdated.
     let reported = |text| if node.reachable { text } else { "-".to_owned() };
     let states = [
@@ -63,6 +74,13 @@ fn row(node: &Member) -> [String; 7] {
     [
         node.id.to_string(),
         node.address.clone(),
+        if node.zone.is_empty() {
+            "-"
+        } else {
+            &node.zone
+        }
+        .to_owned(),
+        node.release.clone(),
         reported(node.role.to_string().replace('_', " ")),
         node.membership.to_string(),
         state,

@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    ops::Range,
     os::unix::fs::PermissionsExt,
     path::PathBuf,
     process::{Command, ExitStatus},
@@ -102,7 +103,9 @@ impl Cluster {
 
     /// A node's `serve` command. The cluster options are variables, so that flags override them.
     pub(crate) fn command(&self, index: usize) -> Command {
-        let all: Vec<_> = (0..self.nodes.len()).map(|it| self.address(it)).collect();
+        let all: Vec<_> = (0..self.nodes.len().min(3))
+            .map(|it| self.address(it))
+            .collect();
         let mut command = self.single_node_command(index);
         command
             .env("TANDA_CLUSTER_LISTEN", "127.0.0.1:0")
@@ -183,17 +186,20 @@ impl Cluster {
         wait_for("a node's ID", || self.status(index)?.own_id)
     }
 
-    /// Waits until every node serves clients, and knows the same leader and all voters.
+    /// Waits until every running node serves clients, and knows the same leader and all voters.
     pub(crate) fn wait_until_formed(&self) {
-        let count = self.nodes.len();
+        let count = self.running().count();
         wait_for("the cluster to form", || {
-            let all: Option<Vec<_>> = (0..count).map(|index| self.status(index)).collect();
+            let all: Option<Vec<_>> = self.running().map(|index| self.status(index)).collect();
             let all = all?;
             let ids: Vec<_> = all.iter().map(|it| it.own_id).collect();
             let is_formed = |it: &Status| {
                 let are_known = it.reachable.iter().all(|id| ids.contains(&Some(*id)));
                 let is_whole = (it.members, it.reachable.len()) == (count, count) && are_known;
-                it.is_current && is_whole && it.voters == count.min(3) && it.leader == all[0].leader
+                it.is_current
+                    && is_whole
+                    && it.voter_zones.len() == count.min(3)
+                    && it.leader == all[0].leader
             };
             all.iter().all(is_formed).then_some(())
         });
@@ -211,8 +217,12 @@ impl Cluster {
         self.running().filter(|index| *index != leader).collect()
     }
 
-    fn running(&self) -> impl Iterator<Item = usize> {
-        (0..self.nodes.len()).filter(|index| self.is_running(*index))
+    pub(crate) fn running(&self) -> impl Iterator<Item = usize> {
+        self.indexes().filter(|index| self.is_running(*index))
+    }
+
+    pub(crate) fn indexes(&self) -> Range<usize> {
+        0..self.nodes.len()
     }
 
     /// What a node has logged in all its runs.

@@ -72,6 +72,11 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
     });
     node.ok(&format!("cluster drain {id} --cancel"));
     node.ok("cluster rebalance pause 5m");
+    assert!(node.ok("cluster finalize").contains("version 1 already"));
+    assert!(
+        node.ok("cluster status")
+            .contains(env!("CARGO_PKG_VERSION"))
+    );
 }
 
 #[test]
@@ -116,5 +121,6 @@ fn a_single_node_says_that_it_is_no_cluster() {
     assert!(node.ok("cluster status").contains("single node"));
     assert_eq!(node.json("cluster status")["clustered"], false);
     assert_eq!(node.run("cluster remove 1 --yes").code, 3);
+    assert!(node.ok("cluster finalize").contains("single node"));
     assert!(get(&node, "/readyz").is_some());
 }

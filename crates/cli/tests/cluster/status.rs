@@ -16,7 +16,7 @@ pub(crate) struct Status {
     pub(crate) is_current: bool,
     pub(crate) leader: Option<u64>,
     pub(crate) members: usize,
-    pub(crate) voters: usize,
+    pub(crate) voter_zones: Vec<String>,
     /// The IDs of the members that the node hears.
     pub(crate) reachable: Vec<u64>,
 }
@@ -31,10 +31,11 @@ impl Status {
             is_current: status["state"] == "current",
             leader: status["leader"].as_u64(),
             members: nodes.len(),
-            voters: nodes
+            voter_zones: nodes
                 .iter()
                 .filter(|it| it["membership"] == "voter")
-                .count(),
+                .map(|it| it["zone"].as_str().unwrap().to_owned())
+                .collect(),
             reachable: reachable.map(|it| it["id"].as_u64().unwrap()).collect(),
         })
     }

@@ -15,3 +15,5 @@ mod fixture;
 mod membership;
 mod net;
 mod recovery;
+mod upgrade;
+mod votes;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, OpenError};
-use tanda_engine::{ClusterView, ConnId, Event, Millis, NodeId, NodeInfo, OwnState};
+use tanda_engine::{ClusterView, ConnId, Event, Millis, NodeId, OwnState};
 use tanda_node::NodeConfig;
 use tanda_wal::mem_disk::MemDisk;
 
@@ -56,11 +56,7 @@ impl Net {
     /// Hosts that have not started. The first founds the cluster.
     pub(crate) fn new(hosts: usize) -> Self {
         let host = |number: usize| {
-            let info = NodeInfo {
-                address: address(number),
-                listeners: Vec::new(),
-            };
-            let mut config = MemberConfig::new(node_config(number as u128 + 1), info);
+            let mut config = MemberConfig::new(node_config(number as u128 + 1), address(number));
             config.init = number == 0;
             config.join = (0..hosts.min(3)).map(address).collect();
             config.log_retention_bytes = 64 << 10;

@@ -16,13 +16,21 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The addresses of a node.
+/// What a node announces about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// The `host:port` that other nodes dial.
     pub address: String,
     /// The name of each listener, such as `fila tls`, with the `host:port` that clients dial.
     pub listeners: Vec<(String, String)>,
+    /// Nodes in one zone may fail together. Empty is a zone like any other.
+    pub zone: String,
+    /// The number of voters that the node asks for. The highest of all members applies.
+    pub replication: u32,
+    /// The node's release, such as `0.2.0`.
+    pub release: String,
+    /// The newest cluster version that the release supports. It also supports the one before.
+    pub version: u16,
 }
 
 impl NodeInfo {
@@ -31,6 +39,12 @@ impl NodeInfo {
     pub fn listener(&self, name: &str) -> Option<&str> {
         let found = self.listeners.iter().find(|(it, _)| it == name);
         found.map(|(_, address)| address.as_str())
+    }
+
+    /// Whether the node can be a member of a cluster that runs this version.
+    #[must_use]
+    pub fn supports(&self, version: u16) -> bool {
+        (self.version.saturating_sub(1)..=self.version).contains(&version)
     }
 }
 
@@ -59,6 +73,8 @@ pub enum NodeRole {
 pub struct ClusterView {
     /// 0 until the node has joined.
     pub cluster_id: u128,
+    /// The cluster version, which decides what the nodes may send and store; 0 until then too.
+    pub version: u16,
     /// This node; `None` until it has joined.
     pub own_id: Option<NodeId>,
     /// Whether this node can serve requests.
@@ -127,7 +143,7 @@ pub enum OwnState {
 pub struct NodeView {
     /// The node's ID.
     pub id: NodeId,
-    /// The node's addresses.
+    /// What the node announced last.
     pub info: NodeInfo,
     /// Whether the node votes.
     pub membership: Membership,
@@ -158,6 +174,8 @@ pub enum ClusterChange {
     MoveLeader(NodeId),
     /// Removes a node for good.
     Remove(NodeId),
+    /// Raises the cluster version to the newest that a member supports, once all do.
+    Finalize,
 }
 
 /// Why a [`ClusterChange`] was rejected.

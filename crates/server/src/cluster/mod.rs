@@ -9,7 +9,7 @@ pub(crate) mod rebuild;
 use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tanda_cluster::{Member, MemberConfig};
+use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig};
 use tanda_engine::{ClusterView, Millis, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tokio::{sync::watch, time::timeout};
@@ -164,11 +164,12 @@ fn member_config(
         has_belonged: belonging.is_some(),
         join,
         seed,
-        voters_max: settings::count(config.cluster_replication),
+        replace_after_ms: settings::ms(config.cluster_replace_after),
+        info,
         log_retention_bytes: config.cluster_log_retention.0,
         transfer_bytes_per_second: config.cluster_snapshot_rate.0,
         backlog_bytes_max: settings::inbox(config).backlog_bytes_max(node.memory_limit_bytes),
-        ..MemberConfig::new(node, info)
+        ..MemberConfig::new(node, String::new())
     }
 }
 
@@ -188,6 +189,10 @@ fn node_info(config: &Config, bound: SocketAddr, addresses: &[(&str, SocketAddr)
     NodeInfo {
         address: format!("{}:{}", own.host, own.port),
         listeners: listeners.map(for_clients).collect(),
+        zone: config.cluster_zone.clone(),
+        replication: config.cluster_replication,
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+        version: CLUSTER_VERSION,
     }
 }
 

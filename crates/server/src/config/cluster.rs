@@ -8,6 +8,8 @@ use super::{Config, options::is_default, setting::Setting};
 
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
+/// The longest value of a Kubernetes label.
+const ZONE_BYTES_MAX: usize = 63;
 
 /// The address of a node's cluster listener, as other nodes dial it.
 #[derive(Debug)]
@@ -61,6 +63,14 @@ pub(super) fn contradictions(config: &Config) -> Vec<String> {
         let shown = redact_url(advertise);
         problems.push(format!("cluster.advertise = {shown:?}: {problem}"));
     }
+    let zone = &config.cluster_zone;
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    if zone.len() > ZONE_BYTES_MAX || !zone.chars().all(is_allowed) {
+        problems.push(format!(
+            "cluster.zone = {zone:?}: use at most {ZONE_BYTES_MAX} letters, digits, `.`, `_` and \
+             `-`, such as eu-west-1a"
+        ));
+    }
     for peer in &config.cluster_join {
         let problem = match parse(peer) {
             Ok((_, Some(_))) => continue,
@@ -84,6 +94,8 @@ fn without_listener(config: &Config) -> Vec<String> {
         changed("cluster.init", &config.cluster_init),
         changed("cluster.join", &config.cluster_join),
         changed("cluster.replication", &config.cluster_replication),
+        changed("cluster.zone", &config.cluster_zone),
+        changed("cluster.replace_after", &config.cluster_replace_after),
         changed("cluster.log_retention", &config.cluster_log_retention),
         changed("cluster.snapshot_rate", &config.cluster_snapshot_rate),
     ];

@@ -221,8 +221,13 @@ options! {
     /// `HOST:PORT` of other nodes' cluster listeners, through which a new node joins.
     cluster_join: Vec<String> = "cluster.join", "";
     /// Number of nodes that vote; a confirm waits for a majority of them. Further nodes keep a copy
-    /// and serve clients, but do not vote.
+    /// and serve clients, but do not vote. The highest value among the members applies.
     cluster_replication: u32 = "cluster.replication", "3", "1" ..= "9";
+    /// Name of the rack or availability zone of this node, of at most 63 letters, digits, `.`, `_`
+    /// and `-`. The cluster spreads its voters over the zones.
+    cluster_zone: String = "cluster.zone", "";
+    /// Time after which a voter that is unreachable loses its vote to a node that has none.
+    cluster_replace_after: Duration = "cluster.replace_after", "30s", "3s" ..= "365d";
     /// Maximum bytes of log that are kept for a node that is down; a running node gets four times
     /// as much. The number of records is limited to one per 2 KiB, or 524,288 if that is more. A
     /// node that is further behind receives a snapshot.

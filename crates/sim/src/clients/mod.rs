@@ -294,5 +294,7 @@ fn is_of_cluster(error: &ErrorFrame<'_>) -> bool {
 /// The node that an error sends the client to; empty for any other node.
 fn redirect<'a>(error: &ErrorFrame<'a>) -> Option<&'a str> {
     let is_stale = error.error_code == ErrorCode::AuthStateStale;
-    error.meta(META_LEADER_ADDR).or(is_stale.then_some(""))
+    error
+        .meta(META_LEADER_ADDR)
+        .or_else(|| is_stale.then_some(""))
 }

@@ -30,6 +30,10 @@ pub(crate) enum ClusterFault {
     Remove,
     /// A node's disk is wiped, and the node replaces its former self.
     Wipe,
+    /// Bits of a node's files flip for good.
+    Damage,
+    /// The operator changes the number of voters, and restarts all nodes in turn.
+    Resize,
 }
 
 /// Each fault with the range of steps between two of its kind.
@@ -47,6 +51,8 @@ const RATES: &[(ClusterFault, u64, u64)] = &[
     (ClusterFault::MoveLeader, 600, 4_000),
     (ClusterFault::Remove, 1_500, 6_000),
     (ClusterFault::Wipe, 800, 4_000),
+    (ClusterFault::Damage, 200, 1_500),
+    (ClusterFault::Resize, 1_000, 4_000),
 ];
 
 /// The largest error of a clock.

@@ -31,6 +31,10 @@ pub struct ClusterCounts {
     pub wipes: u64,
     /// Nodes that were removed.
     pub removals: u64,
+    /// Nodes that found damage in their data, and joined again.
+    pub rebuilds: u64,
+    /// Changes of the number of voters.
+    pub resizes: u64,
     /// Clusters founded on the directory of a single node.
     pub conversions: u64,
     /// Connections that followed a `NotLeader` error.

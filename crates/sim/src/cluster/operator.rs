@@ -14,6 +14,8 @@ const REPEAT_MS: u64 = 500;
 pub(crate) struct Operator {
     /// The configured API key is stored.
     pub(crate) has_root_key: bool,
+    /// The cluster has been complete since a disk was last wiped, so it survives another wipe.
+    pub(crate) has_all_disks: bool,
     /// The host that is being removed, and its ID.
     removing: Option<(usize, NodeId)>,
     /// The hosts that are to be stopped, with the time and whether to wipe them.
@@ -34,6 +36,7 @@ impl Operator {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             has_root_key: false,
+            has_all_disks: false,
             removing: None,
             stops: Vec::new(),
             repeat_at_ms: 0,
@@ -46,10 +49,18 @@ impl Operator {
         self.removing.is_none() && self.stops.is_empty()
     }
 
-    /// Whether the host may have been removed, and is not wiped yet.
-    pub(crate) fn replaces(&self, host: usize) -> bool {
-        self.removing.is_some_and(|it| it.0 == host)
-            || self.stops.iter().any(|it| it.host == host && it.is_wiped)
+    /// Wipes a host that has stopped for good, unless that is planned already.
+    pub(crate) fn replace(&mut self, host: usize, now_ms: u64) -> bool {
+        let is_planned = self.removing.is_some_and(|it| it.0 == host)
+            || self.stops.iter().any(|it| it.host == host && it.is_wiped);
+        if !is_planned {
+            self.stop(host, now_ms, 1_000, true);
+        }
+        !is_planned
+    }
+
+    pub(crate) fn is_wiping(&self) -> bool {
+        self.removing.is_some() || self.stops.iter().any(|it| it.is_wiped)
     }
 
     /// Sends a change to any host.
@@ -100,24 +111,36 @@ impl Operator {
             if let Some((_, id)) = self.removing {
                 self.change(hosts, ClusterChange::Remove(id));
             }
+            self.has_all_disks = self.has_all_disks || Self::is_complete(hosts);
         }
         let due = self.stops.iter().position(|it| it.at_ms <= now_ms)?;
-        Some(self.stops.swap_remove(due))
+        let stop = self.stops.swap_remove(due);
+        self.has_all_disks &= !stop.is_wiped;
+        Some(stop)
     }
 
-    /// Whether every host is a member that serves requests, and all agree on the voters.
-    pub(crate) fn is_complete(hosts: &Hosts, voters_max: usize) -> bool {
+    /// Whether every host is a member that serves requests, and all agree on the right voters.
+    pub(crate) fn is_complete(hosts: &Hosts) -> bool {
         let ids = || hosts.iter().map(|it| view_of(it)?.own_id);
         let voters = |view: &ClusterView| {
             let of = |id| Some(view.node(id?)?.membership == Membership::Voter);
             ids().map(of).collect::<Option<Vec<bool>>>()
         };
         let first = view_of(&hosts[0]).and_then(voters);
-        let count = first.iter().flatten().filter(|it| **it).count();
         let agrees = |it: &ClusterView| it.nodes.len() == hosts.len() && voters(it) == first;
-        count == voters_max.min(hosts.len())
-            && (hosts.iter()).all(|it| view_of(it).is_some_and(|it| is_current(it) && agrees(it)))
+        let is_right = |it: &ClusterView| is_current(it) && agrees(it) && is_placed(it);
+        first.is_some() && hosts.iter().all(|it| view_of(it).is_some_and(is_right))
     }
+}
+
+/// Whether the voters have the configured number, and no learner would spread them over more zones.
+fn is_placed(view: &ClusterView) -> bool {
+    let votes_in = |zone: &str| view.voters().filter(|it| it.info.zone == zone).count();
+    let most = view.voters().map(|it| votes_in(&it.info.zone)).max();
+    let replication = view.nodes.iter().map(|it| it.info.replication as usize);
+    let mut learners = (view.nodes.iter()).filter(|it| it.membership == Membership::Learner);
+    Some(view.voters().count()) == replication.max().map(|it| it.min(view.nodes.len()))
+        && learners.all(|it| most <= Some(votes_in(&it.info.zone) + 1))
 }
 
 fn view_of(host: &Host) -> Option<&ClusterView> {

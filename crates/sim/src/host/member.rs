@@ -1,7 +1,6 @@
 //! The settings of a cluster's members, generated from the seed.
 
 use tanda_cluster::MemberConfig;
-use tanda_engine::NodeInfo;
 use tanda_node::NodeConfig;
 
 use crate::random::Random;
@@ -13,7 +12,11 @@ const WHOLE_LOG_BYTES: u64 = 64 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemberSettings {
     pub(crate) hosts: usize,
-    pub(crate) voters_max: usize,
+    pub(crate) replication: u32,
+    zones: usize,
+    replace_after_ms: u64,
+    /// The host has lost its data to damage.
+    pub(crate) has_belonged: bool,
     /// The host creates the cluster.
     pub(crate) is_founder: bool,
     /// The founder also names its peers, so it waits for all of them.
@@ -34,14 +37,19 @@ pub(crate) fn host_of(address: &str) -> Option<usize> {
 impl MemberSettings {
     pub(crate) fn draw(seed: u64) -> Self {
         let mut random = Random::stream(seed, "members");
-        let (hosts, voters_max) = match random.below(8) {
-            0 => (5, 5),
-            1 => (4, 3),
+        let (hosts, replication) = match random.below(16) {
+            0 => (7, 5),
+            1 | 2 => (5, 5),
+            3 | 4 => (5, 3),
+            5 | 6 => (4, 3),
             _ => (3, 3),
         };
         Self {
             hosts,
-            voters_max,
+            replication,
+            zones: 1 + random.index(3),
+            replace_after_ms: *random.pick(&[3_000, 30_000]).unwrap_or(&0),
+            has_belonged: false,
             is_founder: false,
             founder_asks: random.one_in(2),
             // Mostly so small that a node needs a snapshot after a short outage.
@@ -58,18 +66,18 @@ impl MemberSettings {
     }
 
     pub(super) fn config(&self, host: usize, node: NodeConfig, seed: u64) -> MemberConfig {
-        let info = NodeInfo {
-            address: address_of(host),
-            listeners: vec![("fila".to_owned(), address_of(host))],
-        };
-        let mut config = MemberConfig::new(node, info);
+        let mut config = MemberConfig::new(node, address_of(host));
+        config.info.listeners = vec![("fila".to_owned(), address_of(host))];
+        config.info.zone = (host % self.zones).to_string();
+        config.info.replication = self.replication;
+        config.has_belonged = self.has_belonged;
         config.init = self.is_founder;
-        if !self.is_founder || self.founder_asks {
+        if !self.is_founder || self.founder_asks || self.has_belonged {
             let peers = (0..self.hosts).filter(|it| *it != host);
             config.join = peers.map(address_of).collect();
         }
         config.seed = seed;
-        config.voters_max = self.voters_max;
+        config.replace_after_ms = self.replace_after_ms;
         config.log_retention_bytes = self.log_retention_bytes;
         config.transfer_bytes_per_second = self.transfer_bytes_per_second;
         config

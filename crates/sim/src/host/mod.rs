@@ -76,6 +76,8 @@ pub(crate) struct Host {
     /// `None` while the host runs a single node.
     pub(crate) member_settings: Option<MemberSettings>,
     pub(crate) disk: MemDisk,
+    /// Bits of the disk have flipped for good.
+    pub(crate) is_damaged: bool,
     pub(crate) clock: Clock,
     /// The earliest next start while the process is down, by its clock.
     pub(crate) down_until: Millis,
@@ -129,6 +131,7 @@ impl Host {
         config.log.log_id += (index as u128) << 64;
         Self {
             disk: MemDisk::new(Random::stream(seed, "disk").draw() ^ index as u64),
+            is_damaged: false,
             clock: Clock::default(),
             down_until: Millis(0),
             canary,
@@ -217,6 +220,7 @@ impl Host {
         if let Some(settings) = &mut self.member_settings {
             // Without peers to ask, it would found a second cluster.
             settings.is_founder &= settings.founder_asks;
+            settings.has_belonged = core::mem::take(&mut self.is_damaged);
         }
     }
 

@@ -3,9 +3,10 @@
 use tanda_engine::ClusterChange;
 
 use super::World;
+use super::examine::segments;
 use crate::Canary;
 use crate::clients::Role;
-use crate::cluster::{ClusterFault, Operator};
+use crate::cluster::ClusterFault;
 use crate::failure::Check;
 use crate::host::{Death, MemberSettings};
 
@@ -65,9 +66,13 @@ impl World {
             .event(self.now, "cluster fault", fault as u64, &[]);
         self.trace
             .note(self.now, || format!("  {fault:?} on h{target}, {ms} ms"));
-        // A cluster survives the loss of one disk only if the others are complete.
-        let may_wipe = cluster.operator.is_idle()
-            && Operator::is_complete(&self.hosts, cluster.settings.voters_max);
+        // A cluster survives the loss of one disk at a time. Rot can cost it any disk.
+        let is_damaged = |it| self.hosts[it].is_damaged;
+        let is_whole = cluster.operator.has_all_disks && !cluster.operator.is_wiping();
+        let may_remove = is_whole && !(0..count).any(is_damaged);
+        let may_wipe = is_whole
+            && !self.plan.has_rot()
+            && (0..count).all(|it| it == target || !is_damaged(it));
         let host = &mut self.hosts[target];
         let local = host.clock.local(self.now);
         let id = host.member().and_then(|it| it.view().own_id);
@@ -76,11 +81,13 @@ impl World {
             (ClusterFault::Drain, Some(id)) => change(ClusterChange::Drain(id)),
             (ClusterFault::CancelDrain, Some(id)) => change(ClusterChange::CancelDrain(id)),
             (ClusterFault::MoveLeader, Some(id)) => change(ClusterChange::MoveLeader(id)),
-            (ClusterFault::Remove, Some(id)) if may_wipe => {
+            (ClusterFault::Remove, Some(id)) if may_remove => {
                 cluster.counts.removals += 1;
                 cluster.operator.remove(target, id);
             }
             (ClusterFault::Wipe, _) if may_wipe => cluster.operator.stop(target, now_ms, 0, true),
+            (ClusterFault::Damage, _) if may_wipe => self.damage(target),
+            (ClusterFault::Resize, _) if count >= 5 => self.resize(),
             (ClusterFault::Leave, _) => {
                 if let Some(member) = self.hosts[target].member_mut() {
                     member.begin_leaving(local);
@@ -107,6 +114,41 @@ impl World {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Flips bits in one file. At the end of the log, that would look like a torn write.
+    fn damage(&mut self, index: usize) {
+        let (host, random) = (&mut self.hosts[index], &mut self.cluster.plan.random);
+        let mut names = host.disk.names();
+        let newest = segments(&host.disk);
+        names.retain(|name| !newest.iter().rev().take(2).any(|it| it == name));
+        let Some(name) = random.pick(&names) else {
+            return;
+        };
+        let len = host.disk.content(name).map_or(0, |it| it.len());
+        (0..random.length(32)).for_each(|_| host.disk.damage(name, random.index(len)));
+        host.is_damaged = true;
+        self.trace.note(self.now, || format!("  {name} is damaged"));
+    }
+
+    /// Switches between three and five voters.
+    fn resize(&mut self) {
+        let (now_ms, cluster) = (self.cluster.elapsed_ms(self.now), &mut self.cluster);
+        cluster.counts.resizes += 1;
+        cluster.settings.replication = 8 - cluster.settings.replication;
+        for (index, host) in self.hosts.iter_mut().enumerate() {
+            if let Some(settings) = &mut host.member_settings {
+                settings.replication = cluster.settings.replication;
+            }
+            cluster.operator.stop(index, now_ms, 10_000, false);
+        }
+    }
+
+    /// Wipes a member that was removed or cannot use its damaged files, as the server or its
+    /// operator does.
+    pub(super) fn replace(&mut self, index: usize) {
+        let now_ms = self.cluster.elapsed_ms(self.now);
+        self.cluster.counts.rebuilds += u64::from(self.cluster.operator.replace(index, now_ms));
     }
 
     /// Crashes the host that has just received a packet of a snapshot, now or in its next disk

@@ -26,6 +26,11 @@ impl World {
         let has_disk_faults = self.plan.has_disk_faults();
         for index in 0..self.hosts.len() {
             self.hosts[index].paused_until = None;
+            // Damage that no read has found yet would disturb the checks that follow.
+            if self.hosts[index].is_damaged {
+                let now_ms = self.cluster.elapsed_ms(self.now);
+                self.cluster.operator.replace(index, now_ms);
+            }
             if has_disk_faults || self.hosts[index].process.is_none() {
                 let death = self.draw_death();
                 self.die(index, death)?;
@@ -117,7 +122,7 @@ impl World {
             && self.is_replicated()
             && cluster.operator.is_idle()
             && cluster.operator.has_root_key
-            && Operator::is_complete(&self.hosts, cluster.settings.voters_max)
+            && Operator::is_complete(&self.hosts)
             && members.all(|it| it.view().leader == view.own_id)
     }
 

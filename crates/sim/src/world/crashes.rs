@@ -1,11 +1,12 @@
 //! Injects faults, and ends and restarts processes.
 
+use tanda_cluster::{OpenError, REMOVED};
 use tanda_engine::Millis;
 
 use super::World;
 use crate::failure::{Check, ensure};
 use crate::faults::FaultKind;
-use crate::host::Death;
+use crate::host::{Death, StartError};
 use crate::invariants::recovers;
 
 impl World {
@@ -58,7 +59,10 @@ impl World {
             }
             return Ok(());
         };
-        if process.has_failed().is_some() && !self.is_healed && self.process.one_in(60) {
+        let has_damage = host.member().is_some_and(|it| it.view().damage.is_some());
+        if (process.has_failed()).is_some_and(|it| it == REMOVED || has_damage && host.is_damaged) {
+            self.replace(index);
+        } else if process.has_failed().is_some() && !self.is_healed && self.process.one_in(60) {
             let death = self.draw_death();
             return self.die(index, death);
         }
@@ -132,7 +136,16 @@ impl World {
             };
         };
         self.trace.note(self.now, || format!("  {error}"));
-        if !self.cluster.operator.replaces(index) {
+        let is_lost = match &error {
+            StartError::Member(OpenError::Refused(problem)) => problem == REMOVED,
+            StartError::Member(OpenError::Node(it)) => {
+                it.is_damage() && self.hosts[index].is_damaged
+            }
+            StartError::Open(_) | StartError::Keys => false,
+        };
+        if is_lost {
+            self.replace(index);
+        } else {
             let counts = self.cluster.counts;
             let is_converting = index == 0 && counts.conversions > 0 && counts.leaders == 0;
             recovers::on_start_failed(&error, disk_is_sound, is_converting)?;

@@ -106,7 +106,7 @@ impl World {
         };
         let len = copy.content(&name).map_or(0, |content| content.len());
         let offset = self.looks.index(len);
-        let newest = newest_segment(&copy);
+        let newest = segments(&copy).pop();
         copy.damage(&name, offset);
         let ids = self.sample(SAMPLE_MAX);
         let mut node = match self.hosts.operated().open_copy(&copy, self.now) {
@@ -224,9 +224,8 @@ pub(super) fn copy_of(disk: &MemDisk) -> MemDisk {
     copy
 }
 
-/// Finds the newest segment's file by its header, because names do not show the order
-/// (`docs/formats/log.md`, "Segment header").
-fn newest_segment(disk: &MemDisk) -> Option<String> {
+/// The files of the log's segments, oldest first.
+pub(super) fn segments(disk: &MemDisk) -> Vec<String> {
     const STATE: std::ops::Range<usize> = 10..12;
     const INDEX: std::ops::Range<usize> = 48..56;
     let names = disk.names().into_iter().filter(|it| it.ends_with(".seg"));
@@ -236,5 +235,5 @@ fn newest_segment(disk: &MemDisk) -> Option<String> {
         let index = content.get(INDEX)?.try_into().ok()?;
         is_segment.then_some((u64::from_le_bytes(index), name))
     });
-    segments.max().map(|(_, name)| name)
+    segments.collect::<BTreeMap<_, _>>().into_values().collect()
 }

@@ -78,7 +78,7 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 17] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 19] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
@@ -97,6 +97,8 @@ impl Report {
             ("interrupted transfers", cluster.interrupted_transfers),
             ("wiped disks", cluster.wipes),
             ("removals", cluster.removals),
+            ("rebuilds after damage", cluster.rebuilds),
+            ("changes of the number of voters", cluster.resizes),
             ("conversions", cluster.conversions),
             ("redirects", cluster.redirects),
             ("expired connections", cluster.expired_connections),

@@ -61,7 +61,7 @@ impl Load {
         runtime.block_on(exchange::declare(&cluster.node(0).address("firemq")));
         let (mut producers, mut consumers) = (JoinSet::new(), JoinSet::new());
         let (context, all) = (runtime.enter(), || Arc::clone(&shared));
-        for node in 0..3 {
+        for node in cluster.indexes() {
             producers.spawn(fila::produce_plain(all(), node));
             producers.spawn(exchange::publish_by_firemq(all(), node));
             producers.spawn(amaquet::push(all(), node));
@@ -87,8 +87,9 @@ impl Load {
 
     /// A dead node has no address, because another test may get its port.
     pub(super) fn update_addresses(&self, cluster: &Cluster) {
-        let running = (0..3).filter(|node| cluster.is_running(*node));
-        let all = running.flat_map(|node| PROTOCOLS.map(|protocol| (node, protocol)));
+        let all = cluster
+            .running()
+            .flat_map(|node| PROTOCOLS.map(|protocol| (node, protocol)));
         let all = all.map(|key| (key, cluster.node(key.0).address(key.1)));
         *self.shared.addresses.lock().unwrap() = all.collect();
     }
@@ -112,14 +113,14 @@ impl Load {
 
     /// Stops the producers, accounts for everything that was confirmed, and returns a summary.
     pub(super) fn check(&mut self, cluster: &Cluster) -> String {
-        let shared = &*self.shared;
+        let (shared, leader) = (&*self.shared, cluster.node(cluster.leader()));
         shared.is_stopping.store(true, Ordering::Relaxed);
         self.runtime.as_ref().unwrap().block_on(async {
             while let Some(ended) = self.producers.join_next().await {
                 ended.unwrap();
             }
-            kill9::drain(&cluster.node(cluster.leader()).addr, &shared.fila).await;
-            amaquet::check(shared, &cluster.node(0).address("amaquet")).await;
+            kill9::drain(&leader.addr, &shared.fila).await;
+            amaquet::check(shared, &leader.address("amaquet")).await;
         });
         let fila = shared.fila.lock().unwrap();
         fila.assert_all_confirmed_came();

@@ -1,6 +1,6 @@
-//! Kills, pauses and partitions nodes under load from every protocol. Confirms continue while a
-//! majority is left, nothing confirmed is lost, and nothing acked returns. `TANDA_CHAOS_ROUNDS`
-//! sets the number of rounds (4).
+//! Kills, pauses and partitions nodes, and adds and removes them, under load from every protocol.
+//! Confirms continue while a majority is left, nothing confirmed is lost, and nothing acked
+//! returns. `TANDA_CHAOS_ROUNDS` sets the number of rounds (4).
 
 mod amaquet;
 mod exchange;
@@ -11,7 +11,7 @@ use std::{thread, time::Duration};
 
 use rustix::process::Signal;
 
-use super::harness::{Cluster, Cut};
+use super::harness::{Cluster, Cut, wait_for};
 use load::Load;
 
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +68,38 @@ fn nothing_confirmed_is_lost_and_nothing_acked_comes_back() {
     }
     load.wait_for_confirms();
     println!("{rounds} rounds: {}", load.check(&cluster));
+}
+
+#[test]
+fn a_cluster_grows_to_five_nodes_and_shrinks_again_under_load() {
+    let mut cluster = Cluster::new(5);
+    let options = ["--snapshot-bytes=1MiB", "--cluster-log-retention=1MiB"];
+    cluster.options = options.map(str::to_owned).into();
+    (0..3).for_each(|index| cluster.start_node(index, &["--cluster-zone=a"]));
+    cluster.wait_until_formed();
+    let mut load = Load::start(&cluster);
+    for (index, zone) in [(3, "b"), (4, "c")] {
+        load.wait_for_confirms();
+        cluster.start_node(index, &["--cluster-zone", zone]);
+        load.update_addresses(&cluster);
+    }
+    wait_for("a voter in each zone", || {
+        let mut zones = cluster.status(4)?.voter_zones;
+        zones.sort();
+        (zones == ["a", "b", "c"]).then_some(())
+    });
+    for _ in 0..2 {
+        load.wait_for_confirms();
+        cluster.wait_until_formed();
+        let (leader, other) = (cluster.leader(), cluster.followers()[0]);
+        let command = format!("cluster remove {} --yes", cluster.id(leader));
+        cluster.node(other).ok(&command);
+        cluster.wait_for_exit(leader);
+        load.update_addresses(&cluster);
+    }
+    cluster.wait_until_formed();
+    load.wait_for_confirms();
+    println!("{}", load.check(&cluster));
 }
 
 fn inject(cluster: &mut Cluster, fault: Fault, victim: usize) {

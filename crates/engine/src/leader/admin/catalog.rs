@@ -18,8 +18,8 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::state::topology::Topology;
 use crate::{
-    ApiKeyTable, Engine, Event, PublishError, QuotaTable, SubId, TopologyCode, TopologyError,
-    UserTable, VhostId, WatchEvent, WatchSpec,
+    ApiKeyTable, Engine, Event, Millis, PublishError, QuotaTable, Rebalancing, SubId, TopologyCode,
+    TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
 };
 
 /// The records that an accepted request commits, in order, and its reply.
@@ -88,6 +88,12 @@ impl Engine {
     #[must_use]
     pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
         self.quotas.take_table()
+    }
+
+    /// Whether rebalancing is neither disabled nor paused.
+    #[must_use]
+    pub fn is_rebalancing(&self, now: Millis) -> bool {
+        self.cluster_admin().mode(now).0 == Rebalancing::Enabled
     }
 
     /// The virtual host with this name. Its creation may not be durable yet.

@@ -27,15 +27,18 @@ impl ClusterAdmin<'_> {
         Decision::new([record], ())
     }
 
-    pub(super) fn status(&self, now: Millis) -> ClusterStatus {
-        let (mode, ends_at) = self.settings.rebalancing();
-        let over = ends_at <= now;
-        let (rebalancing, pause_ends_at) = match mode {
-            Rebalancing::Paused { .. } if over => (Rebalancing::Enabled, Millis(0)),
-            mode @ (Rebalancing::Enabled | Rebalancing::Paused { .. } | Rebalancing::Disabled) => {
-                (mode, ends_at)
+    /// The rebalancing mode, and the end of its pause.
+    pub(super) fn mode(&self, now: Millis) -> (Rebalancing, Millis) {
+        match self.settings.rebalancing() {
+            (Rebalancing::Paused { .. }, ends_at) if ends_at <= now => {
+                (Rebalancing::Enabled, Millis(0))
             }
-        };
+            stored => stored,
+        }
+    }
+
+    pub(super) fn status(&self, now: Millis) -> ClusterStatus {
+        let (rebalancing, pause_ends_at) = self.mode(now);
         ClusterStatus {
             rebalancing,
             pause_ends_at,

@@ -1,4 +1,5 @@
-//! Drains and removes nodes, moves the leadership, and sets the rebalancing mode.
+//! Drains and removes nodes, moves the leadership, sets the rebalancing mode, and finalizes an
+//! upgrade.
 
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub(super) fn routes(routes: &mut Routes) {
     let path = format!("{PATH}/rebalancing");
     let route = routes.put(&path, "Set the rebalancing mode", set_rebalancing);
     route.body::<SetRebalancing>();
+    let path = format!("{PATH}/version");
+    routes.put(&path, "Finalize an upgrade", finalize);
 }
 
 async fn remove(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
@@ -72,15 +75,25 @@ async fn change(
     let Ok(number) = id.parse() else {
         return Err(bad(format!("{id:?} is not a node's ID, such as 2")));
     };
-    let change = change(NodeId(number));
+    submit(state, change(NodeId(number)), id).await?;
+    auth.audit_success(action, id);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn finalize(State(state): Api, auth: AuthContext) -> Done {
+    auth.require_superadmin("FinalizeUpgrade")?;
+    submit(&state, ClusterChange::Finalize, "").await?;
+    auth.audit_success("FinalizeUpgrade", "");
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// `id` is the node that the change names, if any.
+async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(), Problem> {
     let (status, code, message) = match state.admin.ask(ChangeCluster { change }).await? {
-        Ok(()) => {
-            auth.audit_success(action, id);
-            return Ok(StatusCode::NO_CONTENT);
-        }
+        Ok(()) => return Ok(()),
         Err(ClusterChangeError::NodeNotFound) => {
             let message = match super::view(state) {
-                Some(_) => format!("the cluster has no node {number}"),
+                Some(_) => format!("the cluster has no node {id}"),
                 None => "this broker is a single node, not a cluster".to_owned(),
             };
             (StatusCode::NOT_FOUND, "node_not_found", message)

@@ -63,6 +63,7 @@ fn describe(view: &ClusterView) -> Cluster {
     Cluster {
         clustered: true,
         cluster_id: (view.cluster_id != 0).then(|| format!("{:032x}", view.cluster_id)),
+        version: view.version,
         node_id: view.own_id.map(|id| id.0),
         state: match view.own_state {
             OwnState::Joining(_) => api::NodeState::Joining,
@@ -86,6 +87,9 @@ fn member(node: &NodeView) -> Member {
         name: name(Some(node.id)),
         address: node.info.address.clone(),
         listeners: node.info.listeners.iter().cloned().collect(),
+        zone: node.info.zone.clone(),
+        release: node.info.release.clone(),
+        version: node.info.version,
         membership: match node.membership {
             Membership::Voter => api::Membership::Voter,
             Membership::Learner => api::Membership::Learner,

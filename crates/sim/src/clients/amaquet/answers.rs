@@ -63,15 +63,7 @@ fn on_result(line: &mut Connection, asked: Pending, result: &str, cx: &mut Cx<'_
             let value = number(result, "value").ok_or_else(missing)?;
             read_counter(amaquet, key, *floor, value)?;
         }
-        Pending::Push { list, items } => {
-            let listed = amaquet.lists.entry(list).or_default();
-            for item in items {
-                let presence = listed.items.entry(item.clone()).or_insert(Presence::Maybe);
-                if *presence == Presence::Maybe {
-                    *presence = Presence::Yes;
-                }
-            }
-        }
+        Pending::Push { list, items } => on_pushed(amaquet, list, items),
         Pending::Pop { list, waits } => {
             let item = text_in(result, "value").ok_or_else(missing)?;
             amaquet.counts.waited += u64::from(*waits);
@@ -112,6 +104,16 @@ fn on_result(line: &mut Connection, asked: Pending, result: &str, cx: &mut Cx<'_
         Pending::Drain(_) => {}
     }
     Ok(())
+}
+
+fn on_pushed(amaquet: &mut Amaquet, list: &'static str, items: &[String]) {
+    let listed = amaquet.lists.entry(list).or_default();
+    for item in items {
+        let presence = listed.items.entry(item.clone()).or_insert(Presence::Maybe);
+        if *presence == Presence::Maybe {
+            *presence = Presence::Yes;
+        }
+    }
 }
 
 /// Records the accepted messages. Some may have been rejected.
