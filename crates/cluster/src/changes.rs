@@ -12,9 +12,9 @@ use tanda_node::Entries;
 
 use crate::MemberConfig;
 use crate::packet::{Applicant, Outbox};
-use crate::peers::Peers;
+use crate::peers::{Peers, Status};
 use crate::placement::{Health, Move, Placement, Seat};
-use crate::roster::{NODES_MAX, Roster};
+use crate::roster::{NODES_MAX, Node, Roster};
 
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;
@@ -91,6 +91,10 @@ impl Changes {
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<Action> {
+        // The decisions below read the nodes' versions and zones from the roster.
+        if let Some(roster) = cluster.with_newest_info(config) {
+            return Some(Action::Commit(roster));
+        }
         while let Some((reply, change, deadline)) = self.pending.front().copied() {
             let result = match cluster.step_toward(change) {
                 Ok(Some(action)) if cluster.now < deadline => return Some(action),
@@ -118,7 +122,6 @@ impl Changes {
         self.check_at = cluster.now.after_ms(TICK_MS);
         cluster
             .without_damaged(out)
-            .or_else(|| cluster.with_newest_info(config))
             .or_else(|| cluster.with_moved_vote(config))
             .map(Action::Commit)
     }
@@ -225,14 +228,12 @@ impl Cluster<'_> {
         let Some(version) = versions.max().filter(|it| *it > self.roster.version) else {
             return Ok(None);
         };
-        for (id, node) in &self.roster.nodes {
-            let status = self.peers.live_status(self.now, *id);
-            let own = (*id == self.own_id).then_some(&node.info);
-            let Some(info) = own.or_else(|| Some(&status?.info)) else {
+        for (id, Node { info, .. }) in &self.roster.nodes {
+            if *id != self.own_id && self.peers.live_status(self.now, *id).is_none() {
                 return Err(format!(
                     "node {id} is unreachable; start or remove it first"
                 ));
-            };
+            }
             if !info.supports(version) {
                 return Err(format!(
                     "node {id} runs release {}, which lacks cluster version {version}; upgrade it \
@@ -285,7 +286,8 @@ impl Cluster<'_> {
 
     fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {
         let mut roster = self.roster.clone();
-        if roster.id_of(applicant.instance).is_some() {
+        // The version may have been raised since the applicant asked.
+        if roster.id_of(applicant.instance).is_some() || !applicant.info.supports(roster.version) {
             return Ok(None);
         }
         // A new directory at a member's address means that the member has lost its disk.
@@ -353,7 +355,9 @@ impl Cluster<'_> {
     fn health(&self, id: NodeId, config: &MemberConfig) -> Health {
         let heard_at = self.peers.get(id).and_then(|it| it.heard_at);
         let silent_since = heard_at.map_or(self.since, |it| it.max(self.since));
-        if id == self.own_id || self.can_lead(id) {
+        // A voter that cannot store entries would raise the quorum without counting toward it.
+        let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
+        if id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space) {
             Health::Up
         } else if silent_since.after_ms(config.replace_after_ms) <= self.now {
             Health::Lost

@@ -240,9 +240,13 @@ impl<D: Disk> Leadership<D> {
             && cluster.entries.is_roster_recoverable()
             && self.changes.is_due(now);
         // A damaged node may fail to reopen its log, so the others must be able to do without it.
+        // A node can also win an election before it has applied its own demotion.
         let must_leave = members.is_leaving
             || members.is_damaged && cluster.has_intact_majority()
-            || cluster.roster.is_draining(cluster.own_id);
+            || cluster.roster.is_draining(cluster.own_id)
+            || cluster.roster.voters().all(|id| id != cluster.own_id);
+        // A pending change may take the successor's vote.
+        let must_leave = must_leave && cluster.group.can_change_members();
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
         match change.flatten().or_else(|| leave().flatten())? {

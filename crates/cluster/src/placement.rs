@@ -20,7 +20,7 @@ pub(crate) struct Seat<'a> {
 pub(crate) enum Health {
     /// Silent for longer than `cluster.replace_after`.
     Lost,
-    /// Unreachable, far behind, damaged or stopping.
+    /// Unreachable, far behind, damaged, short of disk space or stopping.
     Down,
     Up,
 }

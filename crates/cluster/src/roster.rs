@@ -121,7 +121,8 @@ pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> 
         "upgrade one release at a time, and run `tanda cluster finalize` after each"
     };
     Err(format!(
-        "the cluster runs version {version}, and this node's release {} is for version {}; {advice}",
+        "the cluster runs version {version}, and this node's release {} is for version {}; \
+         {advice}",
         own.release, own.version
     ))
 }

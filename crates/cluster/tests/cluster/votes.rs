@@ -85,3 +85,46 @@ fn the_highest_replication_of_all_nodes_applies() {
     assert_eq!([restart(0, 1), restart(4, 5), restart(4, 3)], [3, 5, 3]);
     net.assert_holds(4, 0..100);
 }
+
+#[test]
+fn a_learner_with_a_full_disk_gets_no_vote() {
+    let mut net = in_zones("aaaa");
+    let disk = net.hosts[3].disk.clone();
+    disk.set_capacity(Some(disk.used_bytes()));
+    net.publish(0, 100..3_000);
+    net.crash(2);
+    net.pass(10_000);
+    assert_eq!(voters(&net), [0, 1, 2]);
+    net.publish(0, 3_000..3_001);
+    disk.set_capacity(None);
+    net.until(|net| voters(net) == [0, 1, 3]);
+}
+
+/// The leader stops at each point of the two changes that replace a voter.
+#[test]
+fn a_voter_leads_after_a_leader_stops_while_votes_move() {
+    for (delay_ms, is_killed) in (0..300)
+        .step_by(10)
+        .flat_map(|it| [(it, true), (it, false)])
+    {
+        let mut net = in_zones("aaaa");
+        net.crash(3);
+        net.hosts[3].config.info.zone = "b".to_owned();
+        net.start(3);
+        net.pass(delay_ms);
+        if is_killed {
+            net.crash(0);
+        } else {
+            let now = net.now;
+            net.member(0).begin_leaving(now);
+        }
+        let took_ms = net.until(|net| net.leader().is_some_and(|it| it != 0));
+        assert!(
+            is_killed || took_ms < 1_000,
+            "{took_ms} ms after {delay_ms}"
+        );
+        net.pass(3_000);
+        assert!(voters(&net).contains(&net.leader().unwrap()));
+        net.assert_holds(3, 0..100);
+    }
+}

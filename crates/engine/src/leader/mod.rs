@@ -358,7 +358,7 @@ impl Engine {
         }
         let queue = self.state.queues.at_mut(index);
         queue.sweep();
-        if queue.policy.awaits_empty && queue.messages() == 0 {
+        if queue.awaits_empty && queue.messages() == 0 {
             self.policies.emptied.insert(queue.identity().id);
         }
         self.agenda.paging.note(index, queue);

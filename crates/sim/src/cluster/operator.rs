@@ -49,10 +49,15 @@ impl Operator {
         self.removing.is_none() && self.stops.is_empty()
     }
 
+    /// Whether the host may have been removed, and is not wiped yet.
+    pub(crate) fn replaces(&self, host: usize) -> bool {
+        self.removing.is_some_and(|it| it.0 == host)
+            || self.stops.iter().any(|it| it.host == host && it.is_wiped)
+    }
+
     /// Wipes a host that has stopped for good, unless that is planned already.
     pub(crate) fn replace(&mut self, host: usize, now_ms: u64) -> bool {
-        let is_planned = self.removing.is_some_and(|it| it.0 == host)
-            || self.stops.iter().any(|it| it.host == host && it.is_wiped);
+        let is_planned = self.replaces(host);
         if !is_planned {
             self.stop(host, now_ms, 1_000, true);
         }

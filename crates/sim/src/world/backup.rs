@@ -69,7 +69,8 @@ impl World {
                 // A read error, a full disk, a flipped bit or a lost leadership may fail a backup.
                 let is_deposed =
                     self.cluster.counts.leaders > 0 && matches!(error, BackupError::Cancelled);
-                let is_explained = self.plan.has_disk_faults() || is_deposed;
+                let is_explained =
+                    self.plan.has_disk_faults() || self.hosts.operated().is_damaged || is_deposed;
                 ensure(is_explained, recovers::NAME, || {
                     format!("a backup failed without a fault: {error}")
                 })?;

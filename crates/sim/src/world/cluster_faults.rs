@@ -7,8 +7,9 @@ use super::examine::segments;
 use crate::Canary;
 use crate::clients::Role;
 use crate::cluster::ClusterFault;
-use crate::failure::Check;
+use crate::failure::{Check, ensure};
 use crate::host::{Death, MemberSettings};
+use crate::invariants::recovers;
 
 impl World {
     /// Makes every later start that of a member. A single node that runs is stopped first.
@@ -116,19 +117,23 @@ impl World {
         Ok(())
     }
 
-    /// Flips bits in one file. At the end of the log, that would look like a torn write.
+    /// Flips bits in some files. At the end of the log, that would look like a torn write.
     fn damage(&mut self, index: usize) {
+        let now_ms = self.cluster.elapsed_ms(self.now);
         let (host, random) = (&mut self.hosts[index], &mut self.cluster.plan.random);
-        let mut names = host.disk.names();
-        let newest = segments(&host.disk);
-        names.retain(|name| !newest.iter().rev().take(2).any(|it| it == name));
-        let Some(name) = random.pick(&names) else {
-            return;
-        };
-        let len = host.disk.content(name).map_or(0, |it| it.len());
-        (0..random.length(32)).for_each(|_| host.disk.damage(name, random.index(len)));
+        let newest: Vec<_> = segments(&host.disk).into_iter().rev().take(2).collect();
+        for name in host.disk.names().iter().filter(|it| !newest.contains(it)) {
+            let len = host.disk.content(name).map_or(0, |it| it.len());
+            if random.one_in(2) {
+                (0..random.length(32)).for_each(|_| host.disk.damage(name, random.index(len)));
+                self.trace.note(self.now, || format!("  {name} is damaged"));
+            }
+        }
         host.is_damaged = true;
-        self.trace.note(self.now, || format!("  {name} is damaged"));
+        // A follower reads little unless it restarts.
+        if random.one_in(2) {
+            self.cluster.operator.stop(index, now_ms, 5_000, false);
+        }
     }
 
     /// Switches between three and five voters.
@@ -146,9 +151,16 @@ impl World {
 
     /// Wipes a member that was removed or cannot use its damaged files, as the server or its
     /// operator does.
-    pub(super) fn replace(&mut self, index: usize) {
+    pub(super) fn replace(&mut self, index: usize) -> Check {
+        let may_be_damaged = self.hosts[index].is_damaged || self.plan.has_rot();
+        ensure(
+            may_be_damaged || self.cluster.operator.replaces(index),
+            recovers::NAME,
+            || format!("h{index} was removed without a cause"),
+        )?;
         let now_ms = self.cluster.elapsed_ms(self.now);
         self.cluster.counts.rebuilds += u64::from(self.cluster.operator.replace(index, now_ms));
+        Ok(())
     }
 
     /// Crashes the host that has just received a packet of a snapshot, now or in its next disk

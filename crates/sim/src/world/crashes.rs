@@ -61,7 +61,7 @@ impl World {
         };
         let has_damage = host.member().is_some_and(|it| it.view().damage.is_some());
         if (process.has_failed()).is_some_and(|it| it == REMOVED || has_damage && host.is_damaged) {
-            self.replace(index);
+            self.replace(index)?;
         } else if process.has_failed().is_some() && !self.is_healed && self.process.one_in(60) {
             let death = self.draw_death();
             return self.die(index, death);
@@ -144,7 +144,7 @@ impl World {
             StartError::Open(_) | StartError::Keys => false,
         };
         if is_lost {
-            self.replace(index);
+            self.replace(index)?;
         } else {
             let counts = self.cluster.counts;
             let is_converting = index == 0 && counts.conversions > 0 && counts.leaders == 0;

@@ -72,6 +72,10 @@ spec:
               value: "true"
             - name: TANDA_CLUSTER_JOIN
               value: {{ include "tanda.peers" . }}
+            - name: TANDA_CLUSTER_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: TANDA_CLUSTER_REPLICATION
               value: {{ ternary "5" "3" (ge (int .Values.replicas) 5) | quote }}
             {{- range $name, $value := .Values.env }}

@@ -20,6 +20,7 @@ fn folder() -> PathBuf {
         ("server.pem", issued.cert.pem()),
         ("server.key", issued.signing_key.serialize_pem()),
         ("bootstrap.key", "k".repeat(32)),
+        ("cluster.secret", "s".repeat(32)),
         ("worker", "pw".to_owned()),
         (
             "definitions.json",

@@ -56,7 +56,7 @@ impl Inspector<'_> {
             dead_letter_exchange: queue.dead_letters.as_ref().map(|it| it.exchange.clone()),
             last_dead_letter_reason: pending.last_reason.map(|it| it.public()),
             last_dead_letter_drop: pending.last_drop,
-            policy: queue.policy.describe(),
+            policy: queue.policy.describe(queue.awaits_empty),
             ..ExplanationDetails::default()
         };
         if message.is_none() {

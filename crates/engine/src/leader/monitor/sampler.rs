@@ -78,7 +78,7 @@ impl<'a> Sampler<'a> {
             auto_delete: declared.is_some_and(|it| it.auto_delete),
             kind: declared.map_or(QueueKind::Classic, |it| it.kind),
             args: declared.map(|it| it.args.clone()).unwrap_or_default(),
-            policy: queue.policy.describe(),
+            policy: queue.policy.describe(queue.awaits_empty),
             depths: Depths::of(&queue.counts(), rates),
             unacked_bytes: self.unacked_bytes(queue),
             memory_bytes: queue.memory_counted.max(size_of::<Queue>()) as u64,

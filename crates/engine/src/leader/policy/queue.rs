@@ -20,8 +20,6 @@ pub(crate) struct QueuePolicy {
     overlay: Option<Box<Overlay>>,
     /// The definition whose throttles are declared for the queue.
     throttled_by: Option<Arc<Matched>>,
-    /// The ordering changes once the queue is empty.
-    pub(crate) awaits_empty: bool,
     /// The work that brings existing messages under a new TTL or limit.
     pub(super) backlog: Option<Box<BacklogScan>>,
 }
@@ -45,11 +43,11 @@ impl QueuePolicy {
         self.matched()?.definition.max_key_messages
     }
 
-    pub(crate) fn describe(&self) -> AppliedPolicy {
+    pub(crate) fn describe(&self, awaits_empty: bool) -> AppliedPolicy {
         let overlay = self.overlay.as_ref();
         let applied = overlay.map(|it| it.matched.describe(&it.without_effect));
         let pending = [
-            self.awaits_empty.then_some("ordering-key"),
+            awaits_empty.then_some("ordering-key"),
             self.lacks_throttles().then_some("throttles"),
         ];
         AppliedPolicy {
@@ -86,7 +84,7 @@ impl QueuePolicy {
         let Some((setting, key, _)) = settings.into_iter().find(|it| it.2 && is_set(it.1)) else {
             return Ok(());
         };
-        let name = self.describe().policy.unwrap_or_default();
+        let name = self.describe(false).policy.unwrap_or_default();
         let problem = format!("policy '{name}' sets {setting}; change its key '{key}' instead");
         let setting = setting.to_owned();
         Err(UpdateQueueError::InvalidSetting { setting, problem })
@@ -197,7 +195,7 @@ impl Engine {
         let queue = self.state.queues.at_mut(index);
         let own = queue.state.config();
         let wanted = wanted_ordering(own, new).filter(|it| *it != own.ordering);
-        queue.policy.awaits_empty = wanted.is_some() && queue.messages() > 0;
+        queue.awaits_empty = wanted.is_some() && queue.messages() > 0;
         let Some(ordering) = wanted.filter(|_| queue.messages() == 0) else {
             return false;
         };

@@ -25,6 +25,10 @@ use crate::state::queue::entries::Slot;
 const NODE_BYTES: usize = 16;
 /// The allocator rounds sizes between 512 and 1,024 bytes up to a multiple of 128.
 const QUEUE_BYTES: usize = size_of::<Queue>().next_multiple_of(128);
+const _: () = assert!(
+    QUEUE_BYTES <= 640,
+    "an empty queue and its dead-letter queue must fit in 2 KiB"
+);
 
 part!(Lanes, LaneRules, |rules| Lanes::new(rules));
 part!(Groups, Groups::new);

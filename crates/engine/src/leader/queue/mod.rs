@@ -73,6 +73,8 @@ use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow, QueueConfig};
 pub(crate) struct Queue {
     pub(crate) state: QueueState,
     pub(crate) policy: QueuePolicy,
+    /// A policy changes the ordering once the queue is empty.
+    pub(crate) awaits_empty: bool,
     /// The end of the queue's newest record; replies about the queue wait for it.
     pub(crate) last_lsn: Lsn,
     /// The end of the newest record that stores a message in this queue.
@@ -182,6 +184,7 @@ impl QueueRole for Queue {
             cancelled: Lazy::default(),
             exclusive: None,
             active: None,
+            awaits_empty: false,
             awaits_handover: false,
             owner: None,
             awaited: None,
