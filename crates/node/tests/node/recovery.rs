@@ -165,7 +165,8 @@ fn a_log_of_a_newer_build_is_refused() {
     for name in disk.names() {
         let mut content = disk.content(&name).unwrap();
         if content.starts_with(b"TANDALOG") {
-            content[8] = 99;
+            // Another version also has another checksum.
+            (content[8], content[92]) = (99, !content[92]);
             disk.set_content(&name, &content);
         }
     }

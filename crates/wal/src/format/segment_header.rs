@@ -103,11 +103,17 @@ impl SegmentHeader {
         let (covered, checksum) = bytes.split_at(HEADER_BYTES - 4);
         let mut rest = covered.strip_prefix(&MAGIC).ok_or(BadHeader::Magic)?;
         let version = rest.get_u16_le();
-        if version != FORMAT_VERSION {
-            return Err(BadHeader::Version(version));
-        }
-        if checksum != crc32c::crc32c(covered).to_le_bytes() {
-            return Err(BadHeader::Checksum);
+        // Another version may have its checksum elsewhere. If the checksum fits this version, only
+        // the version field is damaged.
+        let expected = [&MAGIC[..], &FORMAT_VERSION.to_le_bytes(), rest];
+        let expected = expected.into_iter().fold(0, crc32c::crc32c_append);
+        match (
+            version == FORMAT_VERSION,
+            checksum == expected.to_le_bytes(),
+        ) {
+            (true, true) => {}
+            (false, false) => return Err(BadHeader::Version(version)),
+            (true, false) | (false, true) => return Err(BadHeader::Checksum),
         }
         let state = rest.get_u16_le();
         let shard = rest.get_u32_le();

@@ -66,7 +66,6 @@ fn any_flipped_byte_of_proven_data_is_refused() {
                 let batch = u64::try_from(offset / 4096 * 4096).unwrap();
                 assert_eq!(corruption.offset, batch);
             }
-            Err(OpenError::UnknownVersion { .. }) => assert!((8..10).contains(&offset)),
             Err(other) => panic!("byte {offset}: {other}"),
         }
     }

@@ -151,7 +151,8 @@ fn files_of_another_log_or_a_newer_build_are_reported() {
     assert_eq!(replayed(&found), written);
 
     let (_, name) = &live_segments(&disk)[1];
-    let damaged = changed(&disk, name, |content| content[8] = 2);
+    // Another version also has another checksum.
+    let damaged = changed(&disk, name, |it| (it[8], it[92]) = (2, !it[92]));
     let error = refusal(&damaged);
     assert!(matches!(error, OpenError::UnknownVersion { .. }), "{error}");
     let found = survey(&damaged);
