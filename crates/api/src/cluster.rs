@@ -82,6 +82,15 @@ string_enum! {
     Role { Leader, Follower, CatchingUp }
 }
 
+/// `GET /api/tanda/cluster/rebalancing`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Rebalancing {
+    pub mode: RebalancingMode,
+    /// In Unix milliseconds; null unless the mode is `paused`.
+    pub pause_ends_at_ms: Option<u64>,
+}
+
 /// `PUT /api/tanda/cluster/rebalancing`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

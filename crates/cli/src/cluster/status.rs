@@ -1,18 +1,22 @@
 //! `tanda cluster status`.
 
-use tanda_api::cluster::{Cluster, Member};
+use std::time::Duration;
+
+use tanda_api::cluster::{Cluster, Member, Rebalancing, RebalancingMode};
 use tanda_text::escape_controls;
+use tokio::time::timeout;
 
 use crate::{
     failure::Failure,
-    http_client::decode,
+    http_client::{HttpClient, decode},
     output::Output,
     table::{Table, grouped},
     target::Target,
 };
 
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
-    let response = target.http_of_same_broker()?.read(super::PATH).await?;
+    let api = target.http_of_same_broker()?;
+    let response = api.read(super::PATH).await?;
     let cluster: Cluster = decode(&response)?;
     let mut out = Output::new();
     if target.json {
@@ -36,6 +40,11 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
         );
         cluster.nodes.iter().for_each(|it| table.row(row(it)));
         out.table(&table)?;
+        if let Some(mode) = suspended_rebalancing(&api, &cluster).await {
+            out.line(format!(
+                "rebalancing is {mode}, so no vote moves; `tanda cluster rebalance on` resumes it"
+            ))?;
+        }
         if cluster.newest_version() > cluster.version {
             out.line("run `tanda cluster finalize` once all nodes have the new release")?;
         }
@@ -43,6 +52,15 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
         out.line("this broker is a single node, not a cluster")?;
     }
     out.flush()
+}
+
+/// Only the leader knows the mode, and the status must not wait for one.
+async fn suspended_rebalancing(api: &HttpClient, cluster: &Cluster) -> Option<RebalancingMode> {
+    cluster.leader.filter(|_| cluster.problem.is_none())?;
+    let path = format!("{}/rebalancing", super::PATH);
+    let response = timeout(Duration::from_secs(1), api.read(&path)).await;
+    let rebalancing: Rebalancing = decode(&response.ok()?.ok()?).ok()?;
+    Some(rebalancing.mode).filter(|it| *it != RebalancingMode::Enabled)
 }
 
 fn summary(cluster: &Cluster) -> String {

@@ -72,6 +72,11 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
     });
     node.ok(&format!("cluster drain {id} --cancel"));
     node.ok("cluster rebalance pause 5m");
+    assert!(get_json(node, "/api/tanda/cluster/rebalancing")["pause_ends_at_ms"].is_u64());
+    wait_for("the pause", || {
+        let status = node.ok("cluster status");
+        status.contains("rebalancing is paused").then_some(())
+    });
     assert!(node.ok("cluster finalize").contains("version 1 already"));
     assert!(
         node.ok("cluster status")

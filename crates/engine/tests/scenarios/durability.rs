@@ -79,6 +79,25 @@ fn committed_leases_end_no_sooner_after_a_restart() {
 }
 
 #[test]
+fn a_slow_start_does_not_shorten_inherited_leases() {
+    let mut b = Broker::with(QueueSpec {
+        lease_ms: 10_000,
+        backoff: Some(Backoff::None),
+        ..queue("jobs")
+    });
+    b.worker("w", "jobs", None);
+    b.send(&jobs(["a"]));
+    b.got();
+    b.h.config.start_ms = 5_000;
+    b.restart(0);
+    b.worker("v", "jobs", None);
+    b.advance(14_999);
+    assert_eq!(b.got(), Vec::<String>::new());
+    b.advance(1);
+    assert_eq!(b.got(), ["v: a#2"]);
+}
+
+#[test]
 fn a_lease_record_lists_only_delivered_messages() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));

@@ -1,27 +1,15 @@
-//! Drains and removes nodes, moves the leadership, sets the rebalancing mode, and finalizes an
-//! upgrade.
+//! Drains and removes nodes, moves the leadership, and finalizes an upgrade.
 
 use std::sync::Arc;
 
 use axum::{
-    body::Bytes,
     extract::{Path, State},
     http::StatusCode,
 };
-use tanda_api::cluster::{RebalancingMode, SetRebalancing};
-use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ClusterChange, ClusterChangeError, NodeId, Rebalancing,
-    admin_call::ChangeCluster,
-};
+use tanda_engine::{ClusterChange, ClusterChangeError, NodeId, admin_call::ChangeCluster};
 
 use super::PATH;
-use crate::http::{
-    ApiState,
-    auth::AuthContext,
-    body::{bad, object},
-    problem::Problem,
-    routes::Routes,
-};
+use crate::http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routes::Routes};
 
 type Api = State<Arc<ApiState>>;
 type Done = Result<StatusCode, Problem>;
@@ -34,9 +22,6 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.delete(&path, "Cancel a drain", cancel_drain);
     let path = format!("{PATH}/leader/{{id}}");
     routes.put(&path, "Move the leadership to a node", move_leader);
-    let path = format!("{PATH}/rebalancing");
-    let route = routes.put(&path, "Set the rebalancing mode", set_rebalancing);
-    route.body::<SetRebalancing>();
     let path = format!("{PATH}/version");
     routes.put(&path, "Finalize an upgrade", finalize);
 }
@@ -102,36 +87,4 @@ async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(),
     };
     let hint = "`tanda cluster status` lists the nodes";
     Err(Problem::new(status, code, message, hint))
-}
-
-async fn set_rebalancing(State(state): Api, auth: AuthContext, body: Bytes) -> Done {
-    auth.require_superadmin("SetRebalancing")?;
-    let body: SetRebalancing = object(&body)?;
-    let mode = match (&body.mode, body.pause_ms) {
-        (RebalancingMode::Enabled, None) => Rebalancing::Enabled,
-        (RebalancingMode::Disabled, None) => Rebalancing::Disabled,
-        (RebalancingMode::Paused, Some(pause_ms)) => Rebalancing::Paused { pause_ms },
-        _ => {
-            return Err(bad(
-                "mode must be enabled, disabled, or paused with pause_ms",
-            ));
-        }
-    };
-    state.admin.ask(SetMode(mode)).await?;
-    auth.audit_success("SetRebalancing", &body.mode.to_string());
-    Ok(StatusCode::NO_CONTENT)
-}
-
-struct SetMode(Rebalancing);
-
-impl AdminCall for SetMode {
-    type Reply = ();
-
-    fn into_request(self) -> AdminRequest {
-        AdminRequest::SetRebalancing(self.0)
-    }
-
-    fn from_reply(reply: AdminReply) -> Option<()> {
-        (reply == AdminReply::RebalancingSet).then_some(())
-    }
 }

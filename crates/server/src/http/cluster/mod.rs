@@ -2,6 +2,7 @@
 
 pub(super) mod availability;
 mod changes;
+mod rebalancing;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -22,6 +23,7 @@ pub(super) const DEFAULT_NAME: &str = "tanda";
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(PATH, "Show the cluster's members", show);
     changes::routes(routes);
+    rebalancing::routes(routes);
 }
 
 /// This node's view of its cluster; `None` on a single node.
