@@ -1,6 +1,6 @@
 //! Votes move to nodes that are up, and across zones.
 
-use tanda_engine::{AdminRequest, Rebalancing};
+use tanda_engine::{AdminRequest, ClusterChange, Rebalancing};
 
 use crate::net::Net;
 
@@ -107,10 +107,15 @@ fn a_voter_leads_after_a_leader_stops_while_votes_move() {
         .step_by(10)
         .flat_map(|it| [(it, true), (it, false)])
     {
-        let mut net = in_zones("aaaa");
+        let mut net = in_zones("abaa");
+        // The voter that is demoted is then the first choice for a handover.
+        assert_eq!(net.change(0, ClusterChange::Drain(net.id(1))), Ok(()));
+        net.admin(0, AdminRequest::SetRebalancing(Rebalancing::Disabled));
         net.crash(3);
-        net.hosts[3].config.info.zone = "b".to_owned();
+        net.hosts[3].config.info.zone = "c".to_owned();
         net.start(3);
+        net.pass(2_000);
+        net.admin(0, AdminRequest::SetRebalancing(Rebalancing::Enabled));
         net.pass(delay_ms);
         if is_killed {
             net.crash(0);
