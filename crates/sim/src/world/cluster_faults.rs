@@ -18,6 +18,8 @@ impl World {
         if has_data {
             let death = self.draw_death();
             self.die(0, death)?;
+            // The founder's engine restarts the expiry timers, no earlier than now.
+            self.history.amqp.on_up(self.now);
         }
         self.trace
             .note(self.now, || format!("  {:?}", self.cluster.settings));

@@ -91,7 +91,7 @@ impl<D: Disk> Log<D> {
     ///
     /// Call it after a few hundred milliseconds without appends, and periodically while
     /// [`Self::room`] rejects publishes; then call [`Self::take_flush`]. Returns `false` if a
-    /// pending write will need a marker later, in which case call it again.
+    /// pending write may need a marker later, in which case call it again.
     pub fn on_idle(&mut self) -> bool {
         if self.space.alarm.is_some() {
             self.space.retry = true;
@@ -100,7 +100,7 @@ impl<D: Disk> Log<D> {
         let is_behind = self.marks.records_end.max(self.marks.wanted) > self.marks.proven
             || self.tail.claims.start > self.marks.start_claimed;
         self.marks.marker_due = is_idle && is_behind;
-        is_idle || !is_behind || self.poison.is_some()
+        is_idle || self.poison.is_some()
     }
 
     /// Requests that [`Self::on_idle`] advance [`Self::proven`] to `at`, even if no record needs

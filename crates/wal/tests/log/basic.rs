@@ -347,3 +347,23 @@ fn sequential_reads_from_disk_read_ahead() {
     assert!(reads <= 35, "{reads} reads");
     assert!(log.stats().cached_bytes <= config().cache_bytes + config().read_cache_bytes);
 }
+
+#[test]
+fn a_record_that_is_not_durable_yet_postpones_the_marker() {
+    for is_in_flight in [false, true] {
+        let (mut log, _) = open(&MemDisk::new(1), &tiny()).unwrap();
+        commit(&mut log, b"proven");
+        idle(&mut log).unwrap();
+        log.append(b"slow").unwrap();
+        let end = log.end();
+        let job = is_in_flight.then(|| log.take_flush().unwrap());
+        assert!(!log.on_idle());
+        if let Some(job) = job {
+            log.on_flushed(job.run()).unwrap();
+        }
+        flush(&mut log).unwrap();
+        assert!(log.on_idle());
+        flush(&mut log).unwrap();
+        assert!(log.proven() >= end);
+    }
+}
