@@ -9,8 +9,8 @@ use tanda_engine::{
 };
 use tanda_forward::Router;
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Follower, Node, NodeStats,
-    RecoveryProgress, Store,
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
+    NodeStats, RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -240,8 +240,7 @@ impl<D: Disk> Member<D> {
         if it.ended_gateway.is_none() {
             self.router.set_leader(now, leader);
         }
-        let replica = role.follower().and_then(Follower::replica);
-        if replica.is_some_and(|it| it.counts().unknown_positions > 0) {
+        if role.entries().is_some_and(Entries::has_diverged) {
             self.out.note(DIVERGED.to_owned());
         }
     }

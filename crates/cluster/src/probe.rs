@@ -70,9 +70,11 @@ impl<D: Disk> Probe<'_, D> {
         if let Some(it) = self.role.leadership() {
             it.node.assert_invariants();
         }
-        let replica = self.role.follower().and_then(|it| it.replica());
-        let unknown = replica.map_or(0, |it| it.counts().unknown_positions);
-        assert_eq!(unknown, 0, "entries change messages that the replica lacks");
+        let has_diverged = self.role.entries().is_some_and(Entries::has_diverged);
+        assert!(
+            !has_diverged,
+            "entries change messages that the replica lacks"
+        );
         // There are no entries while the log is being reopened.
         if self.stage.membership().is_some() && self.role.entries().is_some() {
             let (applied, commit) = (self.applied_index(), self.commit_index());

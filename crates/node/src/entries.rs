@@ -55,6 +55,7 @@ pub struct Entries {
     durable_commit: u64,
     /// While the node leads: its term, and the newest entry that was handed to consensus.
     leading: Option<(u32, u64)>,
+    pub(crate) has_diverged: bool,
 }
 
 impl Entries {
@@ -265,6 +266,12 @@ impl Entries {
     fn on_commit_written(&mut self, commit: u64) {
         self.on_committed(commit);
         self.written_commit = self.written_commit.max(commit.min(self.commit));
+    }
+
+    /// Whether an entry has changed a message that the replica lacks, which is a bug.
+    #[must_use]
+    pub const fn has_diverged(&self) -> bool {
+        self.has_diverged
     }
 
     pub(crate) const fn has_unwritten_commit(&self) -> bool {

@@ -105,7 +105,10 @@ pub(crate) fn apply_next(
 ) -> Result<(), ReplayError> {
     let index = entries.applied() + 1;
     if let Some(entry) = entries.get(index).filter(|it| !it.is_roster && it.len > 0) {
+        // The log of a single node that founded the cluster may have such changes too.
+        let unknown = replica.counts().unknown_positions;
         replica.replay_with_pages(entry.payload_at(), bytes, pages)?;
+        entries.has_diverged |= replica.counts().unknown_positions > unknown;
     }
     replica.set_order(Lsn(index + 1));
     entries.on_applied(index);

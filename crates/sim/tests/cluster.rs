@@ -8,7 +8,7 @@ use tanda_sim::{Canary, Options, Report, run};
 const SEEDS: u64 = 24;
 
 /// Seeds that found bugs, as in `seeds.rs`.
-const FOUND: &[u64] = &[1436, 4579, 6465];
+const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
 
 fn options(canary: Canary) -> Options {
     Options {

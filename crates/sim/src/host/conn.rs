@@ -37,6 +37,8 @@ pub(crate) struct Conn {
     /// The alarm that the session last received.
     pub(super) alarm: Option<&'static str>,
     pub(super) hears_alarms: bool,
+    /// The engine has blocked the connection for the memory of its queues.
+    pub(crate) is_restricted: bool,
     /// Whether the session detects dead peers.
     pub(crate) has_pings: bool,
     pub(crate) load: Load,
@@ -103,6 +105,7 @@ impl Conn {
             view: None,
             alarm: None,
             hears_alarms: false,
+            is_restricted: false,
             has_pings: true,
             load: Load::default(),
             is_given_up: false,

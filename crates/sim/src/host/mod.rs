@@ -322,6 +322,9 @@ impl Host {
         };
         let count = most.min(conn.mail.len());
         for event in conn.mail.drain(..count) {
+            if let Event::Blocked(reason) = &event {
+                conn.is_restricted = reason.is_some();
+            }
             conn.session.on_event(now, event);
         }
         conn.decode_rest(now);

@@ -43,12 +43,20 @@ impl World {
         }
     }
 
+    /// An AMQP client lacks the capability `connection.blocked`, so it cannot know why it waits.
+    pub(super) fn is_restricted(&self, client: usize) -> bool {
+        (self.hosts.conns()).any(|(_, it)| it.client == client && it.is_restricted)
+    }
+
     fn amqp_is_idle(&self) -> bool {
-        self.clients.iter().all(|client| match &client.role {
-            Role::Amqp(client) => client.is_idle(),
-            Role::Amaquet(client) => client.is_idle(),
-            Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) => true,
-        })
+        self.clients
+            .iter()
+            .enumerate()
+            .all(|(index, client)| match &client.role {
+                Role::Amqp(client) => client.is_idle() || self.is_restricted(index),
+                Role::Amaquet(client) => client.is_idle(),
+                Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) => true,
+            })
     }
 
     /// Waits for requests that a full command channel has delayed.

@@ -157,7 +157,7 @@ impl World {
                 Role::Producer(producer) => producer.is_idle(),
                 Role::Admin(admin) => admin.is_idle(),
                 Role::Consumer(consumer) => consumer.is_answered(),
-                Role::Amqp(client) => client.is_idle(),
+                Role::Amqp(client) => client.is_idle() || self.is_restricted(index),
                 Role::Amaquet(client) => client.is_idle(),
             };
             ensure(is_idle, protocol::NAME, || {

@@ -389,7 +389,9 @@ impl Amqp {
 
     /// Records that a client cancelled its consumer.
     pub(crate) fn on_consumed(&mut self, name: &str, tag: &str, asked: Asked) {
-        let (tick, is_exact) = (self.tick(), self.detached_until < asked.at);
+        // A node confirms a cancellation also if it reaches no leader.
+        let is_exact = self.detached_until < asked.at && !self.disturbed.contains(&asked.conn);
+        let tick = self.tick();
         let Some(queue) = self.ephemeral(name) else {
             return;
         };
