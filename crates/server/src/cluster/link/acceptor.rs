@@ -58,7 +58,7 @@ impl<R: Receiver> Acceptor<R> {
 
     async fn run(&self, socket: Socket, slot: &ConnectionSlot) -> Result<(), Failure> {
         let (stream, lane) = Box::pin(self.authenticate(socket)).await?;
-        // The connection now counts against the limit of links, where no stranger can evict it.
+        // The connection now counts as a link, which no unauthenticated peer can evict.
         let _permit = self.links.try_acquire().ok_or_else(|| {
             Failure::Connect(io::Error::other(format!("{LINKS_MAX} links are open")))
         })?;

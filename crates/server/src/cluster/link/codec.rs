@@ -78,7 +78,7 @@ impl Handshake {
     }
 
     /// Checks the dialer's greeting, and returns the listener's. That is all zeros unless the
-    /// dialer knows the secret, so a stranger gets nothing to test guesses against.
+    /// dialer knows the secret, so other peers get nothing to test guesses against.
     pub fn on_hello(&self, hello: &Greeting) -> (Greeting, Result<Lane, Refusal>) {
         let [_, _, number, ..] = *hello;
         let checked = self.check(DIALER, hello);

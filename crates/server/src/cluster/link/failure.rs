@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_logged_once_a_minute_and_strangers_hide_no_other_kind() {
+    fn a_failure_is_logged_once_a_minute_and_one_kind_hides_no_other_kind() {
         let (log, now) = (FailureLog::default(), Instant::now());
         let foreign = Failure::Foreign(io::ErrorKind::InvalidData.into());
         let logged = (0..1000).filter(|it| log.is_due(&it.to_string(), &foreign, now));

@@ -195,16 +195,16 @@ async fn a_listener_of_another_protocol_is_recognized() {
 }
 
 #[tokio::test]
-async fn strangers_neither_lock_out_nor_evict_a_peer() {
+async fn unauthenticated_peers_neither_lock_out_nor_evict_a_node() {
     let mut peer = Peer::start(settings()).await;
     let mut early = dial(settings(), peer.addr).await.unwrap();
     early.write_all(&[0, 0, 0, 1, b'a']).await.unwrap();
     assert_eq!(peer.next().await, "a");
-    let mut strangers = Vec::new();
+    let mut unauthenticated = Vec::new();
     for _ in 0..=HANDSHAKES_MAX {
-        strangers.push(TcpStream::connect(peer.addr).await.unwrap());
+        unauthenticated.push(TcpStream::connect(peer.addr).await.unwrap());
     }
-    closed(strangers.remove(0)).await;
+    closed(unauthenticated.remove(0)).await;
     peer.hear(Links::start(settings()).as_ref().unwrap().sender())
         .await;
     early.write_all(&[0, 0, 0, 1, b'b']).await.unwrap();
@@ -212,7 +212,7 @@ async fn strangers_neither_lock_out_nor_evict_a_peer() {
 }
 
 #[tokio::test]
-async fn a_silent_stranger_is_disconnected() {
+async fn a_silent_unauthenticated_peer_is_disconnected() {
     let handshake_timeout = Duration::from_millis(10);
     let peer = Peer::start(LinkSettings {
         handshake_timeout,
