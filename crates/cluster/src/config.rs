@@ -1,5 +1,6 @@
 //! The settings of a member.
 
+use tanda_engine::{GroupId, NodeId};
 use tanda_engine::NodeInfo;
 use tanda_node::NodeConfig;
 
@@ -31,6 +32,10 @@ pub struct MemberConfig {
     pub transfer_bytes_per_second: u64,
     /// The engine gets no requests while more than this waits for a commit, including responses.
     pub backlog_bytes_max: usize,
+    /// The data groups that have a directory on this node.
+    pub stored_groups: Vec<GroupId>,
+    /// How far the clock of a new group's engine is ahead of this node's.
+    pub clock_offset_ms: i64,
 }
 
 impl MemberConfig {
@@ -45,7 +50,7 @@ impl MemberConfig {
                 zone: String::new(),
                 replication: 3,
                 release: env!("CARGO_PKG_VERSION").to_owned(),
-                version: CLUSTER_VERSION,
+                version: CLUSTER_VERSION, shards: 0, host: NodeId(0),
             },
             init: false,
             has_belonged: false,
@@ -54,11 +59,13 @@ impl MemberConfig {
             replace_after_ms: 30_000,
             log_retention_bytes: 1 << 30,
             transfer_bytes_per_second: 64 << 20,
-            backlog_bytes_max: 64 << 20,
+            backlog_bytes_max: 64 << 20, stored_groups: Vec::new(), clock_offset_ms: 0,
         }
     }
 
-    /// Distinguishes this data directory from any other, also at the same address.
+    pub(crate) const fn group(&self) -> GroupId { self.node.engine.group }
+
+/// Distinguishes this data directory from any other, also at the same address.
     pub(crate) const fn instance(&self) -> u128 {
         self.node.log.log_id
     }

@@ -107,7 +107,7 @@ impl Joining {
             Body::Raft(_)
             | Body::Status(_)
             | Body::Upstream(_)
-            | Body::Downstream(_)
+            | Body::Downstream(..)
             | Body::Transfer(_)
             | Body::Join(_)
             | Body::NoCluster(_)

@@ -12,6 +12,8 @@ use tanda_forward::Gateway;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
+use crate::groups::GroupPlan;
+use tanda_engine::{GroupHint, GroupReply, GroupView, ClusterChange};
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, Cluster};
 use crate::lease::LEASE_MS;
@@ -58,6 +60,10 @@ pub(crate) struct Members<'a> {
     pub(crate) is_damaged: bool,
     /// When this node's flush in flight began.
     pub(crate) flush_began: Option<Millis>,
+ /// In the meta group, the data groups.
+ pub(crate) groups: &'a [GroupView],
+ /// In a data group, its plan.
+ pub(crate) plan: Option<&'a GroupPlan>,
 }
 
 impl Members<'_> {
@@ -183,6 +189,10 @@ impl<D: Disk> Leadership<D> {
             self.gateway.on_event(conn, event);
         }
         for (conn, event) in events.drain(..) {
+            if let Some((token, change)) = group_move(&event) {
+                self.changes.on_change(now, ReplyTo { conn, token }, change);
+                continue;
+            }
             match self.table_change.filter(|_| may_change_tables(&event)) {
                 Some(change) => self.held.push_back((change, conn, event)),
                 None => self.gateway.on_event(conn, event),
@@ -219,8 +229,10 @@ impl<D: Disk> Leadership<D> {
         if self.handover.is_some() {
             return self.advance_handover(now);
         }
-        let cluster = Cluster {
-            now,
+        if self.changes.is_due(now) && !members.groups.is_empty() {
+            self.hint_groups(members);
+        }
+        let cluster = Cluster { groups: members.groups, plan: members.plan, now,
             own_id: members.own_id,
             since: self.since,
             is_rebalancing: self.node.is_rebalancing(),
@@ -254,9 +266,23 @@ impl<D: Disk> Leadership<D> {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_roster(&roster.encode());
             }
-            Action::HandOver(to) => self.begin_handover(now, to),
+            Action::HandOver(to) => self.begin_handover(now, to), Action::Wait => {}
         }
         None
+    }
+
+    /// Tells the engine which groups may get queues.
+    fn hint_groups(&mut self, members: &Members<'_>) {
+        let hint = |it: &GroupView| GroupHint {
+            group: it.id,
+            leader: it.leader,
+            // Only a group that is known to be founded is never founded again.
+            is_open: members.roster.plans().any(|(id, plan)| id == it.id && plan.is_founded)
+                && it.leader.is_some_and(|id| !members.roster.is_draining(id)),
+        };
+        let is_calm = members.groups.iter().all(GroupView::is_settled);
+        let may_balance = is_calm && self.node.is_rebalancing();
+        self.node.set_groups(members.groups.iter().map(hint).collect(), may_balance);
     }
 
     fn begin_handover(&mut self, now: Millis, to: NodeId) {
@@ -291,6 +317,20 @@ impl<D: Disk> Leadership<D> {
             .flatten()
             .min()
     }
+}
+
+/// The change that must answer a request to move a queue, if the engine could not.
+fn group_move(event: &Event) -> Option<(u32, ClusterChange)> {
+    if let Event::Admin { token, reply } = event
+        && let AdminReply::Group(reply) = &**reply
+        && let GroupReply::MoveGroup(group, node) = **reply
+    {
+        return Some((*token, match group.is_meta() {
+            true => ClusterChange::MoveLeader(node),
+            false => ClusterChange::MoveGroup(group, node),
+        }));
+    }
+    None
 }
 
 fn may_change_tables(event: &Event) -> bool {

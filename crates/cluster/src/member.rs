@@ -7,13 +7,16 @@ use tanda_engine::{
     ApiKeyTable, ClusterView, ConnId, Event, Millis, QuotaTable, ReplyTo, Request, ScriptJob,
     UserTable, VhostId,
 };
-use tanda_forward::Router;
+use tanda_forward::Multiplexer;
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
     NodeStats, RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
+use crate::groups::{self, Handoff, Hosting, Replica, ReplicaCommand, Report};
+use tanda_engine::GroupId;
+use crate::forwarding::Forwarding;
 use crate::backup::Backup;
 use crate::joining::{HAS_DATA, recover_single_node};
 use crate::membership::Cx;
@@ -50,16 +53,14 @@ pub struct Member<D: Disk> {
     config: MemberConfig,
     role: Role<D>,
     stage: Stage<D>,
-    router: Router,
+    forwarding: Forwarding,
     out: Outbox,
     published: Published,
     started_at: Millis,
     now: Millis,
-    /// The gateway may have requests for the engine.
-    has_requests: bool,
+    
     backup: Backup,
-    /// The engine's events; empty between calls.
-    events: Vec<(ConnId, Event)>,
+    
 }
 
 impl<D: Disk> Member<D> {
@@ -68,12 +69,11 @@ impl<D: Disk> Member<D> {
     /// # Errors
     /// See [`OpenError`].
     pub fn open(
-        disk: Arc<D>,
-        config: MemberConfig,
-        now: Millis,
-        progress: &mut dyn FnMut(RecoveryProgress),
+        disk: Arc<D>, mut config: MemberConfig, now: Millis, progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
-        let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
+        let has_groups = config.info.shards > 0;
+ config.node.engine.has_groups = has_groups;
+let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
         if follower.has_single_node_data() {
             if !config.init {
                 return Err(OpenError::Refused(HAS_DATA.to_owned()));
@@ -88,20 +88,21 @@ impl<D: Disk> Member<D> {
             return Err(OpenError::Refused(problem.to_owned()));
         }
         let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
-        let published = Published::default();
+        out.group = config.group();
+ let mut published = Published::default();
+ if out.group.is_meta() { published.hosting = Hosting::new(&config.stored_groups); }
         let stage = Stage::of(&mut Cx {
             now,
             role: &mut role,
             config: &config,
             out: &mut out,
-            published: &published,
-        });
+            published: &published, plan: None, });
         if let Stage::Stopped(problem) = stage {
             return Err(OpenError::Refused(problem));
         }
         let mut member = Self {
             disk,
-            router: Router::new(config.seed),
+            forwarding: Forwarding::new(&config),
             config,
             role,
             stage,
@@ -109,64 +110,103 @@ impl<D: Disk> Member<D> {
             published,
             started_at: now,
             now,
-            has_requests: false,
             backup: Backup::None,
-            events: Vec::new(),
         };
         member.publish(true);
         Ok(member)
     }
 
-    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage<D>, &mut Router) {
+    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage<D>, Receipt<'_>) {
         self.now = self.now.max(now);
+        let replica = self.forwarding.replica.as_ref();
         let cx = Cx {
             now: self.now,
             role: &mut self.role,
             config: &self.config,
             out: &mut self.out,
             published: &self.published,
+            plan: replica.and_then(|it| it.assignment.as_ref()?.plan.as_ref()),
         };
-        (cx, &mut self.stage, &mut self.router)
+        let receipt = Receipt {
+            multiplexer: &mut self.forwarding.multiplexer,
+            replica,
+            started_at: self.started_at,
+            has_backup: self.backup != Backup::None,
+        };
+        (cx, &mut self.stage, receipt)
     }
 
     /// Handles a packet from another node. An invalid one is ignored.
     pub fn on_packet(&mut self, now: Millis, bytes: Bytes) {
-        let (started_at, has_backup) = (self.started_at, self.backup != Backup::None);
-        let (mut cx, stage, router) = self.parts(now);
-        stage.on_packet(
-            &mut cx,
-            &bytes,
-            Receipt {
-                router,
-                started_at,
-                has_backup,
-            },
-        );
-        self.has_requests = true;
+        let (mut cx, stage, receipt) = self.parts(now);
+        stage.on_packet(&mut cx, &bytes, receipt);
+        self.forwarding.has_requests = true;
+    }
+
+    /// Takes a message from another member of this node.
+    pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
+        self.now = self.now.max(now);
+        if let groups::Body::Report(group, report) = handoff.body {
+            return self.on_report(group, *report);
+        }
+        let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
+        self.forwarding.on_handoff(self.now, own_id, leadership, handoff.body);
+    }
+
+    fn on_report(&mut self, group: GroupId, report: Report) {
+        if self.published.hosting.on_report(group, report)
+            && let Some(it) = self.stage.membership_mut()
+        {
+            it.has_new_leaders = true;
+            it.reporter.report_soon();
+        }
+    }
+
+    /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. One that is
+    /// damaged is copied again from the group's other nodes; otherwise this member stops.
+    pub fn on_replica_failed(&mut self, group: GroupId, problem: String, is_damage: bool) {
+        self.out.note(format!("the replica of group {group} cannot start: {problem}"));
+        let stopped = Some((problem, is_damage));
+        self.on_report(group, Report { stopped, ..Report::default() });
+    }
+
+    /// Takes what the node must do about its replicas of data groups, in order. The caller does
+    /// that before it passes on the next handoffs.
+    pub fn take_replica_commands(&mut self) -> Vec<ReplicaCommand> {
+        core::mem::take(&mut self.published.hosting.commands)
+    }
+
+    /// Appends the messages for the other members of this node. Call it after
+    /// [`Self::drain_packets`].
+    pub fn drain_handoffs(&mut self, out: &mut Vec<Handoff>) {
+        out.append(&mut self.out.handoffs);
+        let stopped = if let Stage::Stopped(problem) = &self.stage { Some(problem.as_str()) } else { None };
+        if let Some(it) = &mut self.forwarding.replica {
+            out.extend(it.report(&self.published.view, crate::view::alarms(&self.role), stopped));
+        }
     }
 
     /// Takes a request from one of this node's connections, for the leader.
     pub fn on_request(&mut self, now: Millis, request: Request) {
         self.now = self.now.max(now);
-        self.router.on_request(self.now, request);
+        self.forwarding.multiplexer.on_request(self.now, request);
     }
 
     /// Whether the caller should stop taking requests from its connections.
     #[must_use]
-    pub const fn is_congested(&self) -> bool {
-        self.router.is_congested()
+    pub fn is_congested(&self) -> bool { self.forwarding.multiplexer.is_congested()
     }
 
     /// Whether the leader has all requests of this node's connections.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.router.is_idle()
+        self.forwarding.multiplexer.is_idle()
     }
 
     /// Whether [`Self::next_request`] may return a request.
     #[must_use]
     pub fn has_requests(&self) -> bool {
-        self.has_requests && self.role.leadership().is_some_and(|it| it.has_capacity())
+        self.forwarding.has_requests && self.role.leadership().is_some_and(|it| it.has_capacity())
     }
 
     /// While this node leads, the next request of any node's connections. The caller may defer it,
@@ -182,7 +222,7 @@ impl<D: Disk> Member<D> {
                 self.send_upstream();
                 self.role.leadership_mut()?.gateway.next_request()
             });
-        self.has_requests = request.is_some();
+        self.forwarding.has_requests = request.is_some();
         request
     }
 
@@ -215,33 +255,35 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         let (has_work, is_tick) = stage.run(&mut cx, &disk);
         self.publish(is_tick);
-        self.router.run(self.now);
-        self.has_requests |= is_tick;
+        self.forwarding.multiplexer.run(self.now);
+        self.forwarding.has_requests |= is_tick;
         has_work
     }
 
     /// Updates what connections read, and the router. The view's details change only if `in_full`.
-    fn publish(&mut self, in_full: bool) {
+    fn publish(&mut self, mut in_full: bool) {
         let (now, role) = (self.now, &mut self.role);
         self.published.follow_damage(role);
-        let Some(it) = self.stage.membership() else {
-            self.router.set_leader(now, None);
-            return self
-                .published
-                .set_outside(self.stage.own_state(&self.config));
+        let Some(it) = self.stage.membership_mut() else {
+            self.published.set_outside(self.stage.own_state(&self.config));
+            return self.forwarding.set_leaders(now, Some(None), &self.published);
         };
+        in_full |= core::mem::take(&mut it.has_new_leaders);
         if self.published.follow_tables(now, it, role) {
-            self.router.refuse_waiting(now);
+            self.forwarding.multiplexer.refuse_waiting(now);
         }
-        let leader = self
-            .published
-            .follow_view(now, it, role, &self.config, in_full);
+        let leader = self.published.follow_view(now, it, role, &self.config, in_full);
         // The last packets of a handover come first.
-        if it.ended_gateway.is_none() {
-            self.router.set_leader(now, leader);
-        }
+        self.forwarding.set_leaders(now, it.ended_gateway.is_none().then_some(leader), &self.published);
         if role.entries().is_some_and(Entries::has_diverged) {
             self.out.note(DIVERGED.to_owned());
+        }
+        if in_full {
+            let (view, offset_ms) = (&*self.published.view, it.engine_clock.offset_ms());
+            let hosting = &mut self.published.hosting;
+            let result = hosting.reconcile((view, &it.roster), offset_ms, &mut self.out.handoffs);
+            let (mut cx, stage, _) = self.parts(now);
+            stage.stop_on(&mut cx, result);
         }
     }
 
@@ -257,26 +299,12 @@ impl<D: Disk> Member<D> {
         rewrite: impl FnOnce(&mut Vec<(ConnId, Event)>),
     ) {
         self.publish(false);
+        let (now, forwarding) = (self.now, &mut self.forwarding);
         if let Some(it) = self.stage.membership_mut() {
-            let mut ended = it.ended_gateway.take();
-            if let Some(leadership) = self.role.leadership_mut() {
-                leadership.node.drain_released(&mut self.events);
-                rewrite(&mut self.events);
-                leadership.route(self.now, &mut self.events, &it.peers);
-            }
-            let current = self.role.leadership_mut().map(|it| &mut it.gateway);
-            for gateway in ended.as_mut().into_iter().chain(current) {
-                while let Some((to, downstream)) = gateway.take_downstream() {
-                    if to == it.id {
-                        self.router.on_downstream(self.now, to, downstream);
-                    } else {
-                        it.peers
-                            .send(&mut self.out, to, Body::Downstream(downstream), &[]);
-                    }
-                }
-            }
+            let leadership = self.role.leadership_mut();
+            forwarding.send_downstream(now, (it, leadership), &mut self.out, rewrite);
         }
-        self.router.drain_events(out);
+        forwarding.drain_events(now, self.role.leadership_mut(), &mut self.out, out);
     }
 
     /// Appends the packets for other nodes to `out`.
@@ -286,18 +314,8 @@ impl<D: Disk> Member<D> {
     }
 
     fn send_upstream(&mut self) {
-        while let Some((to, upstream)) = self.router.take_upstream() {
-            let Some(it) = self.stage.membership() else {
-                continue;
-            };
-            if to != it.id {
-                it.peers
-                    .send(&mut self.out, to, Body::Upstream(upstream), &[]);
-            } else if let Some(leadership) = self.role.leadership_mut() {
-                leadership.gateway.on_upstream(self.now, to, upstream);
-                self.has_requests = true;
-            }
-        }
+        let (it, leadership) = (self.stage.membership(), self.role.leadership_mut());
+        self.forwarding.send_upstream(self.now, (it, leadership), &mut self.out);
     }
 
     /// When [`Self::run`] must be called even without input.
@@ -308,7 +326,7 @@ impl<D: Disk> Member<D> {
             Stage::Member(it) => (Some(it.next_deadline()), self.role.next_deadline()),
             Stage::Stopped(_) => (None, None),
         };
-        [stage, node, self.router.next_deadline()]
+        [stage, node, self.forwarding.multiplexer.next_deadline()]
             .into_iter()
             .flatten()
             .min()
@@ -415,11 +433,12 @@ impl<D: Disk> Member<D> {
         &self.published.view
     }
 
-    /// The alarms of the other nodes.
+    /// The alarms of the other nodes, and of this node's other members.
     #[must_use]
     pub fn peer_alarms(&self) -> PeerAlarms {
         let membership = self.stage.membership();
-        membership.map_or_else(PeerAlarms::default, |it| it.peers.alarms(self.now))
+        let of_peers = membership.map_or_else(PeerAlarms::default, |it| it.peers.alarms(self.now));
+ of_peers.or(self.published.hosting.alarms())
     }
 
     /// Takes the virtual hosts whose deletion this node has learnt of.

@@ -8,6 +8,8 @@ use tanda_consensus::{Message, Position, ReadId};
 use tanda_engine::{NodeId, NodeInfo};
 use tanda_forward::{Downstream, Upstream};
 
+use crate::groups::Handoff;
+use tanda_engine::GroupId;
 use crate::peers::Status;
 use crate::roster::Roster;
 
@@ -58,9 +60,18 @@ pub struct Packet {
     pub bytes: Bytes,
 }
 
+impl Packet {
+    /// The group whose member must get the bytes of a packet.
+    pub fn group_of(bytes: &[u8]) -> GroupId {
+        GroupId(bytes.first().copied().unwrap_or(0))
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// These are 0 where the sender does not know them.
+    /// The group of the recipient. It is the first byte.
+ pub(crate) group: GroupId,
+/// These are 0 where the sender does not know them.
     pub(crate) cluster_id: u128,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
@@ -72,9 +83,10 @@ pub(crate) enum Body {
     /// The entries of an append follow the envelope.
     Raft(Message),
     Status(Box<Status>),
-    Upstream(Upstream),
-    Downstream(Downstream),
-    Transfer(Transfer),
+    /// The envelope has the IDs of the meta group.
+ Upstream(Upstream),
+    /// From the gateway of this group, for the member of the meta group.
+ Downstream(GroupId, Downstream), Transfer(Transfer),
     /// A node without a cluster asks to join.
     Join(Box<Applicant>),
     /// The answer of a node that has no cluster either.
@@ -148,10 +160,10 @@ pub(crate) fn split(mut bytes: Bytes, lens: impl Iterator<Item = u32>) -> Option
 
 /// What the member has to say to other nodes and to its operator.
 #[derive(Default)]
-pub(crate) struct Outbox {
+pub(crate) struct Outbox { pub(crate) group: GroupId,
     pub(crate) cluster_id: u128,
     pub(crate) from: NodeId,
-    pub(crate) packets: Vec<Packet>,
+    pub(crate) packets: Vec<Packet>, pub(crate) handoffs: Vec<Handoff>,
     pub(crate) notices: Vec<String>,
     /// The latest notices, which are not repeated.
     noted: Vec<String>,
@@ -162,12 +174,25 @@ impl Outbox {
 
     /// Sends a packet to the node with this ID at this address.
     pub(crate) fn send(&mut self, to: (NodeId, Arc<str>), body: Body, records: &[Bytes]) {
-        let lane = match &body {
+        self.send_to_group(self.group, to, body, records);
+    }
+
+    pub(crate) fn send_to_group(&mut self, group: GroupId, to: (NodeId, Arc<str>), body: Body, records: &[Bytes]) {
+        let envelope = Envelope { group, cluster_id: self.cluster_id, from: self.from, to: to.0, body };
+        self.send_envelope(to.1, &envelope, records);
+    }
+
+    pub(crate) fn hand_to_meta(&mut self, body: crate::groups::Body) {
+        self.handoffs.push(Handoff { to: GroupId::META, body });
+    }
+
+    pub(crate) fn send_envelope(&mut self, to: Arc<str>, envelope: &Envelope, records: &[Bytes]) {
+        let lane = match &envelope.body {
             Body::Raft(Message {
                 body: tanda_consensus::Body::Append { .. },
                 ..
             }) => Lane::Replication,
-            Body::Upstream(_) | Body::Downstream(_) => Lane::Forwarding,
+            Body::Upstream(_) | Body::Downstream(..) => Lane::Forwarding,
             Body::Transfer(Transfer::Part { .. }) => Lane::Snapshot,
             Body::Raft(_)
             | Body::Status(_)
@@ -181,21 +206,15 @@ impl Outbox {
             | Body::OtherVersion(_)
             | Body::OtherCluster(_) => Lane::Control,
         };
-        let envelope = Envelope {
-            cluster_id: self.cluster_id,
-            from: self.from,
-            to: to.0,
-            body,
-        };
-        let head_bytes = postcard::experimental::serialized_size(&envelope).unwrap_or(0);
+        
+        let head_bytes = postcard::experimental::serialized_size(envelope).unwrap_or(0);
         let capacity = head_bytes + records.iter().map(Bytes::len).sum::<usize>();
-        match postcard::to_extend(&envelope, Vec::with_capacity(capacity)) {
+        match postcard::to_extend(envelope, Vec::with_capacity(capacity)) {
             Ok(mut bytes) => {
                 records
                     .iter()
                     .for_each(|record| bytes.extend_from_slice(record));
-                self.packets.push(Packet {
-                    to: to.1,
+                self.packets.push(Packet { to,
                     lane,
                     bytes: bytes.into(),
                 });

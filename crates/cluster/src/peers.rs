@@ -7,6 +7,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
 
+use crate::groups::Led;
+use tanda_engine::GroupId;
 use crate::packet::{Body, Outbox};
 use crate::roster::{NODES_MAX, Roster};
 
@@ -20,6 +22,14 @@ pub struct PeerAlarms {
     pub memory: bool,
     /// Disk space is short.
     pub disk: bool,
+}
+
+impl PeerAlarms {
+    /// The alarms that either has.
+    #[must_use]
+    pub const fn or(self, other: Self) -> Self {
+        Self { memory: self.memory || other.memory, disk: self.disk || other.disk }
+    }
 }
 
 /// What a member says about itself.
@@ -46,6 +56,8 @@ pub(crate) struct Status {
     pub(crate) is_damaged: bool,
     /// The recipient should send its status at once.
     pub(crate) wants_reply: bool,
+ /// The data groups that the node leads.
+ pub(crate) led: Vec<Led>,
 }
 
 #[derive(Debug)]
@@ -165,6 +177,13 @@ impl Peers {
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.all.keys().copied()
+    }
+
+    /// Sends a packet to a node's member of a group.
+    pub(crate) fn send_to_group(&self, out: &mut Outbox, (group, to): (GroupId, NodeId), body: Body) {
+        if let Some(peer) = self.all.get(&to) {
+            out.send_to_group(group, (to, Arc::clone(&peer.address)), body, &[]);
+        }
     }
 
     /// Sends a packet, unless the node's address is unknown.

@@ -10,6 +10,7 @@ use tanda_forward::Leader;
 use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
+use crate::groups::Hosting;
 use crate::membership::Membership;
 use crate::role::Role;
 use crate::{MemberConfig, view};
@@ -22,7 +23,7 @@ pub(crate) struct Published {
     digest: OnceCell<u64>,
     /// The first damage that the node has found in its data.
     pub(crate) damage: Option<String>,
-    pub(crate) view: Arc<ClusterView>,
+    pub(crate) view: Arc<ClusterView>, pub(crate) hosting: Hosting,
     /// The virtual hosts that were seen, in order.
     vhosts: Vec<VhostId>,
     /// Those of a later entry, which may not be committed yet.
@@ -65,7 +66,8 @@ impl Published {
     ) -> Option<Leader> {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
-        if in_full || has_moved || role.is_deposed() {
+        if in_full { self.hosting.follow_leaders(now, it.id, &it.peers); }
+if in_full || has_moved || role.is_deposed() {
             self.set_view(view::describe(now, it, role, config, self));
             self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }

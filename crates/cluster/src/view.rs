@@ -32,6 +32,10 @@ pub(crate) fn leader<D: Disk>(it: &Membership<D>, role: &Role<D>) -> Option<Node
     (serves || role.leadership().is_some()).then_some(id)
 }
 
+pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
+    PeerAlarms { memory: role.leadership().is_some_and(|leader| leader.node.memory_short()), disk: role.store().is_some_and(Store::is_disk_short) }
+}
+
 pub(crate) fn status<D: Disk>(
     now: Millis,
     it: &Membership<D>,
@@ -60,16 +64,11 @@ pub(crate) fn status<D: Disk>(
         is_disk_full: role
             .store()
             .is_some_and(|store| store.storage_error().is_some()),
-        alarms: PeerAlarms {
-            memory: role
-                .leadership()
-                .is_some_and(|leader| leader.node.memory_short()),
-            disk: role.store().is_some_and(Store::is_disk_short),
-        },
+        alarms: alarms(role).or(published.hosting.alarms()),
         // A deposed node cannot lead before it has reopened its log.
         is_leaving: it.is_leaving || role.is_deposed(),
         is_damaged: published.damage.is_some(),
-        wants_reply: false,
+        wants_reply: false, led: published.hosting.led().cloned().collect(),
     }
 }
 
@@ -105,7 +104,7 @@ pub(crate) fn describe<D: Disk>(
             id: *id,
             info: status.map_or(&node.info, |status| &status.info).clone(),
             membership: node.membership,
-            is_draining: node.is_draining,
+            is_draining: it.roster.is_draining(*id),
             is_reachable: *id == it.id || it.peers.is_reachable(now, *id),
             is_damaged: status.is_some_and(|status| status.is_damaged),
             is_disk_short: status.is_some_and(|status| status.alarms.disk),
@@ -131,6 +130,6 @@ pub(crate) fn describe<D: Disk>(
         elections: it.reporter.earlier_elections + group.elections(),
         commit_index: group.commit(),
         snapshots_received: it.reporter.snapshots_received,
-        nodes: nodes.collect(),
+        nodes: nodes.collect(), groups: published.hosting.describe(&it.roster),
     }
 }

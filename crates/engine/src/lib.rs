@@ -49,8 +49,9 @@ pub use api::auth::user_request::{
 pub use api::auth::user_table::{
     PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
 };
+pub use api::call::{Call, Return};
 pub use api::cluster::{
-    ClusterChange, ClusterChangeError, ClusterView, Membership, NodeId, NodeInfo, NodeRole,
+    ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, ReplicaView, NodeId, NodeInfo, NodeRole,
     NodeView, OwnState,
 };
 pub use api::config::{Defaults, EngineConfig, Limits};
@@ -63,6 +64,9 @@ pub use api::dead_letter_cause::{DeadLetterCause, DeadLetterReason};
 pub use api::explanation::{
     ExplanationDetails, FullKey, HeldGroup, MessageStatus, OldestLease, QueueExplanation,
     ReachedLimit,
+};
+pub use api::group::{
+    CALLS, Census, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey, QueueMove,
 };
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,

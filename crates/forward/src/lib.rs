@@ -11,10 +11,12 @@
 
 mod channel;
 mod gateway;
+mod multiplexer;
 mod packet;
 mod router;
 mod undo;
 
 pub use gateway::Gateway;
+pub use multiplexer::{Caller, Multiplexer};
 pub use packet::{Downstream, Upstream};
 pub use router::{Leader, Router};

@@ -7,6 +7,7 @@
 //!   match them by token. An ack on a fast queue is thus answered while other outputs of its
 //!   connection wait.
 
+use tanda_engine::GroupReply;
 use std::collections::VecDeque;
 use std::collections::vec_deque;
 
@@ -203,11 +204,11 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
             QueueEvent::Delivery(_)
             | QueueEvent::Got(_)
             | QueueEvent::Subscribed(_)
-            | QueueEvent::SubscriptionEnded(_) => true,
+            | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_) => true,
             QueueEvent::Committed(..)
             | QueueEvent::Published(_)
             | QueueEvent::Settled(_)
-            | QueueEvent::Reasons(_)
+            | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Reasons(_)
             | QueueEvent::SubscribeFailed(_) => false,
         },
         Event::Watch(..) => true,
@@ -224,7 +225,9 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
 pub(crate) fn needs_barrier(event: &Event) -> bool {
     let is_monitoring =
         matches!(event, Event::Admin { reply, .. } if matches!(**reply, AdminReply::Manage(_)));
-    !is_monitoring && failed_answer(ConnId(0), event).is_some()
+    let is_plain_call = matches!(event, Event::Admin { reply, .. }
+        if matches!(&**reply, AdminReply::Group(it) if matches!(&**it, GroupReply::Call(_, call) if !call.needs_leadership())));
+    !is_plain_call && !is_monitoring && failed_answer(ConnId(0), event).is_some()
 }
 
 /// Whether the event is a delivery to the subscription `sub_token`.
@@ -266,7 +269,7 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Subscribed(_)
-            | QueueEvent::Reasons(_)
+            | QueueEvent::Reasons(_) | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::SubscriptionEnded(_),
         )
@@ -298,7 +301,7 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
         | Event::Unavailable { token, .. } => *token,
         Event::Queue(
             _,
-            QueueEvent::Delivery(_) | QueueEvent::Reasons(_) | QueueEvent::SubscriptionEnded(_),
+            QueueEvent::Delivery(_) | QueueEvent::Reasons(_) | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_),
         )
         | Event::Blocked(_)
         | Event::Watch(_, WatchEvent::Message(_) | WatchEvent::Ended) => return None,
@@ -324,7 +327,7 @@ fn event_bytes(event: &Event) -> usize {
             }
             QueueEvent::Subscribed(_)
             | QueueEvent::SubscribeFailed(_)
-            | QueueEvent::SubscriptionEnded(_) => 0,
+            | QueueEvent::Placed(_) | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_) => 0, QueueEvent::Routed(routed) => size_of_val(routed.as_slice()),
         },
         Event::Admin { reply, .. } => reply_bytes(reply),
         Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
@@ -359,7 +362,7 @@ fn reply_bytes(reply: &AdminReply) -> usize {
         AdminReply::ConfigList(entries) => {
             return entries.iter().map(|(k, v)| ENTRY + k.len() + v.len()).sum();
         }
-        AdminReply::Manage(reply) => return reply.weight_bytes(),
+        AdminReply::Manage(reply) => return reply.weight_bytes(), AdminReply::Group(reply) => return reply.weight_bytes(),
         AdminReply::Vhosts(vhosts) => vhosts.len(),
         AdminReply::QueuesOf(Ok(queues)) => {
             // Each queue includes its counters.

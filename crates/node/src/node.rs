@@ -102,6 +102,11 @@ impl<D: Disk> Node<D> {
         self.engine.is_rebalancing(self.store.engine_now())
     }
 
+    /// See [`Engine::set_groups`].
+    pub fn set_groups(&mut self, hints: Vec<tanda_engine::GroupHint>, may_balance: bool) {
+        self.engine.set_groups(self.store.engine_now(), hints, may_balance);
+    }
+
     /// The engine, whose state includes changes that are not durable yet.
     #[must_use]
     pub const fn engine(&self) -> &Engine {

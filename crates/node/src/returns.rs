@@ -71,6 +71,10 @@ impl<D: Disk> Node<D> {
 
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
+        if self.engine.is_overdue(self.store.engine_now(), batch) {
+            let late = DeliveryBatch { items: core::mem::take(&mut batch.items), ..batch.clone() };
+            return self.defer_unreadable(sub, late, false);
+        }
         let (log, counters) = (&mut self.store.log, &mut self.counters);
         // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
         let (shared, mut damaged) = (&mut self.shared_bodies, self.store.entries.is_none());

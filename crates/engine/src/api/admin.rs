@@ -234,6 +234,8 @@ pub enum AdminRequest {
     },
     /// A request of the management API.
     Manage(Box<crate::manage::Request>),
+    /// A request about groups.
+    Group(Box<crate::GroupRequest>),
 }
 
 impl AdminRequest {
@@ -273,6 +275,7 @@ impl AdminRequest {
                 id.len() + grants.iter().map(grant).sum::<usize>()
             }
             Self::User(request) => request.weight_bytes(),
+ Self::Group(request) => request.weight_bytes(),
             Self::OpenVhost { name }
             | Self::CreateVhost { name }
             | Self::DeleteVhost { name }
@@ -406,6 +409,8 @@ pub enum AdminReply {
     QueuePurged(Result<u64, TopologyError>),
     /// The reply to a request of the management API.
     Manage(Box<crate::manage::Reply>),
+    /// The reply to a request about groups.
+    Group(Box<crate::GroupReply>),
 }
 
 /// How leadership is rebalanced.
@@ -424,14 +429,14 @@ pub enum Rebalancing {
 }
 
 /// This node's cluster status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
     /// The current mode; an expired pause is reported as enabled.
     pub rebalancing: Rebalancing,
     /// When the pause ends; zero unless paused.
     pub pause_ends_at: Millis,
-    /// Queues this node leads, dead-letter queues not counted.
-    pub queue_leaderships: u32,
+    /// The number of queues by group, without dead-letter queues.
+    pub queues: Vec<u32>,
 }
 
 /// The queue does not exist.

@@ -1,5 +1,6 @@
 //! A cluster as clients and operators see it.
 
+use crate::GroupId;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,10 @@ pub struct NodeInfo {
     pub release: String,
     /// The newest cluster version that the release supports. It also supports the one before.
     pub version: u16,
+    /// The number of data groups that the node should lead.
+    pub shards: u8,
+    /// In the roster of a data group, the node's ID in the meta group.
+    pub host: NodeId,
 }
 
 impl NodeInfo {
@@ -95,6 +100,52 @@ pub struct ClusterView {
     pub snapshots_received: u64,
     /// The members, by ID.
     pub nodes: Vec<NodeView>,
+    /// The data groups, by number.
+    pub groups: Vec<GroupView>,
+}
+
+/// One data group of a [`ClusterView`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupView {
+    /// The group's number.
+    pub id: GroupId,
+    /// The node that leads the group, if this node hears one.
+    pub leader: Option<NodeId>,
+    /// The node that should lead the group.
+    pub planned_leader: NodeId,
+    /// The nodes that should have a replica.
+    pub planned: Vec<NodeId>,
+    /// The replicas, as the last leader reported them.
+    pub replicas: Vec<ReplicaView>,
+}
+
+/// One replica of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaView {
+    /// The node that has the replica.
+    pub node: NodeId,
+    /// Whether the replica votes.
+    pub membership: Membership,
+    /// The leader hears the replica, and the replica has a complete state.
+    pub is_up: bool,
+    /// The committed entries that the replica had not applied at its last report.
+    pub lag_entries: u64,
+}
+
+impl GroupView {
+    /// Whether the planned nodes, and no others, have a replica that votes.
+    pub fn has_replicas(&self) -> bool {
+        let votes = |it: &ReplicaView| it.membership == Membership::Voter;
+        self.replicas.len() == self.planned.len()
+            && (self.replicas.iter()).all(|it| votes(it) && self.planned.contains(&it.node))
+    }
+
+    /// Whether the group is as planned, and all its replicas are up.
+    pub fn is_settled(&self) -> bool {
+        self.has_replicas()
+            && self.leader == Some(self.planned_leader)
+            && self.replicas.iter().all(|it| it.is_up)
+    }
 }
 
 impl ClusterView {
@@ -104,7 +155,15 @@ impl ClusterView {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// Whether this node is the leader.
+    /// The node that leads a group, if this node knows one.
+    pub fn leader_of(&self, group: GroupId) -> Option<NodeId> {
+        if group.is_meta() {
+            return self.leader;
+        }
+        self.groups.iter().find(|it| it.id == group)?.leader
+    }
+
+    /// Whether this node leads the meta group.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.leader.is_some() && self.leader == self.own_id
@@ -170,8 +229,10 @@ pub enum ClusterChange {
     Drain(NodeId),
     /// Ends a drain.
     CancelDrain(NodeId),
-    /// Moves the leadership to a node.
+    /// Moves the leadership of the meta group to a node.
     MoveLeader(NodeId),
+    /// Moves the leadership of a data group to a node.
+    MoveGroup(GroupId, NodeId),
     /// Removes a node for good.
     Remove(NodeId),
     /// Raises the cluster version to the newest that a member supports, once all do.

@@ -19,6 +19,10 @@ pub struct EngineConfig {
     /// Whether followers apply the log. The leader then logs transient state too, and a new leader
     /// keeps it for the clients that are still connected.
     pub is_replicated: bool,
+    /// Whether the broker has data groups. Needs `is_replicated`.
+    pub has_groups: bool,
+    /// The group whose engine this is.
+    pub group: crate::GroupId,
     /// How long [`crate::Engine::start`] may take. Inherited leases and graces are this much
     /// longer, because no client can act meanwhile.
     pub start_ms: u64,
@@ -56,7 +60,7 @@ impl Default for EngineConfig {
             limits: Limits::default(),
             quantum: 1,
             has_script_host: false,
-            is_replicated: false,
+            is_replicated: false, has_groups: false, group: crate::GroupId::META,
             start_ms: 0,
             segment_shift: 26,
             page_messages: 512,

@@ -72,12 +72,14 @@ pub enum Outcome {
     NotExecuted,
     /// The request may have taken effect.
     Unknown,
+    /// The request had no effect, because its queue is in another group. Sessions never see this.
+    Elsewhere,
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NotExecuted => "this node reaches no leader; the request was not executed",
+            Self::NotExecuted | Self::Elsewhere => "this node reaches no leader; the request was not executed",
             Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
         })
     }
@@ -91,6 +93,13 @@ pub enum QueueEvent {
     Published(Vec<PublishResult>),
     /// Precedes a `Published` or `Committed` whose rejected messages have a text.
     Reasons(Reasons),
+    /// Precedes a `Published` or `Committed` of the meta group: the queues in other groups that must
+    /// get each item. Sessions never see this.
+    Routed(Vec<(u32, QueueId)>),
+    /// Precedes a `Published`: the groups of the queues that the batch names.
+    Placed(Vec<(Arc<str>, crate::GroupId)>),
+    /// The queue of the consumer with this number is in another group. Sessions never see this.
+    Left(u64),
     /// Reply to `Settle`.
     Settled(Vec<SettleResult>),
     /// Reply to `Transaction`. If any result is an error, nothing took effect.
@@ -123,6 +132,8 @@ pub enum WatchEvent {
 pub enum SubscriptionEnd {
     /// The queue was deleted.
     QueueDeleted,
+    /// This other node leads the queue now; see [`crate::SubscribeSpec::needs_leader`].
+    NotLeader(crate::NodeId),
     /// A delivery stayed unacknowledged for too long; all the consumer's messages were requeued.
     AckTimedOut {
         /// [`crate::SubscribeSpec::ack_timeout_ms`]

@@ -22,6 +22,9 @@ pub struct PublishBatch {
     pub confirm: bool,
     /// The sender, if its protocol can pause it with [`crate::Event::Blocked`].
     pub blockable: Option<ConnId>,
+    /// Set if the node has looked up the groups of the targets; see [`crate::Located::as_of`]. An
+    /// item whose queue is not in this group then fails with [`PublishError::QueueNotFound`].
+    pub as_of: Option<u64>,
 }
 
 impl Default for PublishBatch {
@@ -33,7 +36,7 @@ impl Default for PublishBatch {
             routes: Vec::new(),
             extra_keys: Vec::new(),
             confirm: true,
-            blockable: None,
+            blockable: None, as_of: None,
         }
     }
 }
@@ -152,6 +155,16 @@ impl Reasons {
         if self.limits.len() < Self::COUNT_MAX && self.limits.iter().all(|(it, _)| *it != limit) {
             self.limits.push((limit, text()));
         }
+    }
+
+    /// Adds the texts of a part of the batch. `items` has the batch's index of each of its items.
+    pub fn add_part(&mut self, mut part: Self, items: &[u32]) {
+        for (at, error) in core::mem::take(&mut part.scripts) {
+            if let Some(item) = items.get(at as usize) {
+                self.add_script_error(*item, error);
+            }
+        }
+        self.add_limits_of(part);
     }
 
     /// Adds the limits of another part of the same batch.

@@ -70,6 +70,8 @@ pub enum ConnRequest {
     GotUndelivered(Box<DeliveryBatch>),
     /// Opens a connection of a cluster node, and restores what it had before it was detached.
     Attach(Box<Attachment>),
+    /// Restores one consumer, whose queue has come from another group.
+    Adopt(Box<crate::AttachedConsumer>),
     /// Closes a connection whose node was lost. Its connection-scoped leases, its exclusive queues
     /// and the places of its consumers are kept for five seconds, for its next `Attach`.
     Detach,

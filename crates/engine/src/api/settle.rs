@@ -62,7 +62,7 @@ pub enum SettleQueue {
 
 impl SettleQueue {
     /// The queue's id, unless it is given by name.
-    pub(crate) const fn id(self) -> Option<QueueId> {
+    pub const fn id(self) -> Option<QueueId> {
         match self {
             Self::Name(_) => None,
             Self::Id(queue) | Self::Held { queue, .. } | Self::Delivered { queue, .. } => {
@@ -154,6 +154,8 @@ pub enum SettleError {
     MessageNotFound,
     /// The client lacks permission.
     Forbidden,
+    /// The queue is in another group. Sessions never see this.
+    Elsewhere,
 }
 
 impl Settlement {

@@ -15,6 +15,8 @@ pub struct QueueStats {
     pub keys: Vec<KeyStats>,
     /// The deficit round robin's quantum.
     pub quantum: u32,
+    /// The queue's group.
+    pub group: crate::GroupId,
     /// The queue's throttles by name, counting only this queue's subscribers.
     pub throttles: Vec<ThrottleSummary>,
 }
@@ -35,6 +37,8 @@ pub struct KeyStats {
 /// An entry of a queue listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueSummary {
+    /// Its group.
+    pub group: crate::GroupId,
     /// Its name.
     pub name: String,
     /// Its counters.

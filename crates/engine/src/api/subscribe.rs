@@ -33,6 +33,8 @@ pub struct SubscribeSpec {
     pub channel: u16,
     /// `credit` is the broker's limit, because the client set none.
     pub has_default_credit: bool,
+    /// Only the node that leads the queue may serve the subscription.
+    pub needs_leader: bool,
     /// Throttles that apply to all of the queue's messages while the subscription exists.
     pub throttles: Vec<ThrottleSpec>,
 }
@@ -206,6 +208,8 @@ pub enum SubscribeError {
     QueueNotFound,
     /// The connection already has a live subscription with this token.
     TokenInUse,
+    /// This other node leads the queue; see [`SubscribeSpec::needs_leader`].
+    NotLeader(crate::NodeId),
     /// The connection has its maximum number of subscriptions.
     TooMany {
         /// `limits.subscriptions_max`.

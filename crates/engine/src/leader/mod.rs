@@ -12,6 +12,7 @@ pub(crate) mod cleanup;
 pub(crate) mod dead_letter;
 pub(crate) mod delivery;
 mod emptied;
+pub(crate) mod groups;
 pub(crate) mod inspect;
 pub(crate) mod kv;
 pub(crate) mod manage;
@@ -79,7 +80,7 @@ pub struct Engine {
     // The rest is leader state.
     agenda: Agenda,
     consumers: Consumers,
-    grace: Grace,
+    grace: Grace, groups: Box<groups::Groups>,
     blocked: Blocked,
     pressure: Pressure,
     watches: Watches,
@@ -154,11 +155,13 @@ impl Engine {
     ) {
         let cx = &mut Cx { now, journal, out };
         self.monitor.now = now;
+        if self.config.has_groups && self.refuse_misdirected(cx, &request) { return; }
         match request {
             Request::Conn(conn, request) => match request {
                 ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
                 ConnRequest::Attach(attachment) => self.on_attach(cx, conn, &attachment),
-                ConnRequest::Detach => self.on_detach(cx, conn),
+                ConnRequest::Adopt(consumer) => self.restore_consumer(cx, conn, &consumer),
+ConnRequest::Detach => self.on_detach(cx, conn),
                 ConnRequest::Disconnect => self.on_disconnect(cx, conn),
                 ConnRequest::Drained(bytes) => self.on_drained(conn, bytes),
                 ConnRequest::Pool(pool, change) => self.on_pool(conn, pool, change),
@@ -228,7 +231,7 @@ impl Engine {
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.run_waiters(now);
-        self.deliver(cx);
+        self.deliver(cx); self.run_groups(cx);
         self.apply_pending_policies(cx);
         self.write_clients(cx);
         self.run_paging(cx, WRITES_MAX);
@@ -249,7 +252,7 @@ impl Engine {
         let kv = self.state.keyspaces.next_time();
         let (agenda, waiters) = (&self.agenda, self.consumers.budgets.waiters.next_deadline());
         let (throttles, grace) = (self.throttles.next_time(), self.grace.next_time());
-        let times = [agenda.next_timer(), throttles, kv, waiters, grace];
+        let times = [agenda.next_timer(), throttles, kv, waiters, grace, self.next_group_deadline()];
         times.into_iter().flatten().min()
     }
 
@@ -357,6 +360,9 @@ impl Engine {
             self.choose_active(index);
         }
         let queue = self.state.queues.at_mut(index);
+        if !queue.home().is_here() {
+            return self.count_queue(index);
+        }
         queue.sweep();
         if queue.awaits_empty && queue.messages() == 0 {
             self.policies.emptied.insert(queue.identity().id);
@@ -370,6 +376,14 @@ impl Engine {
         if queue.messages() == 0 {
             self.agenda.emptied.on_empty(index, queue, self.monitor.now);
         }
+        self.count_queue(index);
+        self.agenda.schedule(index, self.state.queues.at_mut(index));
+    }
+
+    /// Updates the totals that include a queue.
+    #[inline]
+    fn count_queue(&mut self, index: QueueIndex) {
+        let queue = self.state.queues.at_mut(index);
         self.quotas.count_bytes(queue);
         self.consumers.budgets.leases.recount(queue);
         let memory = queue.memory_bytes();
@@ -377,7 +391,6 @@ impl Engine {
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
         self.pressure.usage.recount(index, queue, before);
         queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
-        self.agenda.schedule(index, queue);
     }
 
     /// Checks internal consistency, for tests and the simulator.
@@ -386,7 +399,7 @@ impl Engine {
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
-        self.quotas.assert_invariants(&self.state);
+        self.quotas.assert_invariants(&self.state, self.is_data_group());
         self.watches.assert_invariants(&self.state.topology);
         self.routes.traffic.assert_invariants(&self.state.topology);
         let mut needed = self
@@ -395,9 +408,12 @@ impl Engine {
             .map(|queue| queue.segment_refs())
             .sum::<u64>();
         for (index, queue) in self.state.queues.iter() {
-            queue.assert_invariants();
-            self.inspector().assert_consumers(index, queue);
             needed += queue.segment_refs();
+            if !queue.home().is_here() {
+                assert!(queue.home().is_frozen() || queue.messages() == 0, "messages of another group");
+                continue;
+            }
+            queue.assert_invariants(); self.inspector().assert_consumers(index, queue);
             let waiting = queue.can_deliver();
             let name = &queue.identity().name;
             assert!(

@@ -115,6 +115,21 @@ impl Pager<'_> {
         Some(slots)
     }
 
+    /// Loads all pages of a frozen queue; `None` if one is unreadable.
+    pub(crate) fn load_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<()> {
+        let pages = self.state.queues.at(index).keys.pages();
+        for lane in pages.map(|(lane, _)| lane).collect::<Vec<_>>() {
+            self.page_in(cx, index, lane, 0)?;
+        }
+        let (id, mut bytes) = (self.state.queues.at(index).identity().id, Vec::new());
+        let pages = self.state.queues.at(index).mixed.after(0).cloned();
+ for page in pages.collect::<Vec<_>>() {
+            let images = mixed::read(self.storage, cx.journal, id, &page, &mut bytes)?;
+            self.page_in_mixed(cx, index, &page, &images);
+        }
+        Some(())
+    }
+
     /// Loads the pages that ordering groups need for their next head.
     pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) {
         while *reads > 0

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::api::call::ByteLimit;
 use super::admin::declare::REPLY_QUEUE;
 use super::queue::Queue;
 use crate::manage::quotas::QuotaStatus;
@@ -38,6 +39,8 @@ struct Account {
     bytes: Usage,
     /// A copy of the limit, so that a publish needs no lookup.
     bytes_max: Option<u64>,
+    /// The bytes in other groups, as of their last report.
+    elsewhere: u64,
 }
 
 /// The accounts of a queue's virtual host and creator, and the bytes that they count for it.
@@ -188,7 +191,7 @@ impl Quotas {
             let earlier = planned.as_ref().and_then(|it| it.0.get(&number));
             let growth = bytes.saturating_add_signed(earlier.copied().unwrap_or(0));
             if let Some(account) = self.account_mut(number).filter(|_| growth > 0)
-                && (account.bytes_max).is_some_and(|max| account.bytes.used + growth > max)
+                && (account.bytes_max).is_some_and(|max| account.bytes.used + account.elsewhere + growth > max)
             {
                 account.bytes.refusals += 1;
                 return Err(PublishError::Limited(Limit::StoredBytes(number)));
@@ -241,7 +244,7 @@ impl Quotas {
                 subject: subject.clone(),
                 quota: self.table.get(subject).cloned().unwrap_or_default(),
                 queues: account.map(|it| it.queues).unwrap_or_default(),
-                stored_bytes: account.map(|it| it.bytes).unwrap_or_default(),
+                stored_bytes: account.map(|it| Usage { used: it.bytes.used + it.elsewhere, ..it.bytes }).unwrap_or_default(),
             }
         };
         match subject {
@@ -250,8 +253,50 @@ impl Quotas {
         }
     }
 
-    pub(crate) fn assert_invariants(&self, state: &State<Queue>) {
-        assert_eq!(*self.table, state.quotas(), "quotas");
+    pub(crate) const fn limits_bytes(&self) -> bool {
+        self.byte_limits > 0
+    }
+
+    /// The limits on stored bytes for another group, with this group's use.
+    pub(crate) fn byte_limits(&self) -> Vec<ByteLimit> {
+        let limit = |it: &Account| Some(ByteLimit { subject: it.subject.clone(), max: it.bytes_max?, elsewhere: it.bytes.used });
+        self.accounts.iter().flatten().filter_map(limit).collect()
+    }
+
+    /// Replaces all quotas of a data group.
+    pub(crate) fn set_byte_limits(&mut self, limits: &[ByteLimit]) {
+        let quota = |it: &ByteLimit| Quota([(Resource::StoredBytes, it.max.cast_signed())].into());
+        let table: QuotaTable = limits.iter().map(|it| (it.subject.clone(), quota(it))).collect();
+        if table != *self.table {
+            for subject in Arc::clone(&self.table).keys() {
+                self.set(subject, Quota::default());
+            }
+            for (subject, quota) in table {
+                self.set(&subject, quota);
+            }
+        }
+        for it in limits {
+            self.set_elsewhere(&it.subject, it.elsewhere);
+        }
+    }
+
+    pub(crate) fn set_elsewhere(&mut self, subject: &Subject, bytes: u64) {
+        if let Some(number) = self.by_subject.get(subject).copied()
+            && let Some(account) = self.account_mut(number)
+        {
+            account.elsewhere = bytes;
+        }
+    }
+
+    /// The subjects that have bytes in this group.
+    pub(crate) fn stored_bytes(&self) -> Vec<(Subject, u64)> {
+        let used = self.accounts.iter().flatten().filter(|it| it.bytes.used > 0);
+        used.map(|it| (it.subject.clone(), it.bytes.used)).collect()
+    }
+
+    /// A data group does not log its quotas.
+    pub(crate) fn assert_invariants(&self, state: &State<Queue>, is_data_group: bool) {
+        assert!(is_data_group || *self.table == state.quotas(), "quotas");
         let mut expected = vec![[0; 3]; self.accounts.len()];
         for (_, queue) in state.queues.iter() {
             let subjects = subjects_of(queue, &state.topology);
@@ -295,7 +340,7 @@ impl Quotas {
                 members: 0,
                 queues: Usage::default(),
                 bytes: Usage::default(),
-                bytes_max: None,
+                bytes_max: None, elsewhere: 0,
             });
         }
         self.by_subject.insert(subject.clone(), number);
@@ -322,7 +367,7 @@ impl Account {
             subject: self.subject.clone(),
             resource: Resource::StoredBytes,
             limit: self.bytes_max?,
-            used: self.bytes.used,
+            used: self.bytes.used + self.elsewhere,
         })
     }
 }

@@ -50,6 +50,9 @@ impl Engine {
         // The log has grown by more than one byte for each page id of earlier runs.
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
         let numbers_used = numbers_used(&replica.config, now, journal);
+        // The tokens that the previous leader granted may still be used.
+        let is_grantor = replica.config.has_groups && replica.config.group.is_meta();
+        let (throttles, granted) = replica.throttles.finish(now, journal.order(), is_grantor);
         let mut engine = Self {
             policies: Policies::compile(&replica.state.parameters),
             quotas: Quotas::new(replica.state.quotas()),
@@ -58,11 +61,11 @@ impl Engine {
             storage: replica.storage,
             agenda: Agenda::new(&replica.config),
             consumers: Consumers::new(&replica.config, numbers_used),
-            grace: Grace::default(),
+            grace: Grace::default(), groups: Box::default(),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),
-            throttles: replica.throttles.finish(now, journal.order()),
+            throttles,
             scripts: Scripts::default(),
             dead_lettering: DeadLettering::default(),
             deleted_queues: DeletedQueues::default(),
@@ -96,7 +99,8 @@ impl Engine {
             encode_page_loaded(&mut engine.record, queue, now, page);
             engine.append(cx);
         }
-        engine.match_exchanges();
+        engine.start_groups(cx, granted);
+engine.match_exchanges();
         for index in 0..engine.state.queues.end() {
             if engine.state.queues.get(index).is_some() {
                 engine.start_queue(cx, index)?;
@@ -123,15 +127,30 @@ impl Engine {
 
     fn start_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Result<(), ReplayError> {
         (self.quotas).add_queue(self.state.queues.at_mut(index), &self.state.topology);
+        self.on_queue_added(index);
+        if self.home(index).is_here() {
+            return self.schedule_queue(cx, index, self.config.start_ms);
+        }
+        self.match_queue(cx, index);
+        if !self.home(index).is_frozen() {
+            self.discard_messages(cx, index);
+        }
+        self.touch(index);
+        Ok(())
+    }
+
+    /// Derives a queue's leader state. Its clients cannot act for the next `start_ms`.
+    pub(crate) fn schedule_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex, start_ms: u64) -> Result<(), ReplayError> {
         self.match_queue(cx, index);
         self.state.queues.at_mut(index).body_lens = Lazy::default();
         let pager = self.pager();
         PageRecovery { pager, index }.run(cx)?;
         let (config, others) = (&self.config, self.queue_bytes);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
-        schedule_all(self.state.queues.at_mut(index), cx.now, config, is_hot);
+        let serves_at = cx.now.after_ms(start_ms);
+ schedule_all(self.state.queues.at_mut(index), (cx.now, serves_at), config, is_hot);
         if self.config.is_replicated {
-            self.await_clients(cx.now.after_ms(self.config.start_ms), index);
+            self.await_clients(serves_at, index);
         }
         self.set_scripts(index);
         self.touch(index);
@@ -159,7 +178,7 @@ impl Engine {
     fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
         let limited = self.state.queues.iter().filter(|(_, queue)| {
             let policy = queue.config().amqp.as_ref();
-            policy.is_some_and(|policy| policy.is_limited())
+            queue.home().is_here() && policy.is_some_and(|policy| policy.is_limited())
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
@@ -174,15 +193,15 @@ impl Engine {
 fn numbers_used(config: &EngineConfig, now: Millis, journal: &dyn Journal) -> u64 {
     const PER_MS_OR_ENTRY: u64 = 1021;
     let steps = now.0.saturating_add(journal.order().0);
-    u64::from(config.is_replicated) * steps.saturating_mul(PER_MS_OR_ENTRY)
+    // A consumer keeps its number when its queue moves, so the groups start far apart.
+    let of_group = u64::from(config.group.0) << 26;
+    u64::from(config.is_replicated) * steps.saturating_mul(PER_MS_OR_ENTRY).saturating_add(of_group)
 }
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get
 /// their turns in the order of their first messages.
 fn schedule_all(
-    queue: &mut Queue,
-    now: Millis,
-    engine: &EngineConfig,
+    queue: &mut Queue, (now, serves_at): (Millis, Millis), engine: &EngineConfig,
     is_hot: impl Fn(usize) -> bool,
 ) {
     queue.used_at = now;
@@ -213,7 +232,7 @@ fn schedule_all(
         {
             continue;
         }
-        match inherited_lease(queue, slot, now, engine) {
+        match inherited_lease(queue, slot, (now, serves_at), engine) {
             Some(lease) => queue.admit_leased(slot, lease),
             None => queue.schedule(slot, now),
         }
@@ -222,7 +241,7 @@ fn schedule_all(
 }
 
 /// The lease that a consumer of the previous leader may still hold.
-fn inherited_lease(queue: &Queue, slot: Slot, now: Millis, engine: &EngineConfig) -> Option<Lease> {
+fn inherited_lease(queue: &Queue, slot: Slot, (now, serves_at): (Millis, Millis), engine: &EngineConfig) -> Option<Lease> {
     let config = queue.config();
     // On a single node, AMQP and FireMQ deliveries have ended with their connection. A message at
     // or behind an unclassified one was never delivered.
@@ -233,7 +252,7 @@ fn inherited_lease(queue: &Queue, slot: Slot, now: Millis, engine: &EngineConfig
         return None;
     }
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
-    let serves_at = now.after_ms(engine.start_ms);
+    
     let (expires_at, reclaim) = match queue.lease_end(slot) {
         Some(end) if end != Millis::NEVER => (end.max(serves_at.after_ms(config.lease_ms)), false),
         Some(_) if engine.is_replicated => {

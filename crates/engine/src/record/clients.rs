@@ -1,20 +1,22 @@
-//! The part of a queue's record that tells a cluster's next leader which clients to wait for.
+//! The part of a queue's record that only a cluster writes: the clients that the next leader waits for, and the queue's group.
 
+use crate::api::group::{GroupId, Home};
 use super::reader::Reader;
 use crate::{ConnId, NodeId, Origin, ReplayError};
 
 const HAS_OWNER: u8 = 1;
 const HAS_SOLE: u8 = 2;
 const SOLE_IS_EXCLUSIVE: u8 = 4;
+const HAS_HOME: u8 = 8;
 
-/// The clients of a queue.
+/// The clients and the home of a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueueClients {
     /// The connection that an exclusive queue belongs to.
     pub(crate) owner: Option<Origin>,
     /// The subscriptions of a declared queue.
     pub(crate) subscriptions: u32,
-    pub(crate) sole: Option<SoleConsumer>,
+    pub(crate) sole: Option<SoleConsumer>, pub(crate) home: Home,
 }
 
 /// An exclusive consumer, or a single active consumer.
@@ -36,7 +38,7 @@ impl QueueClients {
         out.push(
             (u8::from(self.owner.is_some()) * HAS_OWNER)
                 | (u8::from(self.sole.is_some()) * HAS_SOLE)
-                | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE),
+                | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE) | (u8::from(self.home != Home::default()) * HAS_HOME),
         );
         out.extend_from_slice(&self.subscriptions.to_be_bytes());
         if let Some(owner) = self.owner {
@@ -46,11 +48,12 @@ impl QueueClients {
             put_origin(out, sole.origin);
             out.extend_from_slice(&sole.number.to_be_bytes());
         }
+ if self.home != Home::default() { put_home(out, self.home); }
     }
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         let flags = reader.u8()?;
-        if flags & !(HAS_OWNER | HAS_SOLE | SOLE_IS_EXCLUSIVE) != 0 {
+        if flags & !(HAS_OWNER | HAS_SOLE | SOLE_IS_EXCLUSIVE | HAS_HOME) != 0 {
             return Err(reader.problem(&format!("a queue's clients have unknown flags ({flags})")));
         }
         let mut clients = Self {
@@ -67,7 +70,8 @@ impl QueueClients {
                 is_exclusive: flags & SOLE_IS_EXCLUSIVE != 0,
             });
         }
-        Ok(clients)
+        if flags & HAS_HOME != 0 { clients.home = read_home(reader)?; }
+Ok(clients)
     }
 }
 
@@ -82,5 +86,31 @@ fn read_origin(reader: &mut Reader<'_>) -> Result<Origin, ReplayError> {
         node: NodeId(reader.u64()?),
         incarnation: reader.u64()?,
         conn: ConnId(reader.u64()?),
+    })
+}
+
+fn put_home(out: &mut Vec<u8>, home: Home) {
+    match home {
+        Home::Here { since } => {
+            out.push(0);
+            out.extend_from_slice(&since.to_be_bytes());
+        }
+        Home::Frozen => out.push(1),
+        Home::Creating(group) => out.extend([2, group.0]),
+        Home::In(group) => out.extend([3, group.0]),
+        Home::Moving { from, to } => out.extend([4, from.0, to.0]),
+        Home::Activating(group) => out.extend([5, group.0]),
+    }
+}
+
+fn read_home(reader: &mut Reader<'_>) -> Result<Home, ReplayError> {
+    Ok(match reader.u8()? {
+        0 => Home::Here { since: reader.u64()? },
+        1 => Home::Frozen,
+        2 => Home::Creating(GroupId(reader.u8()?)),
+        3 => Home::In(GroupId(reader.u8()?)),
+        4 => Home::Moving { from: GroupId(reader.u8()?), to: GroupId(reader.u8()?) },
+        5 => Home::Activating(GroupId(reader.u8()?)),
+        n => return Err(reader.problem(&format!("a queue's home {n} is unknown"))),
     })
 }

@@ -45,6 +45,11 @@ impl Parameters {
         from.take_while(move |(key, _)| key.vhost == vhost)
     }
 
+    /// The parameters of all virtual hosts.
+    pub(crate) fn of_vhosts(&self) -> impl Iterator<Item = (&ParameterKey, &Bytes)> {
+        self.values.iter().filter(|(key, _)| key.vhost.is_some())
+    }
+
     pub(crate) fn policies(&self) -> impl Iterator<Item = (VhostId, PolicyKind, Policy)> {
         self.values.iter().filter_map(|(key, value)| {
             let (vhost, kind) = (key.vhost?, PolicyKind::of(key)?);

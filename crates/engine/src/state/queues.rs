@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::{Equivalent, HashMap};
 
+use crate::record::clients::QueueClients;
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
@@ -246,6 +247,13 @@ impl<Q: QueueRole> Queues<Q> {
         core::mem::take(&mut self.deleted)
     }
 
+    /// Replaces what the role keeps for a queue.
+    pub(crate) fn replace(&mut self, index: QueueIndex, rebuild: impl FnOnce(Q) -> Q) {
+        if let Some(slot) = self.slots.get_mut(index as usize) {
+            *slot = slot.take().map(|old| Box::new(rebuild(*old)));
+        }
+    }
+
     pub(crate) fn free_index(&mut self, index: QueueIndex) {
         self.free.push(index);
     }
@@ -277,6 +285,10 @@ impl<Q: QueueRole> Queues<Q> {
         }
         if let Some(index) = self.index_of(record.id) {
             (self.at_mut(index).state_mut()).set_clients(record.clients.clone());
+            if let Some(partner) = self.dead_letters_of(index) {
+                let (home, none) = (self.at(index).state().home(), QueueClients::default());
+                (self.at_mut(partner).state_mut()).set_clients(QueueClients { home, ..none }.boxed());
+            }
         }
     }
 

@@ -17,4 +17,5 @@ pub(crate) mod permits;
 pub(crate) mod registry;
 pub(crate) mod replay;
 pub(crate) mod rules;
+pub(crate) mod tokens;
 pub(crate) mod values;

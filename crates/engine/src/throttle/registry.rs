@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 
+use super::tokens::{Need, Tokens};
 use super::buckets::Buckets;
 use super::history::NextAvailable;
 use super::permits::Permits;
@@ -37,6 +38,8 @@ pub(crate) struct Throttle {
     /// Declaring subscribers per queue.
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
     pub(crate) subscribers: u32,
+    /// The data groups that declare it.
+    pub(crate) remote: u32,
     pub(crate) buckets: u32,
 }
 
@@ -55,6 +58,12 @@ pub(crate) struct Throttles {
     pub(crate) draining: Vec<QueueIndex>,
     /// A throttle lost its last subscriber, so its name may take another key.
     pub(crate) has_freed_name: bool,
+    /// Only in a data group.
+    pub(crate) tokens: Option<Box<Tokens>>,
+}
+
+impl Throttle {
+    pub(crate) const fn is_declared(&self) -> bool { self.subscribers > 0 || self.remote > 0 }
 }
 
 impl Throttles {
@@ -67,7 +76,7 @@ impl Throttles {
             permits: Permits::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
-            has_freed_name: false,
+            has_freed_name: false, tokens: None,
         }
     }
 
@@ -90,7 +99,7 @@ impl Throttles {
 
     /// The currently declared throttle with this name.
     pub(crate) fn declared(&self, name: &str) -> Option<u32> {
-        let is_declared = |at: &u32| self.at(*at).is_some_and(|it| it.subscribers > 0);
+        let is_declared = |at: &u32| self.at(*at).is_some_and(Throttle::is_declared);
         self.of_name(name).find(is_declared)
     }
 
@@ -110,7 +119,7 @@ impl Throttles {
             scope: Scope::of(key),
             rules: Rules::default(),
             queues: BTreeMap::new(),
-            subscribers: 0,
+            subscribers: 0, remote: 0,
             buckets: 0,
         };
         let at = match self.slots.iter().position(Option::is_none) {
@@ -136,6 +145,10 @@ impl Throttles {
     ) -> Result<(), SubscribeError> {
         for spec in throttles {
             let name = || spec.name.clone();
+            let foreign = self.tokens.as_ref().and_then(|it| it.foreign_key(&spec.name));
+            if foreign.is_some_and(|key| *key != *spec.key) {
+                return Err(SubscribeError::ThrottleConflict { name: name() });
+            }
             let Some(other) = self.declared(&spec.name).and_then(|at| self.at(at)) else {
                 continue;
             };
@@ -186,9 +199,30 @@ impl Throttles {
         self.drop_idle(at);
     }
 
+    /// Adds a data group's declaration.
+    pub(crate) fn declare_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
+        let at = self.find_or_add(&spec.name, &spec.key);
+        if let Some(it) = self.at_mut(at) {
+            it.remote += 1;
+            it.rules.declare(spec, now);
+        }
+        self.on_subscribers_changed(at);
+    }
+
+    pub(crate) fn withdraw_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
+        let Some(at) = self.find(&spec.name, &spec.key) else { return; };
+        if let Some(it) = self.at_mut(at) {
+            it.remote -= 1;
+            it.rules.withdraw(spec, now);
+        }
+        self.on_subscribers_changed(at);
+        self.drop_idle(at);
+    }
+
     fn on_subscribers_changed(&mut self, at: u32) {
+        if let Some(tokens) = &mut self.tokens { tokens.on_declarations_changed(); }
         let Some(it) = self.at(at) else { return };
-        let (is_free, has_buckets) = (it.subscribers == 0, it.buckets > 0);
+        let (is_free, has_buckets) = (!it.is_declared(), it.buckets > 0);
         self.has_freed_name |= is_free;
         // One pass from the start covers all changes, however many queues a policy has.
         if has_buckets && !self.recheck.contains(&(at, 0)) {
@@ -199,7 +233,7 @@ impl Throttles {
     /// Drops a throttle without subscribers and buckets.
     pub(crate) fn drop_idle(&mut self, at: u32) {
         let Some(it) = self.at(at) else { return };
-        if it.subscribers > 0 || it.buckets > 0 {
+        if it.is_declared() || it.buckets > 0 {
             return;
         }
         let name = Arc::clone(&it.name);
@@ -222,7 +256,11 @@ impl Throttles {
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
         let it = self.buckets.at(bucket);
         let rules = self.at(it.throttle).map(|throttle| &throttle.rules);
-        rules.map_or(u64::MAX, |rules| it.history.available(rules, now))
+        let own = rules.map_or(u64::MAX, |rules| it.history.available(rules, now));
+        match &self.tokens {
+            Some(tokens) if own != u64::MAX => own.min(tokens.available(bucket, now)),
+            Some(_) | None => own,
+        }
     }
 
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
@@ -254,6 +292,15 @@ impl Throttles {
         let Some(it) = slot.and_then(Option::as_mut) else {
             return;
         };
+        if let Some(tokens) = &mut self.tokens {
+            let own = self.buckets.at(bucket);
+            let need = Need {
+                has_waiters: !own.waiters.is_empty() && it.subscribers > 0,
+                has_capacity: own.history.available(&it.rules, now) > 0,
+                has_unsent: own.history.reserved() > 0,
+            };
+            if tokens.follow(now, bucket, need) && own.waiters.is_empty() { return; }
+        }
         if self.buckets.follow(bucket, &it.rules, now) {
             it.buckets -= 1;
             self.drop_idle(throttle);
@@ -262,6 +309,7 @@ impl Throttles {
 
     /// Grants one delivery from a bucket.
     pub(crate) fn reserve(&mut self, bucket: u32, now: Millis) {
+ if let Some(tokens) = &mut self.tokens { tokens.on_used(bucket); }
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);
         if let Some(it) = slot.and_then(Option::as_ref) {
@@ -331,7 +379,7 @@ impl Throttles {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.buckets.memory_bytes() + self.permits.memory_bytes()
+        self.buckets.memory_bytes() + self.permits.memory_bytes() + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
     }
 
     pub(crate) fn assert_invariants(&self) {
@@ -364,7 +412,7 @@ impl Throttles {
                 "subscribers of {name}"
             );
             assert!(
-                it.subscribers > 0 || it.buckets > 0,
+                it.is_declared() || it.buckets > 0,
                 "idle throttle {name} was not dropped"
             );
         }

@@ -1,5 +1,6 @@
 //! The requests that wait for a session, or for its window.
 
+use tanda_engine::{SubId, SubRequest};
 use std::collections::VecDeque;
 
 use tanda_engine::{Millis, Request};
@@ -47,6 +48,20 @@ impl Backlog {
         let unsent = self.requests.pop_front()?;
         self.bytes -= unsent.request.weight_bytes();
         Some(unsent)
+    }
+
+    /// Removes the grants and the cancellation of a subscription.
+    pub(super) fn take_changes(&mut self, of: Option<SubId>) -> Vec<SubRequest> {
+        let mut changes = Vec::new();
+        self.requests.retain(|it| {
+            let Request::Sub(sub, change @ (SubRequest::Grant(_) | SubRequest::Unsubscribe(_))) = &it.request else { return true; };
+            if Some(*sub) == of {
+                self.bytes -= it.request.weight_bytes();
+                changes.push(change.clone());
+            }
+            Some(*sub) != of
+        });
+        changes
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -10,6 +10,7 @@ use tanda_engine::{
     PublishResult, QueueEvent, QueueRequest, Request, SubRequest, WatchEvent, WatchRequest,
 };
 
+use tanda_engine::SettleError;
 use super::backlog::Unsent;
 use super::consumers::Consumers;
 use super::pending::{Aftermath, Kind, Pending, PendingRequests};
@@ -75,7 +76,8 @@ impl Connection {
             Request::Conn(_, ConnRequest::Pool(pool, change)) => {
                 self.consumers.on_pool(*pool, *change);
             }
-            Request::Conn(_, ConnRequest::CancelWait(token)) => {
+            Request::Conn(_, ConnRequest::Adopt(consumer)) => self.consumers.adopt(consumer),
+Request::Conn(_, ConnRequest::CancelWait(token)) => {
                 let _is_waiting = self.pending.follow(*token, Kind::Kv, order, &request)
                     || self.pending.follow(*token, Kind::Get, order, &request);
             }
@@ -176,6 +178,11 @@ impl Connection {
         let mut followers = pending.followers.into_iter().map(|(_, it)| it);
         match (copy.request, &*event) {
             (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
+                // These are sent again to the queue's new group, which needs their consumers.
+                if let Event::Queue(_, QueueEvent::Settled(results)) = event {
+                    let refused = batch.items.iter().zip(results).filter(|it| *it.1 == Err(SettleError::Elsewhere));
+                    refused.for_each(|(item, _)| self.consumers.on_rolled_back(&[*item]));
+                }
                 self.consumers.on_settled(&batch.items);
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event
                     && copy.is_uncertain
@@ -225,7 +232,9 @@ impl Connection {
         self.pending.end(conn, ending, out);
     }
 
-    pub(super) const fn close(&mut self) {
+    pub(super) const fn consumers(&mut self) -> &mut Consumers { &mut self.consumers }
+
+pub(super) const fn close(&mut self) {
         self.is_closed = true;
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
 
+use tanda_engine::{AttachedConsumer, SubId};
 use super::backlog::{Backlog, Unsent};
 use super::connection::Connection;
 use super::pending::Aftermath;
@@ -143,6 +144,15 @@ impl Connections {
         for (_, unsent) in aftermath.resent.into_iter().rev() {
             self.backlog.push_front(unsent);
         }
+    }
+
+    pub(super) fn take_consumer(&mut self, conn: ConnId, number: u64) -> Option<AttachedConsumer> {
+        let consumers = self.all.get_mut(&conn)?.consumers();
+        let sub = consumers.token_of(number).map(|token| SubId { conn, token });
+        for change in self.backlog.take_changes(sub) {
+            consumers.on_change(sub?.token, &change);
+        }
+        consumers.take(number)
     }
 
     /// Whether every unanswered request is a blocking one.

@@ -75,6 +75,31 @@ impl Consumers {
         self.subscriptions.insert(token, holder_of(number));
     }
 
+    pub(super) fn adopt(&mut self, it: &AttachedConsumer) {
+        let mut consumer = Consumer::new(it.number, it.token, it.state, it.spec.clone());
+        let hold = |it: &HeldLease| Hold { deliveries: it.deliveries, redrives: it.redrives, is_settling: false };
+        consumer.held = it.held.iter().map(|lease| (lease.id, hold(lease))).collect();
+        (consumer.queue, consumer.credit) = (it.queue, it.credit);
+        self.by_holder.insert(holder_of(it.number), consumer);
+        if it.state == ConsumerState::Live {
+            self.subscriptions.insert(it.token, holder_of(it.number));
+        }
+    }
+
+    /// The token of a live subscription.
+    pub(super) fn token_of(&self, number: u64) -> Option<u32> {
+        let it = self.by_holder.get(&holder_of(number))?;
+        (it.state == ConsumerState::Live).then_some(it.token)
+    }
+
+    pub(super) fn take(&mut self, number: u64) -> Option<AttachedConsumer> {
+        let it = self.by_holder.remove(&holder_of(number))?;
+        if it.state == ConsumerState::Live {
+            self.subscriptions.remove(&it.token);
+        }
+        Some(it.attached())
+    }
+
     /// Follows a grant or a cancellation. Returns false if the token has no subscription.
     pub(super) fn on_change(&mut self, token: u32, change: &SubRequest) -> bool {
         let holder = self.subscriptions.get(&token).copied();

@@ -9,6 +9,7 @@ mod retry;
 
 use tanda_engine::{ConnId, Event, Millis, NodeId, Request};
 
+use tanda_engine::AttachedConsumer;
 use self::connections::Connections;
 use self::retry::Ending;
 use crate::channel::Channel;
@@ -225,6 +226,16 @@ impl Router {
     /// Moves the events for local connections to `out`.
     pub fn drain_events(&mut self, out: &mut Vec<(ConnId, Event)>) {
         self.connections.drain_events(out);
+    }
+
+    /// Whether a gateway has accepted the router, and takes its requests.
+    pub(crate) fn has_session(&self) -> bool {
+        self.availability == Availability::Available
+    }
+
+    /// Removes a consumer whose queue has left the group, with the changes that were not sent.
+    pub(crate) fn take_consumer(&mut self, conn: ConnId, number: u64) -> Option<AttachedConsumer> {
+        self.connections.take_consumer(conn, number)
     }
 
     /// Whether the caller must stop taking requests from connections.

@@ -7,6 +7,7 @@ use tanda_engine::{ClusterView, NodeId, NodeView, Outcome, OwnState};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 
+use tanda_engine::GroupId;
 use super::outbound::Outbound;
 use crate::login::STALE_NODE;
 
@@ -34,11 +35,24 @@ impl Cluster {
         node.info.listener(self.listener).unwrap_or_default()
     }
 
-    /// The leader's ID and address; 0 and empty if unknown.
-    pub(super) fn leader(&self) -> (u64, &str) {
-        let id = self.view.leader.unwrap_or_default();
-        let address = self.view.node(id).map(|node| self.address(node));
-        (id.0, address.unwrap_or_default())
+    /// The ID and address of a group's leader; 0 and empty if unknown.
+    pub(super) fn leader(&self, group: GroupId) -> (u64, &str) {
+        let id = self.view.leader_of(group).unwrap_or_default();
+        (id.0, self.address_of(id))
+    }
+
+    fn address_of(&self, id: NodeId) -> &str {
+        self.view.node(id).map_or("", |node| self.address(node))
+    }
+
+    pub(super) fn not_leader(&self, leader: NodeId) -> Refusal {
+        Refusal::NotLeader(leader, self.address_of(leader).to_owned())
+    }
+
+    /// The number of a group's replicas.
+    pub(super) fn replicas(&self, group: GroupId) -> usize {
+        let found = self.view.groups.iter().find(|it| it.id == group);
+        found.map_or(self.view.nodes.len(), |it| it.replicas.len())
     }
 
     /// Whether a request would reach a leader without waiting.
@@ -63,9 +77,11 @@ impl Cluster {
     /// Why no subscription can start on this node.
     pub(super) fn consume_refusal(&self) -> Option<Refusal> {
         match self.view.leader {
+            // The node finds the leader of the queue's own group.
+            _ if !self.view.groups.is_empty() && self.view.own_state == OwnState::Current => None,
             None => Some(Refusal::Unavailable(Outcome::NotExecuted)),
             Some(_) if self.view.is_leader() => None,
-            Some(id) => Some(Refusal::NotLeader(id, self.leader().1.to_owned())),
+            Some(id) => Some(self.not_leader(id)),
         }
     }
 

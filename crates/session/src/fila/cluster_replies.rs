@@ -10,6 +10,8 @@ use tanda_wire::fila::cluster::{
     NodeState, QueueRoute, RebalancingMode,
 };
 
+use std::sync::Arc;
+use tanda_engine::{GroupId, GroupRequest};
 use super::cluster::{Cluster, Refusal};
 use super::link::Link;
 use super::on_cluster::RouteNames;
@@ -17,44 +19,45 @@ use super::slots::{Entry, Kind};
 
 /// Answers `GetRoutes`, whose validated body is `body`. Omits the queues that the peer has no
 /// permission on, and missing ones if the engine has listed its `queues`.
-pub(super) fn routes(link: &mut Link, id: u32, body: &[u8], queues: Option<&[QueueSummary]>) {
+pub(super) fn routes(link: &mut Link, id: u32, body: &[u8], queues: Option<&[(Arc<str>, GroupId)]>) {
     let names = RouteNames::new(body);
-    let mut names: Vec<&str> = match (names.is_all(), queues) {
-        (true, Some(queues)) => queues.iter().map(|queue| &*queue.name).collect(),
+    let mut homes: Vec<(&str, Option<GroupId>)> = match (names.is_all(), queues) {
+        (true, Some(queues)) => queues.iter().map(|it| (&*it.0, Some(it.1))).collect(),
         (true, None) => {
             return Refusal::Unavailable(Outcome::NotExecuted).send(&mut link.outbound, id);
         }
-        (false, _) => {
-            let exists = |name: &&str| {
-                queues.is_none_or(|all| all.binary_search_by(|it| (*it.name).cmp(name)).is_ok())
-            };
-            names.filter_map(Result::ok).filter(exists).collect()
+        (false, None) => names.filter_map(Result::ok).map(|name| (name, None)).collect(),
+        (false, Some(all)) => {
+            let home = |name| Some((name, Some(all.get(all.binary_search_by(|it| (*it.0).cmp(name)).ok()?)?.1)));
+            names.filter_map(Result::ok).filter_map(home).collect()
         }
     };
-    names.retain(|name| link.authority.caller.may_touch(name));
-    let (leader_node_id, address) = link.leader();
-    let route = |queue| QueueRoute {
-        queue,
-        leader_node_id,
-        leader_addr: &address,
-        shards: Vec::new(),
+    homes.retain(|(name, _)| link.authority.caller.may_touch(name));
+    let route = |(queue, group): (_, Option<GroupId>)| {
+        let (leader_node_id, leader_addr) = match &link.cluster {
+            // Without data groups, the queue can only be in the meta group.
+            Some(it) if group.is_none() && !it.view.groups.is_empty() => (0, ""),
+            Some(it) => it.leader(group.unwrap_or(GroupId::META)),
+            None => (0, link.config.advertised_addr.as_str()),
+        };
+        QueueRoute { queue, leader_node_id, leader_addr, shards: Vec::new() }
     };
     let result = GetRoutesResult {
         error_code: ErrorCode::Ok,
-        routes: names.into_iter().map(route).collect(),
+        routes: homes.into_iter().map(route).collect(),
     };
     link.outbound.body(id, &result);
 }
 
 /// Answers `GetClusterStatus`. Without the engine's `status`, the rebalancing mode and the numbers
 /// of queues have their defaults, because the frame cannot say that they are unknown.
-pub(super) fn status(link: &mut Link, id: u32, status: Option<ClusterStatus>) {
+pub(super) fn status(link: &mut Link, id: u32, status: Option<&ClusterStatus>) {
     let rebalancing = match status.map(|it| it.rebalancing).unwrap_or_default() {
         Rebalancing::Enabled => RebalancingMode::Enabled,
         Rebalancing::Paused { .. } => RebalancingMode::Paused,
         Rebalancing::Disabled => RebalancingMode::Disabled,
     };
-    let queues = status.map_or(0, |it| it.queue_leaderships);
+    let queues = status.map_or(&[][..], |it| &it.queues);
     let nodes = match &link.cluster {
         Some(cluster) => {
             let nodes = cluster.view.nodes.iter();
@@ -64,12 +67,11 @@ pub(super) fn status(link: &mut Link, id: u32, status: Option<ClusterStatus>) {
             node_id: 0,
             addr: &link.config.advertised_addr,
             state: NodeState::Up.to_wire(),
-            queue_leaderships: queues,
-        }],
+            queue_leaderships: queues.iter().sum(), }],
     };
     let result = GetClusterStatusResult {
         error_code: ErrorCode::Ok,
-        meta_leader_node_id: link.leader().0,
+        meta_leader_node_id: link.leader_id(GroupId::META),
         rebalancing: rebalancing.to_wire(),
         rebalancing_pause_ends_at_ms: status.map_or(0, |it| it.pause_ends_at.0),
         nodes,
@@ -77,27 +79,25 @@ pub(super) fn status(link: &mut Link, id: u32, status: Option<ClusterStatus>) {
     link.outbound.body(id, &result);
 }
 
-fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: u32) -> NodeInfo<'a> {
+fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: &[u32]) -> NodeInfo<'a> {
     let state = match (node.is_reachable, node.is_draining) {
         (false, _) => NodeState::Unreachable,
         (true, true) => NodeState::Draining,
         (true, false) => NodeState::Up,
     };
-    let leads = cluster.view.leader == Some(node.id);
+    let groups = (0..=u8::MAX).map(GroupId).zip(queues);
+ let led = groups.filter(|it| cluster.view.leader_of(it.0) == Some(node.id));
     NodeInfo {
         node_id: node.id.0,
         addr: cluster.address(node),
         state: state.to_wire(),
-        queue_leaderships: if leads { queues } else { 0 },
+        queue_leaderships: led.map(|it| it.1).sum(),
     }
 }
 
 /// Continues `MoveQueueLeader` once its queue has been looked up.
-pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue_exists: bool) {
-    let error_code = if !queue_exists {
-        ErrorCode::QueueNotFound
-    } else if let (Kind::MoveLeader(target), Some(_)) = (&entry.kind, &link.cluster) {
-        let request = AdminRequest::ChangeCluster(ClusterChange::MoveLeader(*target));
+pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) { let error_code = if queue.is_none() { ErrorCode::QueueNotFound } else if let (Kind::MoveLeader(target), Some(_), Some(name)) = (&entry.kind, &link.cluster, queue) {
+        let request = GroupRequest::Move { vhost: link.config.vhost, name: name.to_owned(), to: *target }.into();
         return link.ask(entry.request_id, Kind::MoveLeader(*target), request);
     } else {
         // A single node has no ID.

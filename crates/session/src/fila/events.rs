@@ -11,6 +11,8 @@ use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
+use std::sync::Arc;
+use tanda_engine::GroupId;
 use super::cluster::{Cluster, Refusal};
 use super::cluster_replies;
 use super::errors;
@@ -46,10 +48,11 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
             }
         }
         Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
-        Event::StorageFailed { token } => storage_failed(link, token),
+        Event::Queue(token, QueueEvent::Placed(queues)) => link.slots.set_forwarded(token, queues),
+Event::StorageFailed { token } => storage_failed(link, token),
         Event::Unavailable { token, outcome } => unavailable(link, token, outcome),
         // Fila never sends the requests that cause these.
-        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
+        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::Routed(_) | QueueEvent::Left(_))
         | Event::Kv { .. }
         | Event::Watch(..)
         | Event::Blocked(_) => {}
@@ -60,7 +63,7 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
     let Some(entry) = link.slots.remove(token) else {
         return;
     };
-    if results.contains(&PublishResult::Refused(PublishError::Overloaded)) {
+    if !results.is_empty() && results.iter().all(|it| *it == PublishResult::Refused(PublishError::Overloaded)) {
         // The engine rejected the whole batch.
         return link.channel_full(entry.request_id);
     }
@@ -98,17 +101,13 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
 }
 
 /// Names the leader for each forwarded queue, unless that is of no use to the client now.
-fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [Box<str>]) -> Vec<RouteHint<'a>> {
-    let (leader_node_id, leader_addr) = cluster.leader();
-    if leader_addr.is_empty() || cluster.view.is_leader() {
-        return Vec::new();
-    }
-    let hint = |queue| RouteHint {
-        queue,
-        leader_node_id,
-        leader_addr,
+fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [(Arc<str>, GroupId)]) -> Vec<RouteHint<'a>> {
+    let hint = |(queue, group): &'a (Arc<str>, GroupId)| {
+        let (leader_node_id, leader_addr) = cluster.leader(*group);
+        let is_useful = !leader_addr.is_empty() && cluster.view.leader_of(*group) != cluster.view.own_id;
+        is_useful.then_some(RouteHint { queue, leader_node_id, leader_addr })
     };
-    queues.iter().map(|queue| hint(queue)).collect()
+    queues.iter().filter_map(hint).collect()
 }
 
 /// The quota or queue setting that refused a message.
@@ -190,6 +189,9 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
 
 fn subscribe_failed(link: &mut Link, token: u32, error: &SubscribeError) {
     if let Some(entry) = link.slots.remove(token) {
+        if let (SubscribeError::NotLeader(id), Some(cluster)) = (error, &link.cluster) {
+            return cluster.not_leader(*id).send(&mut link.outbound, entry.request_id);
+        }
         let (code, text) = errors::subscribe(error);
         link.outbound.error(entry.request_id, code, &text, &[]);
     }
@@ -199,6 +201,11 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
     if let Some(entry) = link.slots.remove(token) {
         let (code, text) = match reason {
             SubscriptionEnd::QueueDeleted => (ErrorCode::QueueNotFound, "the queue was deleted"),
+            SubscriptionEnd::NotLeader(id) => {
+                let refusal = link.cluster.as_ref().map(|it| it.not_leader(id));
+                let refusal = refusal.unwrap_or(Refusal::Unavailable(Outcome::NotExecuted));
+                return refusal.send(&mut link.outbound, entry.request_id);
+            }
             // Unreachable: Fila subscriptions set no ack timeout.
             SubscriptionEnd::AckTimedOut { .. } => (
                 ErrorCode::InternalError,

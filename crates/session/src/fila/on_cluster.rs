@@ -8,6 +8,7 @@ use tanda_wire::fila::cluster::{
     SetRebalancingResult,
 };
 
+use tanda_engine::GroupRequest;
 use super::cluster_replies;
 use super::link::{Call, Link};
 use super::slots::Kind;
@@ -26,7 +27,7 @@ pub(super) fn on_routes(link: &mut Link, call: Call) {
     link.ask(
         call.request_id,
         Kind::Routes(call.body),
-        AdminRequest::ListQueues(link.config.vhost),
+        GroupRequest::ListHomes(link.config.vhost).into(),
     );
 }
 

@@ -33,7 +33,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         return;
     };
     link.slots.note_published(token, call.body.len());
-    if link.cluster.as_ref().is_some_and(|it| !it.view.is_leader()) {
+    if link.cluster.as_ref().is_some_and(|it| it.view.groups.is_empty() && !it.view.is_leader()) {
         link.slots
             .set_forwarded(token, queues_of(&items, &call.body));
     }

@@ -10,6 +10,7 @@ use tanda_wire::fila::queue_admin::{
 use tanda_wire::fila::redrive::RedriveResult;
 use tanda_wire::fila::stats::{FairnessKeyStats, GetStatsResult};
 
+use tanda_engine::GroupReply;
 use super::cluster_replies;
 use super::errors::{self, code_of};
 use super::key_replies;
@@ -33,20 +34,9 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         AdminReply::Stats(result) => stats(link, id, result),
         AdminReply::Throttle(result) => throttles::stats(link, id, result),
         AdminReply::ThrottleBucket(result) => throttles::bucket(link, id, result),
-        AdminReply::Queues(queues) => match &entry.kind {
-            Kind::Routes(body) => cluster_replies::routes(link, id, body, Some(queues)),
-            Kind::Publish
-            | Kind::Ack
-            | Kind::Nack
-            | Kind::Extend
-            | Kind::Subscribing
-            | Kind::Cancelled
-            | Kind::Denied(_)
-            | Kind::Subscribed
-            | Kind::Admin
-            | Kind::Keys(_)
-            | Kind::MoveLeader(_)
-            | Kind::ClusterStatus => list_queues(link, id, queues),
+        AdminReply::Queues(queues) => list_queues(link, id, queues),
+        AdminReply::Group(reply) => {
+ if let (Kind::Routes(body), GroupReply::Homes(homes)) = (&entry.kind, &**reply) { cluster_replies::routes(link, id, body, Some(homes)); }
         },
         AdminReply::Redriven(result) => redriven(link, id, *result),
         AdminReply::ConfigSet(result) => {
@@ -63,8 +53,8 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
                 },
             );
         }
-        AdminReply::ClusterStatus(status) => cluster_replies::status(link, id, Some(*status)),
-        AdminReply::Inspected(result) => cluster_replies::move_leader(link, entry, result.is_ok()),
+        AdminReply::ClusterStatus(status) => cluster_replies::status(link, id, Some(status)),
+        AdminReply::Inspected(result) => cluster_replies::move_leader(link, entry, result.as_ref().ok().map(|it| &*it.name)),
         AdminReply::ClusterChanged(result) => cluster_replies::changed(link, entry, result),
         AdminReply::ApiKeyCreated(_)
         | AdminReply::ApiKeyRevoked(_)
@@ -165,8 +155,7 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
         active_fairness_keys: counts.active_fairness_keys,
         active_consumers: counts.active_consumers,
         quantum: stats.quantum,
-        leader_node_id: link.leader().0,
-        replication_count: link.node_count(),
+        leader_node_id: link.leader_id(stats.group), replication_count: link.cluster.as_ref().map_or(0, |it| u32::try_from(it.replicas(stats.group)).unwrap_or(0)),
         per_key_stats,
         active_throttles: stats.throttles.iter().map(throttles::summary).collect(),
     };
@@ -174,7 +163,7 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
 }
 
 fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
-    let (leader_node_id, cluster_node_count) = (link.leader().0, link.node_count());
+    let cluster_node_count = link.node_count();
     let caller = &link.authority.caller;
     let queues = queues
         .iter()
@@ -183,9 +172,7 @@ fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
             name: &queue.name,
             depth: queue.counts.depth,
             in_flight: queue.counts.in_flight,
-            active_consumers: queue.counts.active_consumers,
-            leader_node_id,
-        })
+            active_consumers: queue.counts.active_consumers, leader_node_id: link.leader_id(queue.group), })
         .collect();
     let error_code = ErrorCode::Ok;
     link.outbound.body(

@@ -113,7 +113,7 @@ impl<'a> Content<'a> {
     }
 
     /// Returns exchange and routing key without parsing the rest.
-    pub(crate) fn address(self) -> (&'a str, &'a str) {
+    pub fn address(self) -> (&'a str, &'a str) {
         match self.form {
             Form::Fila => ("", ""),
             Form::Amqp | Form::Fire => {

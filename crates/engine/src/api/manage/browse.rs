@@ -98,6 +98,8 @@ pub enum BrowseError {
     Unreadable,
     /// The disk is full.
     Storage,
+    /// The group of a destination did not answer, or is short of space.
+    Unavailable,
 }
 
 /// The reply to [`Peek`].

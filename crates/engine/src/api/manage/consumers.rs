@@ -38,7 +38,8 @@ pub const CONSUMERS_MAX: usize = 1024;
 /// A position in the list of all consumers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
-    pub(crate) queue: u32,
+    /// The index of a queue.
+    pub queue: u32,
     /// The lowest consumer number that is still to be listed in that queue.
     pub(crate) number: u64,
 }

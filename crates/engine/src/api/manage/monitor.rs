@@ -227,6 +227,8 @@ impl Add for Depths {
 /// One queue at one time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QueueSample {
+    /// Its group.
+    pub group: crate::GroupId,
     /// Its id.
     pub id: QueueId,
     /// Its virtual host.

@@ -37,12 +37,12 @@ impl ClusterAdmin<'_> {
         }
     }
 
-    pub(super) fn status(&self, now: Millis) -> ClusterStatus {
+    pub(super) fn status(&self, now: Millis, queues: Vec<u32>) -> ClusterStatus {
         let (rebalancing, pause_ends_at) = self.mode(now);
         ClusterStatus {
             rebalancing,
             pause_ends_at,
-            queue_leaderships: self.queues.sources(),
+            queues,
         }
     }
 }

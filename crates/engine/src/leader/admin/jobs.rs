@@ -42,6 +42,8 @@ pub(crate) enum SliceResult {
     More,
     /// The job resumes after a script has classified these messages.
     Ask(Candidates),
+    /// The job resumes after other groups have answered for these messages.
+    Relay(Vec<crate::api::call::Letter>),
 }
 
 impl SliceResult {
@@ -104,7 +106,8 @@ impl Engine {
         match sliced {
             SliceResult::Done(reply) => self.answer(cx, job.reply, *reply),
             SliceResult::Ask(candidates) => self.classify_dead_letters(job, candidates),
-            SliceResult::More => self.agenda.jobs.push_back(job),
+            SliceResult::Relay(letters) => self.relay_redrive(cx, job, letters),
+SliceResult::More => self.agenda.jobs.push_back(job),
         }
     }
 }

@@ -17,6 +17,7 @@ pub(crate) mod vhosts;
 
 use std::sync::Arc;
 
+use crate::record::clients::QueueClients;
 use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
@@ -100,7 +101,7 @@ impl Engine {
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => {
-                AdminReply::ClusterStatus(self.cluster_admin().status(cx.now))
+                AdminReply::ClusterStatus(self.cluster_admin().status(cx.now, self.census().queues))
             }
             AdminRequest::ChangeCluster(_) => {
                 AdminReply::ClusterChanged(Err(crate::ClusterChangeError::NodeNotFound))
@@ -185,7 +186,8 @@ impl Engine {
                 return self.on_remove_queue(cx, to, name, only);
             }
             AdminRequest::Manage(request) => return super::manage::handle(self, cx, to, *request),
-            AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
+            AdminRequest::Group(request) => return self.on_group_request(cx, to, *request),
+AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
             AdminRequest::Purge { vhost, name } => {
                 return self.purge_named(cx, to, (vhost, &name));
             }
@@ -193,8 +195,15 @@ impl Engine {
         self.answer(cx, to, reply);
     }
 
-    /// Sends an admin reply once everything logged so far is durable.
-    pub(crate) fn answer(&self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
+    /// Sends an admin reply once everything logged so far is durable, and other groups have what
+    /// they need of it.
+    pub(crate) fn answer(&mut self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
+        if let Some(reply) = self.hold_reply(cx.now, to, reply) {
+            self.answer_now(cx, to, reply);
+        }
+    }
+
+    pub(crate) fn answer_now(&self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
         let after = cx.journal.end();
         cx.emit(
             to.conn,
@@ -248,8 +257,7 @@ impl Engine {
             next_position: 1,
             dead_letters_next_position: 1,
             config: spec.resolve(&self.config.defaults),
-            creator: spec.creator.clone().map(Arc::new),
-            clients: None,
+            creator: spec.creator.clone().map(Arc::new), clients: QueueClients { home: self.choose_home(), ..QueueClients::default() }.boxed(),
         };
         let index = self.put_queue(cx, record);
         self.set_scripts(index);
@@ -277,7 +285,7 @@ impl Engine {
         for index in both.into_iter().flatten().filter(|_| is_new) {
             let queue = self.state.queues.at_mut(index);
             self.monitor.on_created(queue);
-            self.quotas.add_queue(queue, &self.state.topology);
+            self.quotas.add_queue(queue, &self.state.topology); self.on_queue_added(index);
         }
         // No reply waits for the record of a queue that does not survive a restart.
         if !self.state.queues.at(index).is_transient() {

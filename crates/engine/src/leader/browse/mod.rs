@@ -5,3 +5,4 @@ pub(crate) mod peek;
 pub(crate) mod redrive;
 pub(crate) mod scan;
 pub(crate) mod transfer;
+mod relayed;

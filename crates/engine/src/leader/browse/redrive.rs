@@ -4,6 +4,8 @@
 //! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`]. Only pages
 //! with a message to move are loaded, and the step pages their other messages out again.
 
+use super::relayed::Relayed;
+use crate::api::call::Fate;
 use super::filter::state_of;
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::transfer::Transfer;
@@ -42,7 +44,8 @@ pub(crate) struct Redriving {
     moved: u64,
     progress: RedriveProgress,
     is_over: bool,
-}
+ /// The messages for other groups.
+ relayed: Relayed, }
 
 /// Why a message has not moved.
 enum Stay {
@@ -77,7 +80,7 @@ impl Redriving {
             loaded: Vec::new(),
             batch: Candidates::default(),
             moved: 0,
-            is_over: false,
+            is_over: false, relayed: Relayed::default(),
         }
     }
 
@@ -124,15 +127,17 @@ impl Redriving {
         }
         self.is_over = self.visit_some(engine, cx);
         let batch = core::mem::take(&mut self.batch);
-        engine.move_or_classify(cx, self.from, batch, &mut self.to_parent)
+        let result = engine.move_or_classify(cx, self.from, batch, &mut self.to_parent);
+        // A step has either a parent or other destinations.
+        self.relayed.take_letters().map_or(result, SliceResult::Relay)
     }
 
     /// Returns true at the end of the step.
     fn visit_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> bool {
-        while self.moved + self.to_parent.done.redriven + self.batch.len() < self.request.count
+        while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len() < self.request.count
             && let Some(found) = self.scan.current(engine.state.queues.at_mut(self.from))
         {
-            if self.scan.is_slice_over() || self.batch.is_full() {
+            if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
                 return self.scan.is_last_slice();
             }
             match self.visit(engine, cx, &found) {
@@ -223,6 +228,9 @@ impl Redriving {
         let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
         let queue = engine.state.queues.at(self.from);
         let index = engine.state.queues.find_in(queue.identity().vhost, &name);
+        if engine.is_elsewhere(index) {
+            return self.relay(engine, cx, found, content, name);
+        }
         let to = (index.ok_or_else(|| skipped(Skip::Missing))?, name.as_str());
         let load = Load {
             messages: 1,
@@ -230,8 +238,8 @@ impl Redriving {
         };
         self.check_destination(engine, to, load)?;
         self.scan.charge_transfer();
-        let transfer = Transfer::new(cx.now, queue, found, content, to);
-        transfer.check(engine).map_err(skipped)?;
+        let transfer = Transfer::new(cx.now, queue, found, content, &name);
+        transfer.check(engine, to.0).map_err(skipped)?;
         let bytes = transfer.content_bytes() as u64;
         let mut moved = engine.quotas.plan_move(queue, bytes);
         let destination = engine.state.queues.at_mut(to.0);
@@ -247,10 +255,48 @@ impl Redriving {
                 return Err(Stay::EndOfStep);
             }
             let slot = self.take(engine, cx, found)?;
-            transfer.commit(engine, cx, self.from, slot);
+            transfer.commit(engine, cx, (self.from, to.0), slot);
         }
         self.count(&name, load);
         Ok(())
+    }
+
+    fn relay(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found, content: Content<'_>, name: String) -> Result<(), Stay> {
+        if !self.is_permitted(&name)? {
+            return Err(Stay::Skipped(Skip::Forbidden, Some(name)));
+        }
+        // A message that fails to leave could not regain its place in its ordering group.
+        if found.location == Location::Behind {
+            return Err(Stay::Skipped(Skip::InUse, Some(name)));
+        }
+        self.scan.charge_transfer();
+        let slot = match self.request.dry_run {
+            Some(_) => None,
+            None => Some(self.take(engine, cx, found)?),
+        };
+        let queue = engine.state.queues.at_mut(self.from);
+        let transfer = Transfer::new(cx.now, queue, found, content, &name);
+        let bytes = content.payload().map_or(0, |it| it.len() as u64);
+        self.relayed.push(queue, (slot, found.message.id), transfer, (name, bytes));
+        Ok(())
+    }
+
+    /// Takes the fates of the messages that went to other groups.
+    pub(crate) fn on_relayed(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, fates: impl Iterator<Item = Fate>) {
+        for (name, result) in self.relayed.finish(engine, cx, self.from, fates) {
+            match result {
+                Ok(load) => self.count(&name, load),
+                Err(Some(reason)) => *self.progress.skipped.entry((reason, Some(name))).or_default() += 1,
+                Err(None) => (self.progress.failure, self.is_over) = (Some(BrowseError::Unavailable), true),
+            }
+        }
+    }
+
+    fn is_permitted(&mut self, name: &str) -> Result<bool, Stay> {
+        self.request.permitted.get(name).copied().ok_or_else(|| {
+            self.progress.unchecked = Some(name.to_owned());
+            Stay::EndOfStep
+        })
     }
 
     fn check_destination(
@@ -259,10 +305,7 @@ impl Redriving {
         (index, name): (QueueIndex, &str),
         mut added: Load,
     ) -> Result<(), Stay> {
-        let Some(&is_permitted) = self.request.permitted.get(name) else {
-            self.progress.unchecked = Some(name.to_owned());
-            return Err(Stay::EndOfStep);
-        };
+        let is_permitted = self.is_permitted(name)?;
         added.messages += self.batch.len();
         if let Some(earlier) = &self.request.dry_run {
             for moved in [earlier, &self.progress.moved] {

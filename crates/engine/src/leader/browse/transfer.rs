@@ -1,5 +1,7 @@
 //! Moves a message to any other queue, by storing a copy and removing the original in one record.
 
+use crate::api::call::Message;
+use crate::{MessageId, QueueId};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::origin::Origins;
@@ -14,7 +16,6 @@ use crate::{Content, Engine, Form, Millis};
 /// A message as its destination will store it.
 #[derive(Debug)]
 pub(super) struct Transfer {
-    to: QueueIndex,
     form: Form,
     content: Vec<u8>,
     key: String,
@@ -31,7 +32,7 @@ impl Transfer {
         source: &Queue,
         found: &Found,
         content: Content<'_>,
-        (to, name): (QueueIndex, &str),
+        name: &str,
     ) -> Self {
         let header = |name: &str| {
             let value = content.header(name.as_bytes())?;
@@ -48,9 +49,7 @@ impl Transfer {
             ),
         };
         let (due, expiry) = (found.due, found.expires);
-        Self {
-            to,
-            form: content.form(),
+        Self { form: content.form(),
             content: Origins::of(content).restore(content, name),
             key,
             weight: found.message.weight,
@@ -64,13 +63,28 @@ impl Transfer {
         }
     }
 
+    /// The message for a queue of another group.
+    pub(super) fn into_message(self, id: MessageId, source: QueueId) -> Message {
+        Message {
+            id,
+            source,
+            form: self.form,
+            content: self.content.into(),
+            key: self.key,
+            weight: self.weight,
+            priority: self.priority,
+            delay_ms: self.delay_ms,
+            ttl_ms: self.ttl_ms,
+            ..Message::default()
+        }
+    }
+
     pub(super) fn content_bytes(&self) -> usize {
         self.content.len()
     }
 
     /// Checks that the destination accepts the message, apart from its length limits.
-    pub(super) fn check(&self, engine: &Engine) -> Result<(), Skip> {
-        self.prepare(engine).map(drop)
+    pub(super) fn check(&self, engine: &Engine, to: QueueIndex) -> Result<(), Skip> { self.prepare(engine, to).map(drop)
     }
 
     /// Call after [`Self::check`], with the message out of its lane or list.
@@ -78,14 +92,11 @@ impl Transfer {
         &self,
         engine: &mut Engine,
         cx: &mut Cx<'_>,
-        from: QueueIndex,
-        slot: Slot,
-    ) {
-        let Ok((new, keys)) = self.prepare(engine) else {
+        (from, to): (QueueIndex, QueueIndex), slot: Slot, ) { let Ok((new, keys)) = self.prepare(engine, to) else {
             unreachable!("the destination accepted the message earlier in this step");
         };
         engine.atomically(cx, |engine, cx| {
-            engine.store_shared(cx, self.to, &keys, &new, &mut SharedBody::default());
+            engine.store_shared(cx, to, &keys, &new, &mut SharedBody::default());
             engine.remove_all(cx, from, &[slot]);
             engine.atomic.note_touched(from);
         });
@@ -93,7 +104,7 @@ impl Transfer {
 
     /// The message gets no deduplication key: the destination may remember it from the original
     /// publish, and would drop it.
-    fn prepare(&self, engine: &Engine) -> Result<(Incoming<'_>, MessageKeys), Skip> {
+    fn prepare(&self, engine: &Engine, to: QueueIndex) -> Result<(Incoming<'_>, MessageKeys), Skip> {
         let mut new = Incoming {
             content: &self.content,
             buffer: None,
@@ -108,7 +119,7 @@ impl Transfer {
             transient: self.transient,
             parked: None,
         };
-        let intake = engine.intake(self.to);
+        let intake = engine.intake(to);
         let keys = if !intake.queue.holds_publishes() {
             intake.message_keys(&new)
         } else if intake.queue.config().dedup_needs_script() {
@@ -123,7 +134,7 @@ impl Transfer {
         let keys = keys.map_err(|_refused| Skip::Refused)?;
         let mut room = engine.atomic_budget();
         let fits = room.take_settlements(1);
-        let fits = fits.and_then(|()| room.take_message(&new, &engine.state.queues, [self.to]));
+        let fits = fits.and_then(|()| room.take_message(&new, &engine.state.queues, [to]));
         fits.map_err(|_too_large| Skip::Refused)?;
         if intake.queue.is_full_of_dead_letters(&new, 0) {
             return Err(Skip::Full);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::api::call::{Address, Letter, Message};
 use super::copies::{Copies, Hop};
 use super::death::Reason;
 use super::pending::WORK_STEPS;
@@ -141,6 +142,46 @@ impl Engine {
             targets,
             dropped,
         })
+    }
+
+    /// Routes a dead letter of any group. Returns the message as its targets store it, each target
+    /// with whether the message has been there, and why some or all targets do not get it.
+    pub(crate) fn route_letter(&mut self, cx: &mut Cx<'_>, letter: Letter) -> (Message, Vec<(QueueIndex, bool)>, Option<DeadLetterProblem>) {
+        let Letter { vhost, message, address } = letter;
+        let Address::Exchange { reason, source, exchange, routing_key, at_least_once } = &address else {
+            return (message, Vec::new(), Some(DeadLetterProblem::NoRoute));
+        };
+        let reason = Reason::of_public(*reason);
+        let death = Death { reason, at: cx.now, queue: source, exchange, routing_key: routing_key.as_deref() };
+        let mut letter = DeadLetter::new(Content::new(message.form, &message.content), message.id, &death);
+        let (keys, mut found) = (core::mem::take(&mut letter.keys), Vec::new());
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        let content = Content::new(letter.form, &letter.content);
+        let routed = self.router().route(vhost, exchange, &keys, content, &mut found);
+        let seen = core::mem::take(&mut self.routes.watches);
+        let problem = match letter.exclude(&self.state.queues, reason, &mut found) {
+            _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
+            Some(DeadLetterProblem::NoRoute) if !seen.is_empty() && !at_least_once => None,
+            // The letter has gone as far as it ever can.
+            Some(_) if *at_least_once && !found.is_empty() => None,
+            problem => problem,
+        };
+        if !seen.is_empty() && (problem.is_none() || !at_least_once) {
+            let content = Content::new(letter.form, &letter.content);
+            self.watches.notify(cx, &mut self.consumers, content, &keys, &seen);
+        }
+        let is_return = |it| letter.history.has(&self.state.queues.at(it).identity().name);
+        let queues = found.into_iter().map(|it| (it, is_return(it))).collect();
+        let message = Message {
+            form: letter.form,
+            content: letter.content.into(),
+            attributes: letter.attributes.into(),
+            key: letter.fairness_key,
+            weight: 1,
+            priority: letter.priority.unwrap_or(message.priority),
+            ..message
+        };
+        (message, queues, problem)
     }
 
     /// Whether a dead letter can be stored in `targets` queues now. Moving a stored message to one

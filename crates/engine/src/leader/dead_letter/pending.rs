@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::api::call::Message;
 use super::address::{Addressed, Source};
 use super::death::Reason;
 use super::waiting::{Waiter, Waiting};
@@ -54,6 +55,8 @@ pub(crate) struct PendingDeadLetters {
     pub(crate) last_reason: Option<Reason>,
     /// Why the newest dropped dead letter was dropped.
     pub(crate) last_drop: Option<DeadLetterProblem>,
+    /// Messages that a redrive is sending to another group.
+    pub(crate) relayed: usize,
     /// Whether the queue is in the engine's work list.
     listed: bool,
 }
@@ -83,7 +86,7 @@ pub(crate) struct DeadLettering {
 
 impl PendingDeadLetters {
     pub(crate) fn len(&self) -> usize {
-        self.line.len() + self.waiting.len()
+        self.line.len() + self.waiting.len() + self.relayed
     }
 
     /// Whether there is no work, and nothing to report.
@@ -230,7 +233,8 @@ impl Engine {
                 .send_next(cx, index, &mut self.atomic_budget())
                 .is_some()
         {}
-        let left = self.state.queues.at(index).pending_dead_letters.len() as u64;
+        let sent = if self.config.has_groups { self.depart_last(cx, index) } else { 0 };
+        let left = (self.state.queues.at(index).pending_dead_letters.len() - sent) as u64;
         if left > 0 {
             self.report(
                 index,
@@ -251,6 +255,12 @@ impl Engine {
         let queue = self.state.queues.get_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
         let waiter = queue.waiter(slot, reason);
+        if self.config.has_groups {
+            let (id, position) = (queue.identity().id, queue.entries.at(slot).position);
+            self.keep_waiting(cx, index, waiter, DeadLetterProblem::NoRoute);
+            self.depart(id, Some(position));
+            return Some(1);
+        }
         // With a fixed routing key all dead letters target the same full queue, so preserve their
         // order.
         let rules = queue.dead_letters.as_ref();
@@ -282,6 +292,12 @@ impl Engine {
             .waiting;
         if !waiting.is_retrying() {
             return None;
+        }
+        if self.config.has_groups {
+            waiting.pause(cx.now);
+            self.depart(self.state.queues.at(index).identity().id, None);
+            self.touch(index);
+            return Some(1);
         }
         let mut work = 0;
         if let Some((position, waiter)) = waiting.next(cx.now)
@@ -380,8 +396,7 @@ impl Engine {
         }
     }
 
-    fn report(
-        &mut self,
+    pub(crate) fn report( &mut self,
         index: QueueIndex,
         problem: DeadLetterProblem,
         fate: DeadLetterFate,
@@ -440,6 +455,18 @@ impl Engine {
         let Some(index) = self.state.queues.index_of(refused.queue) else {
             return 1;
         };
+        if self.config.has_groups {
+            let message = Message {
+                id: self.ids.next(cx.now),
+                source: refused.queue,
+                form: refused.form,
+                content: refused.content.clone(),
+                priority: refused.priority,
+                ..Message::default()
+            };
+            self.depart_refused(index, message);
+            return 1 + refused.content.len() / WORK_BYTES;
+        }
         let source = Source {
             index,
             id: self.ids.next(cx.now),

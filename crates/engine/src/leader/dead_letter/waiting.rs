@@ -80,6 +80,24 @@ impl Waiting {
         self.by_position.get(&position)
     }
 
+    /// The positions from `from` on, in order.
+    pub(crate) fn positions(&self, from: u64) -> impl Iterator<Item = u64> {
+        self.by_position.range(from..).map(|(position, _)| *position)
+    }
+
+    /// Takes the result of a batch that went to other groups, and returns the previous problem.
+    pub(crate) const fn set_problem(&mut self, problem: Option<DeadLetterProblem>, has_progress: bool) -> Option<DeadLetterProblem> {
+        if has_progress {
+            self.pause_ms = RETRY_MS_MIN;
+        }
+        core::mem::replace(&mut self.problem, problem)
+    }
+
+    /// Ends a round whose messages go to other groups.
+    pub(super) const fn pause(&mut self, now: Millis) {
+        self.round = Round::Paused(now.after_ms(self.pause_ms));
+    }
+
     pub(crate) const fn next_deadline(&self) -> Option<Millis> {
         match self.round {
             Round::Paused(until) => Some(until),
@@ -157,7 +175,7 @@ impl Waiting {
     }
 
     /// Removes a sent dead letter if it was waiting.
-    pub(super) fn on_sent(&mut self, position: u64) {
+    pub(crate) fn on_sent(&mut self, position: u64) {
         if self.remove(position).is_some() && self.is_retrying() {
             self.pause_ms = RETRY_MS_MIN;
             self.failed_probes = 0;

@@ -83,6 +83,13 @@ impl Engine {
     }
 
     /// Settles items of one queue and returns the log position the reply waits for.
+    pub(crate) fn missing_lease(&self, index: Option<QueueIndex>) -> SettleError {
+        match self.is_elsewhere(index) {
+            true => SettleError::Elsewhere,
+            false => SettleError::MessageNotFound,
+        }
+    }
+
     fn settle_run(
         &mut self,
         cx: &mut Cx<'_>,
@@ -92,7 +99,8 @@ impl Engine {
         replies: &mut SettleReplies,
     ) -> Lsn {
         let SettleReplies { results, answer } = replies;
-        let Some(index) = index else {
+        let missing = self.missing_lease(index);
+        let Some(index) = index.filter(|_| missing != SettleError::Elsewhere) else {
             results.extend(items.iter().map(|item| match item.settlement {
                 // Do not reveal to an unauthorized client whether the queue exists.
                 Settlement::Refused(error) => Err(error),
@@ -104,8 +112,7 @@ impl Engine {
                 | Settlement::Oversized { .. }
                 | Settlement::Reject
                 | Settlement::Nack { .. }
-                | Settlement::Extend { .. } => Err(SettleError::MessageNotFound),
-            }));
+                | Settlement::Extend { .. } => Err(missing), }));
             return self.catalog_lsn;
         };
         let mut scratch = core::mem::take(&mut self.pass.settle);

@@ -209,31 +209,31 @@ impl Engine {
 
     /// Ends every subscription of a deleted queue.
     pub(crate) fn end_subscriptions(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let after = self.catalog_lsn;
-        let queue = self.state.queues.at_mut(index);
-        let consumers = core::mem::take(&mut *queue.consumers);
-        for consumer in consumers
-            .into_iter()
-            .chain(core::mem::take(&mut *queue.cancelled))
-        {
-            let Some(it) = self.consumers.remove(consumer) else {
-                continue;
-            };
-            self.cancel_ack_timer(&it, consumer);
-            if it.state != ConsumerState::Live {
-                continue;
-            }
-            self.gate().withdraw(cx.now, index, &it.options.throttles);
+        let consumers = self.remove_consumers(cx.now, index);
+        for it in consumers.iter().filter(|it| it.state == ConsumerState::Live) {
             let event = if it.options.once.is_some() {
                 queue_deleted_event(it.sub.token)
             } else {
-                Event::Queue(
-                    it.sub.token,
-                    QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
-                )
+                Event::Queue(it.sub.token, QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted))
             };
-            cx.emit(it.sub.conn, after, event);
+            cx.emit(it.sub.conn, self.catalog_lsn, event);
         }
+    }
+
+    /// Removes all consumers of a queue whose schedule ends, and leaves their leases as they are.
+    pub(crate) fn remove_consumers(&mut self, now: Millis, index: QueueIndex) -> Vec<Consumer> {
+        let queue = self.state.queues.at_mut(index);
+        let mut all = core::mem::take(&mut *queue.consumers);
+        all.append(&mut queue.cancelled);
+        let remove = |consumer| {
+            let it = self.consumers.remove(consumer)?;
+            self.cancel_ack_timer(&it, consumer);
+            if it.state == ConsumerState::Live {
+                self.gate().withdraw(now, index, &it.options.throttles);
+            }
+            Some(it)
+        };
+        all.into_iter().filter_map(remove).collect()
     }
 
     /// Schedules a consumer's timeout check.

@@ -184,7 +184,7 @@ impl Inspector<'_> {
         limit: usize,
     ) -> Vec<ThrottleSummary> {
         let all = self.throttles.iter().map(|(_, it)| it);
-        let wanted = all.filter(|it| it.subscribers > 0 && Some(&*it.name) > after);
+        let wanted = all.filter(|it| it.is_declared() && Some(&*it.name) > after);
         let mut page: Vec<_> = wanted.collect();
         if page.len() > limit {
             page.select_nth_unstable_by(limit, |a, b| a.name.cmp(&b.name));

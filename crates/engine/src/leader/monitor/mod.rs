@@ -7,6 +7,7 @@ mod trend;
 
 use ahash::RandomState;
 
+use crate::leader::publish::diverted::DIVERTED;
 use self::activity::{Activity, Meters};
 use super::queue::Queue;
 use super::script::replies::UNDECIDED;
@@ -86,7 +87,10 @@ impl Monitor {
 
     /// Counts a batch of publishes. One that waits for its script counts as accepted.
     pub(crate) fn on_publish(&mut self, batch: &PublishBatch, results: &[PublishResult]) {
-        let mut accepted = results.len() as u64;
+        // The group that stores a message counts it.
+        let counted = results.iter().zip(&batch.items).filter(|(result, item)| **result != DIVERTED || item.target == crate::PublishTarget::Topic);
+        let counted = counted.count() as u64;
+        let mut accepted = counted;
         for (item, result) in batch.items.iter().zip(results) {
             match result {
                 PublishResult::Unroutable if item.mandatory => self.returned.add(self.now, 1),
@@ -97,7 +101,7 @@ impl Monitor {
                 | PublishResult::Sent { .. } => {}
             }
         }
-        self.publish.add(self.now, results.len() as u64);
+        self.publish.add(self.now, counted);
         if batch.confirm {
             self.confirm.add(self.now, accepted);
         }

@@ -21,7 +21,7 @@ const LEASES_MAX: usize = 256;
 
 pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
-    pub(crate) monitor: &'a Monitor,
+    pub(crate) monitor: &'a Monitor, pub(crate) group: crate::GroupId,
     pub(crate) storage: &'a mut Storage,
     pub(crate) journal: &'a mut dyn Journal,
     /// Work done so far.
@@ -57,7 +57,7 @@ impl<'a> Sampler<'a> {
                 return Some(index);
             }
             self.spent += 1;
-            if let Some(queue) = queues.get(index) {
+            if let Some(queue) = queues.get(index).filter(|it| it.is_listed()) {
                 self.spent += QUEUE_COST - 1;
                 visit(self, queue);
             }
@@ -69,8 +69,7 @@ impl<'a> Sampler<'a> {
         let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
-        QueueSample {
-            id: identity.id,
+        QueueSample { group: self.group, id: identity.id,
             vhost: identity.vhost,
             name: identity.name.clone(),
             durable: declared.is_none_or(|it| it.durable),

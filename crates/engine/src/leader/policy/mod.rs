@@ -80,6 +80,21 @@ impl Policies {
         self.conflicts.remove(&vhost);
     }
 
+    /// Compiles the policies of a virtual host again, and starts to apply them.
+    pub(super) fn reload(&mut self, vhost: VhostId, parameters: &Parameters) {
+        self.on_vhost_deleted(vhost);
+        for (_, kind, policy) in parameters.policies().filter(|it| it.0 == vhost) {
+            if let Ok(compiled) = Compiled::new(kind, &policy) {
+                self.change(vhost, |set| set.insert(compiled));
+            }
+        }
+        self.start_walk(vhost, None);
+    }
+
+    pub(super) fn is_walking(&self) -> bool {
+        !self.walks.is_empty()
+    }
+
     fn change(&mut self, vhost: VhostId, change: impl FnOnce(&mut PolicySet)) {
         let set = self.by_vhost.entry(vhost).or_default();
         self.count -= set.len();
@@ -164,7 +179,7 @@ impl Engine {
     /// Gives a queue the policies that match it, and returns the work. The caller touches it.
     pub(super) fn match_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
         let (queue, mut work) = (self.state.queues.at(index), OBJECT_WORK);
-        if queue.is_dead_letter() {
+        if queue.is_dead_letter() || queue.home().is_frozen() {
             return 1;
         }
         let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());

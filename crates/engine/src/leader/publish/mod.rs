@@ -1,6 +1,7 @@
 //! Handles publish requests.
 
 pub(crate) mod blocked;
+pub(crate) mod diverted;
 pub(crate) mod incoming;
 pub(crate) mod key_hash;
 pub(crate) mod key_limits;
@@ -13,6 +14,7 @@ pub(crate) mod transaction;
 
 use std::borrow::Cow;
 
+use self::diverted::DIVERTED;
 use self::incoming::{Incoming, Intake, MessageKeys};
 use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
@@ -88,6 +90,10 @@ impl Engine {
                 }
                 PublishTarget::Name(name) => {
                     let index = self.publish_target(&mut target, name, batch);
+                    if index.is_ok_and(|it| self.divert(at, it)) {
+                        results.push(DIVERTED);
+                        continue;
+                    }
                     if let Ok(index) = index {
                         after = after.max(self.state.queues.at(index).last_lsn);
                     }
@@ -99,7 +105,10 @@ impl Engine {
                     for index in ids.iter().filter_map(|id| self.state.queues.index_of(*id)) {
                         after = after.max(self.state.queues.at(index).last_lsn);
                     }
-                    let stored = self.store_in_all(cx, ids, new, &mut answer);
+                    let stored = match batch.as_of {
+                        Some(as_of) => self.store_placed(cx, (ids, as_of), new, &mut answer),
+                        None => self.store_in_all(cx, ids, new, &mut answer),
+                    };
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
             };
@@ -110,8 +119,7 @@ impl Engine {
             results.push(result);
         }
         self.finish_store(cx);
-        self.monitor.on_publish(batch, &results);
-        if results.iter().any(is_taken) {
+        self.monitor.on_publish(batch, &results); self.emit_diverted(cx, reply); if results.iter().any(is_taken) {
             // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };

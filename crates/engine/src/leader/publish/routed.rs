@@ -1,5 +1,6 @@
 //! Publishes through exchanges.
 
+use super::diverted::DIVERTED;
 use super::BatchItem;
 use super::incoming::Incoming;
 use super::store::SharedBody;
@@ -32,24 +33,14 @@ impl Engine {
         if let Some(exchange) = route.exchange {
             self.count_publish(cx, new, exchange, route.copies());
         }
-        for index in route.queues()? {
-            let queue = self.state.queues.at(*index);
-            // Deliver first, since messages that consumers can take do not count against the limit.
-            if queue.overflow() == Some(Overflow::Reject)
-                && queue.can_deliver()
-                && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
-            {
-                self.catch_up(cx, *index);
-            }
+        let (mut queues, own) = (route.queues()?, &mut Vec::new());
+        if self.config.has_groups {
+            own.extend(queues.iter().filter(|index| !self.divert(at, **index)));
+            queues = own;
         }
-        let stored = match route.queues()? {
-            [] => PublishResult::Unroutable,
-            _ if self.space.is_full => return Err(PublishError::Storage),
-            [index] if self.state.queues.at(*index).is_dead_letter() => {
-                return Err(PublishError::ReservedQueueName);
-            }
-            [index] => self.take_one(cx, *index, new, answer)?,
-            several => self.store_in_each(cx, several, new, answer)?,
+        let stored = match self.store_routed(cx, queues, new, answer)? {
+            PublishResult::Unroutable if !route.queues()?.is_empty() && queues.is_empty() => DIVERTED,
+            stored @ (PublishResult::Unroutable | PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } | PublishResult::Refused(_)) => stored,
         };
         if route.watches.is_empty() && !is_topic {
             return Ok(stored);
@@ -58,8 +49,7 @@ impl Engine {
         if !is_topic {
             return Ok(watched(stored, notified));
         }
-        let queues = match (route.queues()?, stored) {
-            (_, PublishResult::Unroutable | PublishResult::Duplicate(_)) => 0,
+        let queues = match (queues, stored) { (_, PublishResult::Unroutable | PublishResult::Duplicate(_) | DIVERTED) => 0,
             ([_], _) => 1,
             _ => answer.stored_in,
         };
@@ -69,6 +59,29 @@ impl Engine {
             return Ok(stored);
         }
         Ok(PublishResult::Sent { receivers })
+    }
+
+    pub(super) fn store_routed(&mut self, cx: &mut Cx<'_>, queues: &[QueueIndex], new: BatchItem<'_>, answer: &mut ReplyBuilder) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        for index in queues {
+            let queue = self.state.queues.at(*index);
+            // Deliver first, since messages that consumers can take do not count against the limit.
+            if queue.overflow() == Some(Overflow::Reject)
+                && queue.can_deliver()
+                && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
+            {
+                self.catch_up(cx, *index);
+            }
+        }
+        Ok(match queues {
+            [] => PublishResult::Unroutable,
+            _ if self.space.is_full => return Err(PublishError::Storage),
+            [index] if self.state.queues.at(*index).is_dead_letter() => {
+                return Err(PublishError::ReservedQueueName);
+            }
+            [index] => self.take_one(cx, *index, new, answer)?,
+            several => self.store_in_each(cx, several, new, answer)?,
+        })
     }
 
     /// Counts a message that `exchange` routed to `copies` queues and watches.
@@ -181,7 +194,7 @@ impl Engine {
 /// Adjusts a result for the watches that received the message.
 pub(crate) fn watched(stored: PublishResult, receivers: u32) -> PublishResult {
     match stored {
-        PublishResult::Unroutable => PublishResult::Sent { receivers },
+        PublishResult::Unroutable | DIVERTED => PublishResult::Sent { receivers },
         PublishResult::Stored(_)
         | PublishResult::Duplicate(_)
         | PublishResult::Sent { .. }

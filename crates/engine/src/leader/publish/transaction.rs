@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::diverted::DIVERTED;
 use super::incoming::Incoming;
 use super::routed::watched;
 use super::targets::{Planned, Target};
@@ -40,7 +41,8 @@ struct Receivers {
     watches: Vec<WatchMatch>,
     /// The exchange that counts the message.
     exchange: Option<ExchangeId>,
-}
+ /// The number of targets in other groups.
+ diverted: usize, }
 
 /// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
@@ -50,6 +52,8 @@ fn is_refusal(result: &SettleResult) -> bool {
 /// What the check of one message leaves for the next.
 #[derive(Default)]
 struct CheckProgress {
+ /// The index of the next message.
+ at: usize,
     last: LastTarget,
     route: LastRoute,
     /// The messages that each queue is about to get.
@@ -73,7 +77,7 @@ impl Engine {
         };
         let settled = self.check_settlements(settle);
         let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
-        let (published, settled, after): (Vec<_>, _, _) = if is_refused {
+        let (published, settled, after): (Vec<_>, _, _) = if is_refused { self.routes.diverted.clear();
             let published = checked.into_iter().map(|result| match result {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
@@ -82,7 +86,12 @@ impl Engine {
         } else {
             let (published, settled) = self.atomically(cx, |engine, cx| {
                 let published = engine.publish_checked(cx, publish, checked);
-                (published, engine.settle_checked(cx, settle, &mut room))
+                // A message is settled only once every group has what the transaction publishes.
+                let settled = match engine.routes.diverted.is_empty() {
+                    true => engine.settle_checked(cx, settle, &mut room),
+                    false => vec![Err(SettleError::Elsewhere); settle.items.len()],
+                };
+                (published, settled)
             });
             self.monitor.on_publish(publish, &published);
             (published, settled, cx.journal.end())
@@ -92,7 +101,7 @@ impl Engine {
         for result in &published {
             self.add_reason(&mut reasons, *result);
         }
-        emit_reasons(cx, reply, after, reasons);
+        self.emit_diverted(cx, reply); emit_reasons(cx, reply, after, reasons);
         let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
     }
@@ -115,7 +124,8 @@ impl Engine {
                 _ if self.routing_steps() > steps_limit => Err(PublishError::RouteTooCostly),
                 _ => self.check_publish(cx, item, batch, &mut progress, room),
             });
-            let stored = checked.last().and_then(|it| it.as_ref().ok());
+            progress.at += 1;
+let stored = checked.last().and_then(|it| it.as_ref().ok());
             let copies = stored.map_or(0, |it| it.targets.len());
             steps_limit += ROUTING_STEPS_PER_MESSAGE + (COPY_STEPS * copies) as u64;
         }
@@ -127,15 +137,13 @@ impl Engine {
         cx: &mut Cx<'_>,
         item: &PublishItem,
         batch: &PublishBatch,
-        CheckProgress {
-            last,
-            route,
-            coming,
-            planned,
-        }: &mut CheckProgress,
+        CheckProgress { at, last, route, coming, planned, }: &mut CheckProgress,
         room: &mut AtomicBudget,
     ) -> Checked {
-        let indexes = self.transaction_targets(item, batch, last, route)?;
+        let mut indexes = self.transaction_targets(item, batch, last, route)?;
+        let all = indexes.len();
+        indexes.retain(|index| !self.divert(*at, *index));
+        let diverted = all - indexes.len();
         self.check_pressure(cx, batch, &indexes)?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
@@ -158,7 +166,7 @@ impl Engine {
         });
         Ok(Receivers {
             targets: targets.collect::<Result<_, _>>()?,
-            watches: watches.to_vec(),
+            watches: watches.to_vec(), diverted,
             exchange: route.exchange.filter(|_| is_routed),
         })
     }
@@ -187,7 +195,7 @@ impl Engine {
             PublishTarget::Name(name) => vec![self.publish_target(last, name, batch)?],
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
-                let found = ids.map(|id| {
+                let found = ids.map(|id| { if let Some(as_of) = batch.as_of { return self.placed(*id, as_of); }
                     let index = self.state.queues.index_of(*id);
                     let index = index.ok_or(PublishError::QueueNotFound)?;
                     if self.state.queues.at(index).is_dead_letter() {
@@ -211,18 +219,17 @@ impl Engine {
     ) -> Vec<PublishResult> {
         let checked = batch.items.iter().zip(checked).enumerate();
         let results = checked.map(|(at, (item, checked))| {
-            let (targets, seen, exchange) = match checked {
-                Ok(it) => (it.targets, it.watches, it.exchange),
+            let (targets, seen, exchange, diverted) = match checked { Ok(it) => (it.targets, it.watches, it.exchange, it.diverted),
                 Err(error) => return PublishResult::Refused(error),
             };
             if let Some(exchange) = exchange {
                 let new = BatchItem { item, batch, at };
-                self.count_publish(cx, new, exchange, targets.len() + seen.len());
+                self.count_publish(cx, new, exchange, targets.len() + seen.len() + diverted);
             }
             let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
             let stored = placed.stored.map(PublishResult::Stored);
             let duplicate = placed.duplicate.map(PublishResult::Duplicate);
-            let result = stored.or(duplicate).unwrap_or(PublishResult::Unroutable);
+            let result = stored.or(duplicate).unwrap_or(if diverted > 0 { DIVERTED } else { PublishResult::Unroutable });
             if seen.is_empty() {
                 return result;
             }
@@ -255,8 +262,8 @@ impl Engine {
                 return Err(error);
             }
             let index = self.settle_queue(item, batch);
-            let index = index.ok_or(SettleError::MessageNotFound)?;
-            let lease = self.state.queues.at(index).lease_for(item);
+            let missing = self.missing_lease(index);
+ let index = index.filter(|_| missing != SettleError::Elsewhere).ok_or(missing)?; let lease = self.state.queues.at(index).lease_for(item);
             let is_new = seen.insert((index, item.id));
             let found = lease.filter(|_| is_new);
             found

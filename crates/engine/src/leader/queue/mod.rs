@@ -98,7 +98,7 @@ pub(crate) struct Queue {
     /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
     pub(crate) deciding: Lazy<IncrementalMap<Slot, Option<Millis>>>,
     /// Messages held by a redrive.
-    pub(super) held_for_redrive: u32,
+    pub(crate) held_for_redrive: u32,
     /// The next messages of the peeks and redrives in progress.
     pub(crate) windows: Lazy<Windows>,
     /// The queue's scripts and their pending work.

@@ -36,6 +36,8 @@ pub(crate) struct RouteScratch {
     found: Vec<WatchId>,
     plan: Plan,
     pub(crate) traffic: Traffic,
+    /// The items of the present batch that other groups must store, with their queues.
+    pub(crate) diverted: Vec<(u32, crate::QueueId)>,
     /// See [`Engine::routing_steps`].
     steps: u64,
     /// Counts engine steps and dead letters, for [`Message::nonce`].

@@ -171,13 +171,28 @@ impl ThrottleGate<'_> {
 
     /// Checks unkeyed throttles. Returns true if the queue is now blocked.
     fn close_queue(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> bool {
-        self.finder(index).want_queue(scratch);
+        self.finder(index).want_queue(scratch); self.add_first_missing(now, 0, scratch);
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
         let is_new = self.queues.at_mut(index).throttled.close(hold);
         self.register_waiter(now, index, 0, hold, is_new);
         true
+    }
+
+    /// In a data group, a bucket that does not exist has no tokens. This creates the first such
+    /// bucket, so that the message can wait for it.
+    fn add_first_missing(&mut self, now: Millis, first: usize, scratch: &mut Scratch) {
+        if self.throttles.tokens.is_none() {
+            return;
+        }
+        for wanted in scratch.wanted.iter_mut().skip(first) {
+            if wanted.bucket.is_none() {
+                let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
+                wanted.bucket = Some(bucket);
+                return self.throttles.follow_soon(bucket, now);
+            }
+        }
     }
 
     /// The first exhausted bucket.
@@ -203,7 +218,8 @@ impl ThrottleGate<'_> {
             self.hold_lane(now, index, lane, scratch);
             return true;
         }
-        let wanted = scratch.wanted.get(first..).unwrap_or_default();
+        self.add_first_missing(now, first, scratch);
+let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let Some(hold) = self.full(wanted, now) else {
             return false;
         };
@@ -299,7 +315,8 @@ impl ThrottleGate<'_> {
             self.hold_lane(cx.now, index, lane, scratch);
             return Admission::Again;
         }
-        let queue = self.queues.at(index);
+        self.add_first_missing(cx.now, first, scratch);
+let queue = self.queues.at(index);
         let priority = queue.keys.priority(lane);
         let woken = queue.throttled.is_woken(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();

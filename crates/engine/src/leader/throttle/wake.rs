@@ -1,6 +1,7 @@
 //! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
 //! withdrawn.
 
+use crate::throttle::tokens::SEND_MS;
 use crate::leader::Cx;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::permits::Outcome;
@@ -24,6 +25,11 @@ impl Engine {
             let buckets = self.throttles.end_permits(now, permits, Outcome::Sent);
             self.throttles.follow_buckets(now, buckets);
         }
+    }
+
+    /// Whether a delivery must not be sent, because the grantor has stopped counting its tokens.
+    pub fn is_overdue(&self, now: Millis, batch: &DeliveryBatch) -> bool {
+        batch.throttled && self.is_data_group() && batch.leased_at.after_ms(SEND_MS) < now
     }
 
     /// Runs one bounded pass of throttle timers and wake-ups.

@@ -194,7 +194,7 @@ impl Dedup {
     }
 
     /// The upper bound for a scan of all slots.
-    pub(in crate::state) fn slots(&self) -> usize {
+    pub(crate) fn slots(&self) -> usize {
         self.keys.len()
     }
 

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
 
+use crate::api::group::Home;
+use crate::api::ids::NIL;
 use self::column::Column;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
@@ -125,6 +127,28 @@ impl QueueState {
 
     pub(crate) fn clients(&self) -> QueueClients {
         self.clients.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn home(&self) -> Home {
+        self.clients.as_ref().map_or_else(Home::default, |it| it.home)
+    }
+
+    /// Whether lists show the queue. During a move, two groups may.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.home().is_here() || self.home().is_frozen()
+    }
+
+    /// Call before a frozen queue is scheduled: orders its keys, and clears the links of an earlier
+    /// schedule.
+    pub(crate) fn reset_for_schedule(&mut self) {
+        if let Some(dedup) = self.dedup.allocated_mut() {
+            dedup.sort_left();
+        }
+        for slot in self.entries.live_slots(0, self.entries.slots()).collect::<Vec<_>>() {
+            self.entries.set_location(slot, entries::Location::New);
+            self.entries.set_group(slot, NIL);
+            self.entries.set_next(slot, NIL);
+        }
     }
 
     pub(super) fn set_clients(&mut self, clients: Option<Box<QueueClients>>) {

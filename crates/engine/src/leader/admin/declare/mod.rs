@@ -11,6 +11,7 @@ use std::sync::Arc;
 use data_encoding::BASE64URL_NOPAD;
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
+use crate::api::group::Home;
 use crate::api::ids::QueueIndex;
 use crate::api::policy::arguments::{Declared, QueueText, queue_text, refused};
 use crate::api::policy::equivalence::check_same;
@@ -33,7 +34,8 @@ impl Engine {
         declare: &DeclareQueue,
     ) {
         let declared = self.declare_queue(cx, to.conn, declare);
-        let (after, result) = match declared {
+        let index = declared.as_ref().ok().copied();
+let (after, result) = match declared {
             Ok(index) => {
                 self.monitor.on_declared();
                 let queue = self.state.queues.at(index);
@@ -47,7 +49,7 @@ impl Engine {
             }
             Err(error) => (self.catalog_lsn, Err(error)),
         };
-        reply_after(cx, to, after, AdminReply::QueueDeclared(result));
+        if let Some(reply) = self.hold_until_created(cx.now, (to, AdminReply::QueueDeclared(result)), index) { reply_after(cx, to, after, reply); }
     }
 
     fn declare_queue(
@@ -197,7 +199,7 @@ impl Engine {
         }
         let id = self.state.queues.next_id();
         let clients = QueueClients {
-            owner: self.origin_of(conn).filter(|_| declare.exclusive),
+            owner: self.origin_of(conn).filter(|_| declare.exclusive), home: if declared.policy.durable { self.choose_home() } else { Home::default() },
             ..QueueClients::default()
         };
         let record = QueueRecord {
@@ -218,12 +220,9 @@ impl Engine {
                 conn.owned.push(id);
             }
         }
-        self.note_use(index, cx.now);
-        self.catch_up(cx, index);
-        Ok(index)
-    }
+        self.note_use(index, cx.now); self.catch_up(cx, index); Ok(index) }
 
-    fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
+fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
         if self.space.is_full {
             let text = format!("cannot declare {text}: {}", self.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));

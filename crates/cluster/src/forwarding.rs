@@ -1,0 +1,172 @@
+//! Connects a member's multiplexer and gateway to their peers: on this member, on the node's other
+//! members, or on other nodes.
+
+use tanda_engine::{
+    AdminReply, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis, NodeId, OwnState,
+    ReplyTo, Request, Return,
+};
+use tanda_forward::{Caller, Leader, Multiplexer};
+use tanda_wal::Disk;
+
+use crate::MemberConfig;
+use crate::groups::{self, Handoff, Replica};
+use crate::leadership::Leadership;
+use crate::membership::Membership;
+use crate::packet::{Body, Outbox};
+use crate::published::Published;
+
+pub(crate) struct Forwarding {
+    /// Unused in a data group, which has no connections.
+    pub(crate) multiplexer: Multiplexer,
+    /// Only in a data group.
+    pub(crate) replica: Option<Replica>,
+    /// The gateway may have requests for the engine, or the engine has work.
+    pub(crate) has_requests: bool,
+    /// The engine's events; empty between calls.
+    events: Vec<(ConnId, Event)>,
+}
+
+impl Forwarding {
+    pub(crate) fn new(config: &MemberConfig) -> Self {
+        let group = Some(config.group()).filter(|it| !it.is_meta());
+        Self {
+            multiplexer: Multiplexer::new(config.seed, config.node.engine.has_groups),
+            replica: group.map(|it| Replica::new(it, config.info.host)),
+            has_requests: false,
+            events: Vec::new(),
+        }
+    }
+
+    /// Names the leader of every group. `meta` is `None` to leave that of the meta group as it is.
+    pub(crate) fn set_leaders(&mut self, now: Millis, meta: Option<Option<Leader>>, published: &Published) {
+        if self.replica.is_some() {
+            return;
+        }
+        if let Some(leader) = meta {
+            self.multiplexer.set_leader(now, GroupId::META, leader);
+        }
+        // A node forwards nothing unless its users and keys are current.
+        let view = &published.view;
+        let own_id = view.own_id.filter(|_| view.own_state == OwnState::Current);
+        for group in view.groups.iter().map(|it| it.id) {
+            let leader = own_id.and_then(|id| published.hosting.leader(group, id));
+            self.multiplexer.set_leader(now, group, leader);
+        }
+    }
+
+    pub(crate) fn on_handoff<D: Disk>(
+        &mut self,
+        now: Millis,
+        own_id: NodeId,
+        leadership: Option<&mut Leadership<D>>,
+        body: groups::Body,
+    ) {
+        self.has_requests = true;
+        match (body, &mut self.replica, leadership) {
+            (groups::Body::Assign(it), Some(replica), _) => replica.assignment = Some(it),
+            (groups::Body::Upstream(upstream), Some(replica), Some(it)) => {
+                it.gateway.on_upstream(now, replica.host, upstream);
+            }
+            (groups::Body::Return(caller, result), _, Some(it)) => give_result(now, it, caller, result),
+            (groups::Body::Downstream(group, it), None, _) => {
+                self.multiplexer.on_downstream(now, (group, own_id), it);
+            }
+            (groups::Body::Call(caller, to, call), None, _) => self.multiplexer.call(now, caller, to, call),
+            _ => {}
+        }
+    }
+
+    /// Passes the engine's committed events on.
+    pub(crate) fn send_downstream<D: Disk>(
+        &mut self,
+        now: Millis,
+        (membership, mut leadership): (&mut Membership<D>, Option<&mut Leadership<D>>),
+        out: &mut Outbox,
+        rewrite: impl FnOnce(&mut Vec<(ConnId, Event)>),
+    ) {
+        let mut ended = membership.ended_gateway.take();
+        if let Some(it) = &mut leadership {
+            it.node.drain_released(&mut self.events);
+            rewrite(&mut self.events);
+            self.send_calls(now, it.term, out);
+            it.route(now, &mut self.events, &membership.peers);
+        }
+        for gateway in ended.as_mut().into_iter().chain(leadership.map(|it| &mut it.gateway)) {
+            while let Some((to, downstream)) = gateway.take_downstream() {
+                if let Some(replica) = &self.replica {
+                    replica.answer(to, downstream, out);
+                } else if to == membership.id {
+                    self.multiplexer.on_downstream(now, (GroupId::META, to), downstream);
+                } else {
+                    membership.peers.send(out, to, Body::Downstream(GroupId::META, downstream), &[]);
+                }
+            }
+        }
+    }
+
+    fn send_calls(&mut self, now: Millis, term: u32, out: &mut Outbox) {
+        for (_, event) in self.events.extract_if(.., |it| it.0 == CALLS) {
+            if let Event::Admin { token, reply } = event
+                && let AdminReply::Group(reply) = *reply
+                && let GroupReply::Call(to, call) = *reply
+            {
+                let caller = Caller { group: out.group, term, ticket: token };
+                match self.replica {
+                    Some(_) => out.hand_to_meta(groups::Body::Call(caller, to, call)),
+                    None => self.multiplexer.call(now, caller, to, call),
+                }
+            }
+        }
+    }
+
+    /// Takes the events for this node's connections, and passes on the results of calls.
+    pub(crate) fn drain_events<D: Disk>(
+        &mut self,
+        now: Millis,
+        mut leadership: Option<&mut Leadership<D>>,
+        out: &mut Outbox,
+        events: &mut Vec<(ConnId, Event)>,
+    ) {
+        self.multiplexer.drain_events(now, events);
+        for (caller, result) in self.multiplexer.take_returns() {
+            if !caller.group.is_meta() {
+                let body = groups::Body::Return(caller, result);
+                out.handoffs.push(Handoff { to: caller.group, body });
+            } else if let Some(it) = &mut leadership {
+                give_result(now, it, caller, result);
+                self.has_requests = true;
+            }
+        }
+    }
+
+    pub(crate) fn send_upstream<D: Disk>(
+        &mut self,
+        now: Millis,
+        (membership, mut leadership): (Option<&Membership<D>>, Option<&mut Leadership<D>>),
+        out: &mut Outbox,
+    ) {
+        while let Some((group, to, upstream)) = self.multiplexer.take_upstream() {
+            let Some(it) = membership else {
+                continue;
+            };
+            if to != it.id {
+                it.peers.send_to_group(out, (group, to), Body::Upstream(upstream));
+            } else if !group.is_meta() {
+                let body = groups::Body::Upstream(upstream);
+                out.handoffs.push(Handoff { to: group, body });
+            } else if let Some(leadership) = &mut leadership {
+                leadership.gateway.on_upstream(now, to, upstream);
+                self.has_requests = true;
+            }
+        }
+    }
+}
+
+/// Gives an engine the result of its call, unless that engine has ended.
+fn give_result<D: Disk>(now: Millis, leadership: &mut Leadership<D>, caller: Caller, result: Option<Return>) {
+    if leadership.term == caller.term {
+        let reply = ReplyTo { conn: CALLS, token: caller.ticket };
+        let request = GroupRequest::Return(result).into();
+        leadership.handle(now, Request::Admin { reply, request });
+    }
+}

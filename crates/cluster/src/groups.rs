@@ -1,0 +1,99 @@
+//! Data groups (docs/internals/groups.md). Each is a Raft group of its own, with a [`Member`] on
+//! every node that has a replica. The roster of the meta group says which nodes those should be.
+//!
+//! [`Member`]: crate::Member
+
+mod hosting;
+mod plan;
+mod replica;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::{Call, GroupId, NodeId, ReplicaView, Return};
+use tanda_forward::{Caller, Downstream, Upstream};
+
+pub(crate) use self::hosting::Hosting;
+pub(crate) use self::plan::{GroupPlan, Host, Planner};
+pub(crate) use self::replica::Replica;
+use crate::{MemberConfig, PeerAlarms};
+
+/// A message between two members of one node. None may be lost or reordered while both run.
+#[derive(Debug)]
+pub struct Handoff {
+    /// The group of the recipient.
+    pub to: GroupId,
+    pub(crate) body: Body,
+}
+
+#[derive(Debug)]
+pub(crate) enum Body {
+    Upstream(Upstream),
+    Return(Caller, Option<Return>),
+    Assign(Arc<Assignment>),
+    Downstream(GroupId, Downstream),
+    Call(Caller, GroupId, Call),
+    Report(GroupId, Box<Report>),
+}
+
+/// What a node must do about its replica of a data group.
+#[derive(Clone, Debug)]
+pub enum ReplicaCommand {
+    /// Open the group's directory, or create it, and run a member on it.
+    Start(ReplicaSpec),
+    /// Stop the member if it runs, and delete the directory.
+    Discard(GroupId),
+}
+
+/// How to start the member of a data group.
+#[derive(Clone, Debug)]
+pub struct ReplicaSpec {
+    /// The group.
+    pub group: GroupId,
+    host: NodeId,
+    founds: bool,
+    join: Vec<String>,
+    clock_offset_ms: i64,
+}
+
+impl ReplicaSpec {
+    /// The settings of the replica, from those of the node. The caller then sets the ID of its log
+    /// and new seeds.
+    pub fn configure(&self, node: &MemberConfig) -> MemberConfig {
+        let mut config = node.clone();
+        (config.init, config.has_belonged) = (self.founds, false);
+        config.join.clone_from(&self.join);
+        config.info.host = self.host;
+        config.node.engine.group = self.group;
+        config.clock_offset_ms = self.clock_offset_ms;
+        config
+    }
+}
+
+/// What the meta group says about a data group.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Assignment {
+    pub(crate) cluster_id: u128,
+    /// The address of every node, since any may forward requests.
+    pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
+    /// `None` while this node's copy of the plan may be out of date.
+    pub(crate) plan: Option<GroupPlan>,
+}
+
+/// What a replica tells its node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    pub(crate) led: Option<Led>,
+    pub(crate) alarms: PeerAlarms,
+    /// Why the member has stopped, and whether its data is of no further use.
+    pub(crate) stopped: Option<(String, bool)>,
+}
+
+/// What the leader of a data group tells all nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Led {
+    pub(crate) group: GroupId,
+    pub(crate) term: u32,
+    pub(crate) replicas: Vec<ReplicaView>,
+}

@@ -1,0 +1,158 @@
+//! A node's replicas of data groups, and what it knows about the leaders of all groups.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
+use tanda_forward::Leader;
+
+use super::{Assignment, Body, GroupPlan, Handoff, Led, ReplicaCommand, ReplicaSpec, Report};
+use crate::PeerAlarms;
+use crate::peers::Peers;
+use crate::roster::Roster;
+
+#[derive(Debug, Default)]
+pub(crate) struct Hosting {
+    /// The groups that have a directory on this node.
+    hosted: BTreeMap<GroupId, Hosted>,
+    /// The newest report of each group's leader, with that node while it still leads.
+    leaders: BTreeMap<GroupId, (Option<NodeId>, Led)>,
+    pub(crate) commands: Vec<ReplicaCommand>,
+}
+
+#[derive(Debug, Default)]
+struct Hosted {
+    is_started: bool,
+    report: Report,
+    assignment: Option<Arc<Assignment>>,
+}
+
+impl Hosting {
+    pub(crate) fn new(stored: &[GroupId]) -> Self {
+        Self {
+            hosted: stored.iter().map(|it| (*it, Hosted::default())).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the other nodes should hear of it at once.
+    pub(crate) fn on_report(&mut self, group: GroupId, report: Report) -> bool {
+        let Some(it) = self.hosted.get_mut(&group).filter(|it| it.is_started) else {
+            return false;
+        };
+        let essence = |it: &Report| {
+            let seats = |it: &Led| it.replicas.iter().map(|it| (it.node, it.membership)).collect();
+            it.led.as_ref().map(|it| -> (_, Vec<_>) { (it.term, seats(it)) })
+        };
+        let old = core::mem::replace(&mut it.report, report);
+        essence(&old) != essence(&it.report)
+    }
+
+    /// The groups that this node leads.
+    pub(crate) fn led(&self) -> impl Iterator<Item = &Led> {
+        self.hosted.values().filter_map(|it| it.report.led.as_ref())
+    }
+
+    pub(crate) fn alarms(&self) -> PeerAlarms {
+        let all = self.hosted.values().map(|it| it.report.alarms);
+        all.fold(PeerAlarms::default(), PeerAlarms::or)
+    }
+
+    /// Finds the leader of each group.
+    pub(crate) fn follow_leaders(&mut self, now: Millis, own_id: NodeId, peers: &Peers) {
+        let statuses = peers.ids().filter_map(|id| Some((id, peers.live_status(now, id)?)));
+        let others = statuses.flat_map(|(id, it)| it.led.iter().map(move |led| (id, led)));
+        let own = self.hosted.values().filter_map(|it| Some((own_id, it.report.led.as_ref()?)));
+        let mut newest = BTreeMap::<GroupId, (NodeId, &Led)>::new();
+        for (id, led) in others.chain(own) {
+            if newest.get(&led.group).is_none_or(|it| it.1.term < led.term) {
+                newest.insert(led.group, (id, led));
+            }
+        }
+        self.leaders.values_mut().for_each(|it| it.0 = None);
+        let newest = newest.into_iter();
+        self.leaders.extend(newest.map(|(group, (id, led))| (group, (Some(id), led.clone()))));
+    }
+
+    pub(crate) fn leader(&self, group: GroupId, own_id: NodeId) -> Option<Leader> {
+        let (id, led) = self.leaders.get(&group)?;
+        id.map(|id| Leader {
+            id,
+            term: led.term.into(),
+            is_local: id == own_id,
+        })
+    }
+
+    pub(crate) fn describe(&self, roster: &Roster) -> Vec<GroupView> {
+        let describe = |(id, plan): (GroupId, &GroupPlan)| {
+            let known = self.leaders.get(&id);
+            GroupView {
+                id,
+                leader: known.and_then(|it| it.0),
+                planned_leader: plan.leader,
+                planned: plan.replicas.clone(),
+                replicas: known.map(|it| it.1.replicas.clone()).unwrap_or_default(),
+            }
+        };
+        roster.plans().map(describe).collect()
+    }
+
+    /// Starts and discards replicas, and tells them their plans. An error is the reason for which
+    /// the node must stop.
+    pub(crate) fn reconcile(
+        &mut self,
+        (view, roster): (&ClusterView, &Roster),
+        clock_offset_ms: i64,
+        out: &mut Vec<Handoff>,
+    ) -> Result<(), String> {
+        let (own_id, is_current) = (view.own_id.unwrap_or_default(), view.own_state == OwnState::Current);
+        let addresses = view.nodes.iter().map(|it| (it.id, it.info.address.as_str().into()));
+        let addresses: BTreeMap<_, Arc<str>> = addresses.collect();
+        for ((group, plan), seen) in roster.plans().zip(&view.groups) {
+            let is_planned = plan.replicas.contains(&own_id);
+            if !self.hosted.contains_key(&group) && !(is_planned && is_current) {
+                continue;
+            }
+            let it = self.hosted.entry(group).or_default();
+            // Data goes only while the group has a leader elsewhere, which proves that it can spare it.
+            let is_spare = is_current && seen.leader.is_some_and(|it| it != own_id);
+            let is_listed = seen.replicas.iter().any(|it| it.node == own_id);
+            let is_useless = match &it.report.stopped {
+                Some((_, true)) if plan.replicas != [own_id] => true,
+                Some((problem, _)) => return Err(format!("group {group}: {problem}")),
+                None => !is_planned && !is_listed && !has_unknown_host(seen, view),
+            };
+            if is_useless && is_spare {
+                self.hosted.remove(&group);
+                self.commands.push(ReplicaCommand::Discard(group));
+                continue;
+            }
+            if !core::mem::replace(&mut it.is_started, true) {
+                let founds = !plan.is_founded && plan.leader == own_id;
+                let others = addresses.values().filter(|_| !founds);
+                self.commands.push(ReplicaCommand::Start(ReplicaSpec {
+                    group,
+                    host: own_id,
+                    founds,
+                    join: others.map(|it| it.to_string()).collect(),
+                    clock_offset_ms,
+                }));
+            }
+            let assignment = Assignment {
+                cluster_id: view.cluster_id,
+                addresses: addresses.clone(),
+                plan: is_current.then(|| plan.clone()),
+            };
+            if it.assignment.as_deref() != Some(&assignment) {
+                let body = Body::Assign(Arc::clone(it.assignment.insert(Arc::new(assignment))));
+                out.push(Handoff { to: group, body });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a group has a replica of a removed node. That may be this one, if it was rebuilt.
+    fn has_unknown_host(group: &GroupView, view: &ClusterView) -> bool {
+        group.replicas.iter().any(|it| view.node(it.node).is_none())
+    }

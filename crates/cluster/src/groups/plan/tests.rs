@@ -1,0 +1,111 @@
+use tanda_engine::{Membership, ReplicaView};
+
+use super::*;
+
+const ZONES: [&str; 3] = ["a", "b", "c"];
+
+fn host(id: u64, zones: usize) -> Host<'static> {
+    Host {
+        id: NodeId(id),
+        zone: ZONES[usize::try_from(id).unwrap() % zones],
+        shards: 1,
+        is_draining: false,
+        health: Health::Up,
+    }
+}
+
+/// Plans until nothing changes, with groups that follow each plan at once.
+fn settle(hosts: &[Host<'_>], mut plans: Vec<GroupPlan>, is_rebalancing: bool) -> Vec<GroupPlan> {
+    for _ in 0..200 {
+        let replica = |node: &NodeId| ReplicaView {
+            node: *node,
+            membership: Membership::Voter,
+            is_up: true,
+            lag_entries: 0,
+        };
+        let seen = (1..).zip(&plans).map(|(id, plan)| GroupView {
+            id: GroupId(id),
+            leader: Some(plan.leader),
+            planned_leader: plan.leader,
+            planned: plan.replicas.clone(),
+            replicas: plan.replicas.iter().map(replica).collect(),
+        });
+        let planner = Planner {
+            hosts: hosts.to_vec(),
+            plans: plans.clone(),
+            seen: &seen.collect::<Vec<_>>(),
+            replication: 3,
+            is_rebalancing,
+            may_balance: is_rebalancing,
+        };
+        let next = planner.next();
+        if next == plans {
+            return plans;
+        }
+        plans = next;
+    }
+    panic!("the plans keep changing: {plans:?}");
+}
+
+fn spread(hosts: &[Host<'_>], count: impl Fn(NodeId) -> usize) -> usize {
+    let counts = || hosts.iter().map(|it| count(it.id));
+    counts().max().unwrap() - counts().min().unwrap()
+}
+
+fn assert_balanced(hosts: &[Host<'_>], plans: &[GroupPlan]) {
+    let leaders = spread(hosts, |id| plans.iter().filter(|it| it.leader == id).count());
+    let replicas = spread(hosts, |id| plans.iter().filter(|it| it.replicas.contains(&id)).count());
+    assert!(leaders <= 1 && replicas <= 1, "{} nodes: {plans:?}", hosts.len());
+    for plan in plans {
+        assert_eq!(plan.replicas.len(), hosts.len().min(3));
+        assert!(plan.replicas.contains(&plan.leader));
+    }
+}
+
+#[test]
+fn a_cluster_stays_balanced_while_it_grows_to_nine_nodes_and_shrinks() {
+    let (all, mut plans): (Vec<_>, _) = ((1..=9).map(|id| host(id, 1)).collect(), Vec::new());
+    for count in (1..=9).chain((3..9).rev()) {
+        plans = settle(&all[..count], plans, true);
+        assert_balanced(&all[..count], &plans);
+        assert!(plans.len() >= count);
+    }
+}
+
+#[test]
+fn each_group_has_a_replica_in_every_zone() {
+    let (all, mut plans): (Vec<_>, _) = ((1..=9).map(|id| host(id, 3)).collect(), Vec::new());
+    // The nodes of one zone join first.
+    let mut order = all.clone();
+    order.sort_by_key(|it| it.zone);
+    for count in 1..=9 {
+        plans = settle(&order[..count], plans, true);
+    }
+    assert_balanced(&all, &plans);
+    for plan in plans {
+        let mut zones: Vec<_> = plan.replicas.iter().map(|id| id.0 % 3).collect();
+        zones.sort_unstable();
+        assert_eq!(zones, [0, 1, 2]);
+    }
+}
+
+#[test]
+fn a_lost_node_is_replaced_only_while_rebalancing_is_on() {
+    let mut hosts: Vec<_> = (1..=4).map(|id| host(id, 1)).collect();
+    let plans = settle(&hosts, Vec::new(), true);
+    hosts[3].health = Health::Lost;
+    assert_eq!(settle(&hosts, plans.clone(), false), plans);
+    assert_balanced(&hosts[..3], &settle(&hosts, plans, true));
+}
+
+#[test]
+fn a_drained_node_keeps_its_replicas_and_leads_nothing() {
+    let mut hosts: Vec<_> = (1..=3).map(|id| host(id, 1)).collect();
+    let plans = settle(&hosts, Vec::new(), true);
+    hosts[1].is_draining = true;
+    let drained = settle(&hosts, plans, false);
+    assert!(drained.iter().all(|it| it.leader != NodeId(2) && it.replicas.contains(&NodeId(2))));
+    hosts[1].is_draining = false;
+    assert_eq!(settle(&hosts, drained.clone(), false), drained);
+    assert_balanced(&hosts, &settle(&hosts, drained, true));
+}

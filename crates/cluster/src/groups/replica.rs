@@ -1,0 +1,88 @@
+//! What the member of a data group has in place of connections: its ties to the meta group.
+
+use std::sync::Arc;
+
+use tanda_engine::{ClusterView, GroupId, NodeId, NodeRole, NodeView, ReplicaView};
+use tanda_forward::Downstream;
+
+use super::{Assignment, Body, Handoff, Led, Report};
+use crate::packet::{self, Envelope, Outbox};
+use crate::{PeerAlarms, REMOVED};
+
+#[derive(Debug)]
+pub(crate) struct Replica {
+    pub(crate) group: GroupId,
+    /// This node's ID in the meta group.
+    pub(crate) host: NodeId,
+    pub(crate) assignment: Option<Arc<Assignment>>,
+    /// The view and the alarms of the last report.
+    reported: Option<(Arc<ClusterView>, PeerAlarms)>,
+}
+
+impl Replica {
+    pub(crate) const fn new(group: GroupId, host: NodeId) -> Self {
+        Self {
+            group,
+            host,
+            assignment: None,
+            reported: None,
+        }
+    }
+
+    /// Whether a node may forward requests to the group.
+    pub(crate) fn admits(&self, cluster_id: u128, from: NodeId) -> bool {
+        let it = self.assignment.as_ref();
+        it.is_some_and(|it| it.cluster_id == cluster_id && it.addresses.contains_key(&from))
+    }
+
+    /// Sends a packet of the gateway to the router on node `to`.
+    pub(crate) fn answer(&self, to: NodeId, downstream: Downstream, out: &mut Outbox) {
+        if to == self.host {
+            return out.hand_to_meta(Body::Downstream(self.group, downstream));
+        }
+        if let Some(it) = &self.assignment
+            && let Some(address) = it.addresses.get(&to)
+        {
+            let envelope = Envelope {
+                group: GroupId::META,
+                cluster_id: it.cluster_id,
+                from: self.host,
+                to,
+                body: packet::Body::Downstream(self.group, downstream),
+            };
+            out.send_envelope(Arc::clone(address), &envelope, &[]);
+        }
+    }
+
+    /// Reports to the node if anything has changed. `stopped` is the reason, if the member has.
+    pub(crate) fn report(
+        &mut self,
+        view: &Arc<ClusterView>,
+        alarms: PeerAlarms,
+        stopped: Option<&str>,
+    ) -> Option<Handoff> {
+        if (self.reported.as_ref()).is_some_and(|it| Arc::ptr_eq(&it.0, view) && it.1 == alarms) {
+            return None;
+        }
+        self.reported = Some((Arc::clone(view), alarms));
+        let describe = |it: &NodeView| ReplicaView {
+            node: it.info.host,
+            membership: it.membership,
+            is_up: it.is_reachable && it.role != NodeRole::CatchingUp && !it.is_damaged,
+            lag_entries: it.lag_entries,
+        };
+        let report = Report {
+            led: view.is_leader().then(|| Led {
+                group: self.group,
+                term: u32::try_from(view.term).unwrap_or(u32::MAX),
+                replicas: view.nodes.iter().map(describe).collect(),
+            }),
+            alarms,
+            stopped: stopped.map(|it| (it.to_owned(), it == REMOVED || view.damage.is_some())),
+        };
+        Some(Handoff {
+            to: GroupId::META,
+            body: Body::Report(self.group, Box::new(report)),
+        })
+    }
+}

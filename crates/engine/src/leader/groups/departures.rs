@@ -1,0 +1,282 @@
+//! Sends a queue's dead letters and redriven messages to the meta group, which routes them.
+//!
+//! A dead letter is first logged as waiting, so that it is never delivered again here, and is
+//! removed once its targets have it. A queue has one batch in flight.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::Purpose;
+use crate::api::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
+use crate::api::ids::QueueIndex;
+use crate::leader::admin::jobs::{Job, Work};
+use crate::leader::dead_letter::death::Reason;
+use crate::leader::{Cx, Engine, queue::Queue};
+use crate::{DeadLetterFate, DeadLetterProblem, GroupId, QueueId};
+
+pub(crate) const BATCH_LETTERS: usize = 512;
+pub(crate) const BATCH_BYTES: usize = 1 << 20;
+/// The batches that a deleted queue still sends.
+const LAST_BATCHES: usize = 16;
+/// The bytes of all batches in flight, from which no further one starts.
+const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Departures {
+    queues: BTreeMap<QueueId, Progress>,
+    /// The queues that have a batch to send, in the order of their turns.
+    due: VecDeque<QueueId>,
+    listed: BTreeSet<QueueId>,
+    in_flight_bytes: usize,
+    /// Rejected publishes, which are sent once.
+    refused: Vec<Letter>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The positions of the letters that have not been tried.
+    fresh: VecDeque<u64>,
+    /// Retries continue at this position.
+    cursor: u64,
+    is_retrying: bool,
+    is_in_flight: bool,
+}
+
+/// A batch in flight.
+#[derive(Debug)]
+pub(super) struct Departure {
+    queue: QueueId,
+    positions: Vec<u64>,
+    bytes: usize,
+}
+
+impl Departures {
+    fn list(&mut self, id: QueueId) {
+        if self.listed.insert(id) {
+            self.due.push_back(id);
+        }
+    }
+}
+
+impl Engine {
+    /// Sends the waiting dead letter at this position, or with `None` retries the others.
+    pub(crate) fn depart(&mut self, id: QueueId, position: Option<u64>) {
+        let progress = self.groups.departures.queues.entry(id).or_default();
+        progress.fresh.extend(position);
+        progress.is_retrying |= position.is_none();
+        self.groups.departures.list(id);
+    }
+
+    /// Dead-letters a publish that a queue has rejected.
+    pub(crate) fn depart_refused(&mut self, index: QueueIndex, message: Message) {
+        let letter = letter(self.state.queues.at(index), message, Reason::MaxLength);
+        self.groups.departures.refused.extend(letter);
+    }
+
+    /// Sends the dead letters of a queue that is being deleted, without waiting for the result.
+    /// Returns their number.
+    pub(crate) fn depart_last(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
+        let queue = self.state.queues.at(index);
+        let positions: Vec<_> = queue.pending_dead_letters.waiting.positions(0).collect();
+        let (mut positions, mut sent) = (positions.into_iter(), 0);
+        self.groups.departures.queues.remove(&queue.identity().id);
+        for _ in 0..LAST_BATCHES {
+            let (_, letters) = batch(cx, self.state.queues.at(index), &mut positions);
+            sent += letters.len();
+            if !letters.is_empty() {
+                self.call(cx, GroupId::META, CallKind::Relay(letters), Purpose::Notice);
+            }
+        }
+        sent
+    }
+
+    pub(super) fn run_departures(&mut self, cx: &mut Cx<'_>) {
+        let refused = core::mem::take(&mut self.groups.departures.refused);
+        if !refused.is_empty() {
+            self.call(cx, GroupId::META, CallKind::Relay(refused), Purpose::Notice);
+        }
+        while self.groups.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
+            && let Some(id) = self.groups.departures.due.pop_front()
+        {
+            self.groups.departures.listed.remove(&id);
+            match self.state.queues.index_of(id).filter(|it| self.home(*it).is_here()) {
+                Some(index) => self.send_batch(cx, index, id),
+                None => _ = self.groups.departures.queues.remove(&id),
+            }
+        }
+    }
+
+    fn send_batch(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: QueueId) {
+        let (queue, departures) = (self.state.queues.at(index), &mut self.groups.departures);
+        let Some(it) = departures.queues.get_mut(&id).filter(|it| !it.is_in_flight) else {
+            return;
+        };
+        let waiting = &queue.pending_dead_letters.waiting;
+        // New letters must not overtake those that a full queue or a failure has held up.
+        let is_held_up = matches!(
+            waiting.problem(),
+            Some(DeadLetterProblem::Refused | DeadLetterProblem::Storage)
+        );
+        if is_held_up {
+            (it.cursor, it.fresh) = (0, VecDeque::new());
+        }
+        let (positions, letters) = if !it.fresh.is_empty() {
+            batch(cx, queue, &mut core::iter::from_fn(|| it.fresh.pop_front()))
+        } else if core::mem::take(&mut it.is_retrying) {
+            let taken = batch(cx, queue, &mut waiting.positions(it.cursor));
+            let next = taken.0.last().and_then(|last| waiting.positions(last + 1).next());
+            it.cursor = next.unwrap_or(0);
+            taken
+        } else {
+            Default::default()
+        };
+        let departure = Departure {
+            queue: id,
+            positions,
+            bytes: letters.iter().map(|it| it.message.content.len()).sum(),
+        };
+        if letters.is_empty() {
+            return self.await_retry(cx, index, None);
+        }
+        it.is_in_flight = true;
+        departures.in_flight_bytes += departure.bytes;
+        self.call(cx, GroupId::META, CallKind::Relay(letters), Purpose::Depart(departure));
+    }
+
+    pub(super) fn on_departed(&mut self, cx: &mut Cx<'_>, sent: &Departure, result: Option<ReturnKind>) {
+        let departures = &mut self.groups.departures;
+        departures.in_flight_bytes -= sent.bytes;
+        let index = self.state.queues.index_of(sent.queue);
+        let Some(index) = index.filter(|it| self.state.queues.at(*it).home().is_here()) else {
+            departures.queues.remove(&sent.queue);
+            return;
+        };
+        let (mut slots, mut problem) = (Vec::new(), None);
+        let at_least_once = self.state.queues.at(index).keeps_dead_letters();
+        for (position, fate) in sent.positions.iter().zip(fates(result)) {
+            let pending = &mut self.state.queues.at_mut(index).pending_dead_letters;
+            let Some(slot) = pending.waiting.at(*position).map(|it| it.slot) else {
+                continue;
+            };
+            match fate {
+                Fate::Unknown => problem = problem.or(Some(DeadLetterProblem::Storage)),
+                Fate::Failed(cause) if at_least_once => problem = problem.or(Some(cause)),
+                Fate::Stored | Fate::Failed(_) => {
+                    pending.waiting.on_sent(*position);
+                    pending.sent += 1;
+                    slots.push(slot);
+                    if let Fate::Failed(cause) = fate {
+                        self.report(index, cause, DeadLetterFate::Dropped, 1);
+                    }
+                }
+            }
+        }
+        self.remove_all(cx, index, &slots);
+        let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
+        let was_stuck = waiting.set_problem(problem, !slots.is_empty()).is_some();
+        let progress = self.groups.departures.queues.entry(sent.queue).or_default();
+        progress.is_in_flight = false;
+        progress.is_retrying |= !slots.is_empty() && (was_stuck || progress.fresh.is_empty()) && problem.is_none();
+        self.groups.departures.list(sent.queue);
+        if let Some(cause) = problem.filter(|it| !was_stuck && *it != DeadLetterProblem::Storage) {
+            let count = (sent.positions.len() - slots.len()) as u64;
+            self.report(index, cause, DeadLetterFate::Waiting, count);
+        }
+        self.await_retry(cx, index, problem);
+    }
+
+    /// Arms the queue's timer for the letters that remain.
+    fn await_retry(&mut self, cx: &Cx<'_>, index: QueueIndex, problem: Option<DeadLetterProblem>) {
+        let queue = self.state.queues.at_mut(index);
+        if queue.pending_dead_letters.waiting.len() == 0 {
+            self.groups.departures.queues.remove(&queue.identity().id);
+        } else {
+            queue.pending_dead_letters.waiting.schedule(cx.now, problem);
+        }
+        self.touch(index);
+    }
+
+    /// Suspends a redrive until the targets of its letters have answered.
+    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Vec<Letter>) {
+        let purpose = Purpose::Redrive(Box::new(job));
+        self.call(cx, GroupId::META, CallKind::Relay(letters), purpose);
+    }
+
+    pub(super) fn on_redrive_relayed(&mut self, cx: &mut Cx<'_>, mut job: Job, result: Option<ReturnKind>) {
+        let exists = job.queue.and_then(|id| self.state.queues.index_of(id)).is_some();
+        if let Work::RedriveStep(step) = &mut job.work
+            && exists
+        {
+            step.on_relayed(self, cx, fates(result));
+        }
+        self.agenda.jobs.push_back(job);
+    }
+}
+
+/// The fate of each letter, however many were sent.
+pub(super) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
+    let known = if let Some(ReturnKind::Relayed(fates)) = result { fates } else { Vec::new() };
+    known.into_iter().chain(core::iter::repeat(Fate::Unknown))
+}
+
+/// The next letters that still wait and can be read, with their positions.
+fn batch(
+    cx: &mut Cx<'_>,
+    queue: &Queue,
+    positions: &mut dyn Iterator<Item = u64>,
+) -> (Vec<u64>, Vec<Letter>) {
+    let (mut taken, mut letters, mut bytes) = (Vec::new(), Vec::new(), 0);
+    while letters.len() < BATCH_LETTERS
+        && bytes < BATCH_BYTES
+        && let Some(position) = positions.next()
+    {
+        let mut content = Vec::new();
+        let waiter = queue.pending_dead_letters.waiting.at(position);
+        let Some(it) = waiter.filter(|it| queue.read_whole(cx, it.slot, &mut content).is_read())
+        else {
+            continue;
+        };
+        bytes += content.len();
+        let entry = queue.entries.at(it.slot);
+        let message = Message {
+            id: entry.id,
+            source: queue.identity().id,
+            form: entry.flags.form(),
+            content: content.into(),
+            priority: queue.keys.priority(entry.lane),
+            ..Message::default()
+        };
+        taken.push(position);
+        letters.push(letter(queue, message, it.reason).unwrap_or_else(|| nowhere(queue)));
+    }
+    (taken, letters)
+}
+
+/// `None` if the policy that named the queue's exchange was removed.
+fn letter(queue: &Queue, message: Message, reason: Reason) -> Option<Letter> {
+    let rules = queue.dead_letters.as_ref()?;
+    let address = Address::Exchange {
+        reason: reason.public(),
+        source: queue.identity().name.to_string(),
+        exchange: rules.exchange.to_string(),
+        routing_key: rules.routing_key.as_deref().map(str::to_owned),
+        at_least_once: rules.at_least_once,
+        
+    };
+    Some(Letter {
+        vhost: queue.identity().vhost,
+        message,
+        address,
+    })
+}
+
+/// A letter that has no route.
+fn nowhere(queue: &Queue) -> Letter {
+    Letter {
+        vhost: queue.identity().vhost,
+        message: Message::default(),
+        address: Address::Queue {
+            name: String::new(),
+            is_dry_run: true,
+        },
+    }
+}

@@ -1,0 +1,171 @@
+//! The meta group holds the history of every throttle, and grants tokens to the data groups.
+//!
+//! A token is a permit that stays open until its group reports whether it was used. It counts from
+//! the grant until one window after the report, so no window can hold too many deliveries.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::api::call::{Ask, Grant, ReturnKind, TokenRequest};
+use crate::leader::{Cx, Engine};
+use crate::throttle::buckets::BucketKey;
+use crate::throttle::history::NextAvailable;
+use crate::throttle::permits::Outcome;
+use crate::throttle::tokens::{SEND_MS, USE_MS};
+use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
+
+/// After this time no token of a grant can be used or sent any more, even on a slower clock.
+const OPEN_MS: u64 = USE_MS + SEND_MS + 100;
+/// The pause of a group whose bucket depends on tokens that others have not reported.
+const RETRY_MS: u64 = 10;
+/// How late a group may ask again without losing its turn.
+const TURN_MS: u64 = 200;
+/// The tokens that one request may get.
+const TOKENS_MAX: u32 = 64 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Grantor {
+    declared: BTreeMap<GroupId, Vec<ThrottleSpec>>,
+    /// By id, which is in the order of their ends.
+    open: BTreeMap<u64, (Millis, Vec<u32>)>,
+    next_id: u64,
+    /// The groups that wait for a bucket, in order, each with the time at which it loses its turn.
+    lines: BTreeMap<u32, VecDeque<(GroupId, Millis)>>,
+    sweep_at: Millis,
+}
+
+impl Grantor {
+    pub(super) fn next_time(&self) -> Option<Millis> {
+        self.open.first_key_value().map(|(_, it)| it.0)
+    }
+
+    /// Whether a group that would have to wait for `wait_ms` gets tokens now. Otherwise it keeps
+    /// its place in the bucket's line.
+    fn take_turn(&mut self, now: Millis, bucket: u32, group: GroupId, wait_ms: u64) -> bool {
+        let line = self.lines.entry(bucket).or_default();
+        line.retain(|it| now < it.1);
+        let is_served = wait_ms == 0 && line.front().is_none_or(|it| it.0 == group);
+        let until = now.after_ms(wait_ms.saturating_add(TURN_MS));
+        match line.iter_mut().find(|it| it.0 == group) {
+            _ if is_served => _ = line.pop_front(),
+            Some(place) => place.1 = until,
+            None => line.push_back((group, until)),
+        }
+        if line.is_empty() {
+            self.lines.remove(&bucket);
+        }
+        is_served
+    }
+}
+
+impl Engine {
+    pub(super) fn grant_tokens(&mut self, cx: &mut Cx<'_>, request: TokenRequest) -> ReturnKind {
+        let group = request.group;
+        if let Some(declared) = request.declared {
+            self.redeclare(cx.now, group, declared);
+        }
+        for (id, used) in request.reports {
+            self.end_grant(cx, id, used);
+        }
+        let mut left = TOKENS_MAX;
+        let asks = request.asks.iter();
+        let grants = asks.map(|ask| self.grant(cx, group, ask, &mut left)).collect();
+        ReturnKind::Granted(grants, !self.groups.grantor.declared.contains_key(&group))
+    }
+
+    fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<ThrottleSpec>) {
+        for spec in &declared {
+            self.throttles.declare_remote(spec, now);
+        }
+        let names = |all: &[ThrottleSpec]| -> Vec<_> {
+            all.iter().map(|it| (it.name.clone(), it.key.clone())).collect()
+        };
+        let new = names(&declared);
+        let old = self.groups.grantor.declared.insert(group, declared);
+        for spec in old.iter().flatten() {
+            self.throttles.withdraw_remote(spec, now);
+        }
+        if names(&old.unwrap_or_default()) != new {
+            self.groups.sharing.on_change();
+        }
+    }
+
+    /// The names and keys that other data groups declare.
+    pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
+        let others = self.groups.grantor.declared.iter().filter(|it| *it.0 != group);
+        let specs = others.flat_map(|(_, specs)| specs);
+        specs.map(|it| (it.name.clone(), it.key.clone())).collect()
+    }
+
+    fn grant(&mut self, cx: &mut Cx<'_>, group: GroupId, ask: &Ask, left: &mut u32) -> Grant {
+        let (now, throttles) = (cx.now, &mut self.throttles);
+        let is_declared = |at: &u32| throttles.at(*at).is_some_and(|it| it.remote > 0);
+        let throttle = throttles.find(&ask.name, &ask.key).filter(is_declared);
+        let Some(throttle) = throttle.filter(|_| *left > 0) else {
+            return Grant::Wait { ms: RETRY_MS };
+        };
+        let bucket = throttles.bucket(BucketKey {
+            throttle,
+            shared: ask.shared,
+            values: &ask.values,
+        });
+        let wait_ms = match throttles.next_available(bucket, now) {
+            NextAvailable::Now => 0,
+            NextAvailable::At(at) => now.until(at),
+            NextAvailable::OnRelease => RETRY_MS,
+        };
+        if !self.groups.grantor.take_turn(now, bucket, group, wait_ms) {
+            throttles.follow(bucket, now);
+            let ms = if wait_ms == 0 { RETRY_MS } else { wait_ms };
+            return Grant::Wait { ms };
+        }
+        let available = u32::try_from(throttles.available(bucket, now)).unwrap_or(u32::MAX);
+        let count = ask.tokens.min(available).min(*left);
+        *left -= count;
+        let id = self.open_grant(cx, bucket, count);
+        Grant::Tokens { id, count }
+    }
+
+    /// Logs tokens as charged, and returns the id of their grant.
+    pub(crate) fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32) -> u64 {
+        let mut take = |_| {
+            self.throttles.reserve(bucket, cx.now);
+            self.throttles.permits.grant([bucket].into_iter())
+        };
+        let permits: Vec<_> = (0..count).map(&mut take).collect();
+        let (log, charged) = (&mut cx.writer(&mut self.record), &mut vec![bucket; permits.len()]);
+        self.throttles.write_charges(log, charged, count);
+        self.throttles.follow(bucket, cx.now);
+        // A report that was meant for an earlier leader must match no grant.
+        let grantor = &mut self.groups.grantor;
+        grantor.next_id += 1;
+        let id = (self.groups.epoch << 32).wrapping_add(grantor.next_id);
+        grantor.open.insert(id, (cx.now.after_ms(OPEN_MS), permits));
+        id
+    }
+
+    fn end_grant(&mut self, cx: &mut Cx<'_>, id: u64, used: u32) {
+        let Some((_, permits)) = self.groups.grantor.open.remove(&id) else {
+            return;
+        };
+        let (throttles, mut permits) = (&mut self.throttles, permits.into_iter());
+        let sent = permits.by_ref().take(used as usize);
+        let mut buckets = throttles.end_permits(cx.now, sent, Outcome::Sent);
+        let mut unused = throttles.end_permits(cx.now, permits, Outcome::Refunded);
+        throttles.write_refunded(&mut cx.writer(&mut self.record), &mut unused);
+        buckets.append(&mut unused);
+        throttles.follow_buckets(cx.now, buckets);
+    }
+
+    pub(super) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
+        while let Some((id, (until, _))) = self.groups.grantor.open.first_key_value()
+            && *until <= cx.now
+        {
+            self.end_grant(cx, *id, u32::MAX);
+        }
+        let grantor = &mut self.groups.grantor;
+        if grantor.sweep_at <= cx.now {
+            grantor.sweep_at = cx.now.after_ms(OPEN_MS);
+            (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.1));
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Copies virtual hosts, policies, runtime configuration and quotas from the meta group to the data
+//! groups, and compares each group's queues with the directory.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::Purpose;
+use crate::api::call::{ByteLimit, Order, ReturnKind, Shared};
+use crate::api::group::Home;
+use crate::leader::{Cx, Engine};
+use crate::manage::{self, policy, quotas};
+use crate::record::catalog::CatalogRecord;
+use crate::record::topology::TopologyRecord;
+use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject};
+
+/// How long the reply to a change waits for a group that has a leader.
+const WAIT_MS: u64 = 2_000;
+const RETRY_MS: u64 = 100;
+/// The interval of comparisons, and of surveys while no quota limits stored bytes.
+const COMPARE_MS: u64 = 10_000;
+const QUOTA_MS: u64 = 250;
+
+#[derive(Debug, Default)]
+pub(super) struct Sharing {
+    /// Counts the changes.
+    version: u64,
+    copies: BTreeMap<GroupId, Copy>,
+    /// Replies with their deadline and the version that they wait for.
+    held: VecDeque<(Millis, u64, ReplyTo, AdminReply)>,
+}
+
+/// What the meta group knows about one group that has a leader.
+#[derive(Debug, Default)]
+struct Copy {
+    /// The versions that the group has confirmed, and that it was last sent.
+    confirmed: Option<u64>,
+    sent: Option<u64>,
+    /// The configuration entries that changed since the last `Share`; `None` stands for all.
+    config: Option<BTreeSet<String>>,
+    retry_at: Option<Millis>,
+    /// `None` while a survey is in flight.
+    survey_at: Option<Millis>,
+    compare_at: Millis,
+    stored_bytes: BTreeMap<Subject, u64>,
+}
+
+impl Sharing {
+    pub(super) fn on_hints(&mut self, old: &[GroupHint], new: &[GroupHint]) {
+        // A new leader has lost what is not logged.
+        let is_new = |it: &&GroupHint| !old.iter().any(|old| (old.group, old.leader) == (it.group, it.leader));
+        for hint in new.iter().filter(is_new) {
+            let copy = self.copies.entry(hint.group).or_default();
+            *copy = Copy {
+                survey_at: hint.leader.map(|_| Millis(0)),
+                retry_at: hint.leader.map(|_| Millis(0)),
+                stored_bytes: core::mem::take(&mut copy.stored_bytes),
+                ..Copy::default()
+            };
+        }
+    }
+
+    pub(super) const fn on_change(&mut self) {
+        self.version += 1;
+    }
+
+    pub(super) fn hold(&mut self, now: Millis, to: ReplyTo, reply: AdminReply) {
+        self.held.push_back((now.after_ms(WAIT_MS), self.version, to, reply));
+    }
+
+    pub(super) fn next_time(&self) -> Option<Millis> {
+        let timers = self.copies.values().flat_map(|it| [it.retry_at, it.survey_at]);
+        timers.flatten().chain(self.held.front().map(|it| it.0)).min()
+    }
+
+    /// The stored bytes of a subject in all data groups but one.
+    fn stored_bytes(&self, subject: &Subject, except: GroupId) -> u64 {
+        let others = self.copies.iter().filter(|(group, _)| **group != except);
+        others.filter_map(|(_, it)| it.stored_bytes.get(subject)).sum()
+    }
+}
+
+/// Whether a reply reports a change that the data groups must have first.
+pub(super) fn is_shared_change(reply: &AdminReply) -> bool {
+    use policy::Reply::{ClearPolicy, SetPolicy, SetVhostMetadata};
+    if let AdminReply::Manage(reply) = reply {
+        return matches!(
+            **reply,
+            manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(true) | SetVhostMetadata(Ok(())))
+                | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
+        );
+    }
+    matches!(reply, AdminReply::ConfigSet(Ok(())) | AdminReply::VhostDeleted(Ok(_)))
+}
+
+impl Engine {
+    /// Call before a record is applied.
+    pub(crate) fn note_shared_change(&mut self, record: &CatalogRecord) {
+        use TopologyRecord::{VhostCreated, VhostDeleted};
+        let sharing = &mut self.groups.sharing;
+        if let CatalogRecord::Config { key, .. } = record {
+            let changed = sharing.copies.values_mut().filter_map(|it| it.config.as_mut());
+            changed.for_each(|keys| _ = keys.insert(key.clone()));
+            sharing.on_change();
+        } else if let CatalogRecord::Parameter(_)
+        | CatalogRecord::Topology(VhostCreated(..) | VhostDeleted(_)) = record
+        {
+            sharing.on_change();
+        }
+    }
+
+    /// Sends a group the catalog, unless it has been sent this version.
+    pub(super) fn share_with(&mut self, cx: &mut Cx<'_>, group: GroupId) {
+        let version = self.groups.sharing.version;
+        let copy = self.groups.sharing.copies.entry(group).or_default();
+        if copy.sent.replace(version) == Some(version) {
+            return;
+        }
+        let changed = copy.config.replace(BTreeSet::new());
+        let runtime = self.state.settings.runtime();
+        let entry = |key: &String| Some((key.clone(), runtime.get(key)?.clone()));
+        let vhosts = self.state.topology.vhosts().iter();
+        let parameters = self.state.parameters.of_vhosts();
+        let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
+        let shared = Shared {
+            vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
+            parameters: parameters.map(|(key, it)| (key.clone(), it.clone())).collect(),
+            config: match changed {
+                Some(keys) => keys.iter().filter_map(entry).collect(),
+                None => runtime.keys().filter_map(entry).collect(),
+            },
+            limits: self.byte_limits(group),
+            throttles: self.throttles_outside(group),
+        };
+        self.order(cx, group, Order::Share(Box::new(shared)), Purpose::Share(version));
+    }
+
+    fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
+        let mut limits = self.quotas.byte_limits();
+        for it in &mut limits {
+            it.elsewhere += self.groups.sharing.stored_bytes(&it.subject, group);
+        }
+        limits
+    }
+
+    pub(super) fn on_shared(
+        &mut self,
+        cx: &Cx<'_>,
+        group: GroupId,
+        version: u64,
+        result: Option<ReturnKind>,
+    ) {
+        let copy = self.groups.sharing.copies.entry(group).or_default();
+        if result == Some(ReturnKind::Done) {
+            copy.confirmed = copy.confirmed.max(Some(version));
+            // The change may be a new quota.
+            copy.survey_at = copy.survey_at.map(|at| at.min(cx.now.after_ms(QUOTA_MS)));
+        } else {
+            (copy.sent, copy.config) = (None, None);
+            copy.retry_at = Some(cx.now.after_ms(RETRY_MS));
+        }
+    }
+
+    pub(super) fn run_sharing(&mut self, cx: &mut Cx<'_>) {
+        let mut confirmed = Some(u64::MAX);
+        for at in 0..self.groups.hints.len() {
+            let Some(hint) = self.groups.hints.get(at).copied() else {
+                break;
+            };
+            let copy = self.groups.sharing.copies.entry(hint.group).or_default();
+            if hint.leader.is_none() {
+                (copy.retry_at, copy.survey_at) = (None, None);
+                continue;
+            }
+            confirmed = confirmed.min(copy.confirmed);
+            // Changes that arrive while a `Share` is in flight go together in the next.
+            let is_due = match copy.retry_at {
+                Some(_) => copy.retry_at.take_if(|at| *at <= cx.now).is_some(),
+                None => copy.sent <= copy.confirmed,
+            };
+            let surveys = copy.survey_at.take_if(|at| *at <= cx.now).is_some();
+            let with_queues = copy.compare_at <= cx.now;
+            if is_due {
+                self.share_with(cx, hint.group);
+            }
+            if surveys {
+                let limits = self.byte_limits(hint.group);
+                let order = Order::Survey {
+                    limits,
+                    with_queues,
+                };
+                self.order(cx, hint.group, order, Purpose::Survey);
+            }
+        }
+        let now = cx.now;
+let is_due = |it: &mut (Millis, u64, _, _)| it.0 <= now || Some(it.1) <= confirmed;
+        while let Some((.., to, reply)) = self.groups.sharing.held.pop_front_if(is_due) {
+            self.answer_now(cx, to, reply);
+        }
+    }
+
+    pub(super) fn on_surveyed(&mut self, cx: &mut Cx<'_>, group: GroupId, result: Option<ReturnKind>) {
+        let copy = self.groups.sharing.copies.entry(group).or_default();
+        let Some(ReturnKind::Surveyed(survey)) = result else {
+            copy.survey_at = Some(cx.now.after_ms(QUOTA_MS));
+            return;
+        };
+        let pause_ms = if self.quotas.limits_bytes() { QUOTA_MS } else { COMPARE_MS };
+        copy.survey_at = Some(cx.now.after_ms(pause_ms));
+        let before = core::mem::replace(&mut copy.stored_bytes, survey.stored_bytes.into_iter().collect());
+        let subjects: Vec<_> = before.into_keys().chain(copy.stored_bytes.keys().cloned()).collect();
+        if survey.queues.is_some() {
+            copy.compare_at = cx.now.after_ms(COMPARE_MS);
+        }
+        for subject in subjects {
+            let bytes = self.groups.sharing.stored_bytes(&subject, GroupId::META);
+            self.quotas.set_elsewhere(&subject, bytes);
+        }
+        // After a forced recovery, a group may know ids that the meta group has forgotten.
+        if survey.next_id > self.state.queues.next_id().0 {
+            let (rebalancing, pause_ends_at) = self.state.settings.rebalancing();
+            let record = CatalogRecord::Shard {
+                next_queue_id: survey.next_id,
+                rebalancing,
+                pause_ends_at,
+            };
+            self.commit(cx, record);
+        }
+        if let Some(queues) = survey.queues {
+            self.compare(cx, group, &queues);
+        }
+    }
+
+    /// Repairs what lost calls have left: entries of deleted queues, and copies of moved ones.
+    fn compare(&mut self, cx: &mut Cx<'_>, group: GroupId, queues: &[(QueueId, bool)]) {
+        let own = self.state.queues.iter().map(|(_, queue)| queue);
+        let expected = own.filter(|it| it.home() == Home::In(group) && !it.is_dead_letter());
+        let ids = expected.map(|it| it.identity().id);
+        let missing = ids.filter(|id| queues.binary_search_by_key(id, |it| it.0).is_err());
+        for id in missing.collect::<Vec<_>>() {
+            self.check_queue(cx, id, group);
+        }
+        for (id, _) in queues.iter().filter(|(_, is_frozen)| *is_frozen) {
+            let index = self.state.queues.index_of(*id);
+            if index.is_none_or(|it| self.is_settled(it) && self.home(it) != Home::In(group)) {
+                self.order(cx, group, Order::Drop(*id), Purpose::Notice);
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Publishes to queues of other groups. The meta group only routes such a message, and the
+//! publisher's node then sends it to the groups of its queues.
+
+use super::BatchItem;
+use crate::api::group::Home;
+use crate::api::ids::QueueIndex;
+use crate::leader::script::replies::ReplyBuilder;
+use crate::leader::{Cx, Engine};
+use crate::{Event, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
+
+/// The result of a message that only other groups store.
+pub(crate) const DIVERTED: PublishResult = PublishResult::Sent { receivers: 0 };
+
+impl Engine {
+    /// Notes that another group must store the item at index `at`, if that group has the queue.
+    pub(super) fn divert(&mut self, at: usize, index: QueueIndex) -> bool {
+        let queue = self.state.queues.at(index);
+        // A publish to a dead-letter queue is refused here.
+        let is_elsewhere = !queue.home().is_here() && !queue.is_dead_letter();
+        if is_elsewhere {
+            let item = u32::try_from(at).unwrap_or(u32::MAX);
+            self.routes.diverted.push((item, queue.identity().id));
+        }
+        is_elsewhere
+    }
+
+    pub(super) fn emit_diverted(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
+        if !self.routes.diverted.is_empty() {
+            let routed = QueueEvent::Routed(core::mem::take(&mut self.routes.diverted));
+            cx.emit(to.conn, cx.journal.end(), Event::Queue(to.token, routed));
+        }
+    }
+
+    /// A target of a batch with [`crate::PublishBatch::as_of`].
+    pub(super) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
+        let serves = |it: &QueueIndex| matches!(self.home(*it), Home::Here { since } if since <= as_of);
+        let index = self.state.queues.index_of(id).filter(serves);
+        let index = index.ok_or(PublishError::QueueNotFound)?;
+        match self.state.queues.at(index).is_dead_letter() {
+            true => Err(PublishError::ReservedQueueName),
+            false => Ok(index),
+        }
+    }
+
+    /// Stores a message that has been routed, unless one of its queues is not here.
+    pub(super) fn store_placed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (ids, as_of): (&[QueueId], u64),
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        if let [id] = ids {
+            let index = self.placed(*id, as_of)?;
+            return self.store_routed(cx, &[index], new, answer);
+        }
+        let queues = ids.iter().map(|id| self.placed(*id, as_of));
+        let queues = queues.collect::<Result<Vec<_>, _>>()?;
+        self.routes.charge_copies(queues.len());
+        self.store_routed(cx, &queues, new, answer)
+    }
+}

@@ -1,0 +1,227 @@
+//! The tokens of a data group. Its buckets have capacity only while they hold tokens from the meta
+//! group, which counts the deliveries of all groups (docs/internals/groups.md).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::registry::Throttles;
+use crate::api::call::{Ask, Grant, TokenRequest};
+use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
+
+/// A token may be used for this long after it was asked for.
+pub(crate) const USE_MS: u64 = 1_000;
+/// A delivery must be sent within this time after its token was used.
+pub(crate) const SEND_MS: u64 = 1_000;
+/// Unused tokens go back after this time, because other groups may need them.
+const KEEP_MS: u64 = 50;
+/// The longest pause between two asks, so that a raised limit takes effect.
+const WAIT_MS_MAX: u64 = 1_000;
+const RETRY_MS: u64 = 50;
+const ASK_TOKENS_MAX: u32 = 8192;
+const ASKS_MAX: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(crate) struct Tokens {
+    /// The buckets that have tokens or want some. Such a bucket is never dropped.
+    supplies: BTreeMap<u32, Supply>,
+    /// When to look at a bucket again.
+    timers: BTreeSet<(Millis, u32)>,
+    wanted: BTreeSet<u32>,
+    reports: Vec<(u64, u32)>,
+    /// The buckets of the request in flight, and when it was sent.
+    asked: Option<(Vec<u32>, Millis)>,
+    retry_at: Option<Millis>,
+    /// The grantor may not know the present declarations.
+    must_declare: bool,
+    has_declared: bool,
+    /// The keys with which other groups declare throttles.
+    foreign: BTreeMap<String, Vec<KeyPart>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Supply {
+    /// The size of the next ask. It doubles while the bucket uses all that it gets.
+    demand: u32,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Asking,
+    Waiting { until: Millis },
+    Holding { id: u64, count: u32, used: u32, until: Millis },
+}
+
+impl Tokens {
+    pub(super) fn available(&self, bucket: u32, now: Millis) -> u64 {
+        match self.supplies.get(&bucket).map(|it| it.state) {
+            Some(State::Holding { count, used, until, .. }) if now < until => (count - used).into(),
+            _ => 0,
+        }
+    }
+
+    pub(super) fn on_used(&mut self, bucket: u32) {
+        if let Some(State::Holding { count, used, .. }) = self.supplies.get_mut(&bucket).map(|it| &mut it.state) {
+            *used = (*used + 1).min(*count);
+        }
+    }
+
+    pub(super) fn foreign_key(&self, name: &str) -> Option<&[KeyPart]> {
+        self.foreign.get(name).map(Vec::as_slice)
+    }
+
+    /// Moves a bucket on to its next state, and returns whether it must be kept.
+    pub(super) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
+        let (mut demand, state) = self.supplies.get(&bucket).map_or((1, None), |it| (it.demand, Some(it.state)));
+        match state {
+            Some(State::Asking) => return true,
+            Some(State::Waiting { until }) if now < until && need.has_waiters => return true,
+            Some(State::Holding { count, used, until, .. }) if need.has_unsent || used < count && now < until => {
+                return true;
+            }
+            Some(State::Holding { id, count, used, .. }) => {
+                self.reports.push((id, used));
+                demand = if used == count { demand.max(2 * used) } else { used.max(1) };
+            }
+            Some(State::Waiting { .. }) | None => {}
+        }
+        if need.has_waiters && need.has_capacity {
+            let (demand, state) = (demand.min(ASK_TOKENS_MAX), State::Asking);
+            self.supplies.insert(bucket, Supply { demand, state });
+            self.wanted.insert(bucket);
+            return true;
+        }
+        self.supplies.remove(&bucket);
+        false
+    }
+
+    pub(crate) fn next_time(&self) -> Option<Millis> {
+        let timer = self.timers.first().map(|it| it.0);
+        timer.into_iter().chain(self.retry_at).min()
+    }
+
+    pub(super) const fn on_declarations_changed(&mut self) {
+        (self.must_declare, self.has_declared) = (true, true);
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.supplies.len() * 96
+    }
+}
+
+/// What a bucket needs of its tokens.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Need {
+    pub(super) has_waiters: bool,
+    /// This group's own deliveries leave room in the windows.
+    pub(super) has_capacity: bool,
+    /// A delivery has a permit and has not been sent.
+    pub(super) has_unsent: bool,
+}
+
+impl Throttles {
+    /// Looks at a new bucket at the end of the pass, and drops it unless a message waits for it.
+    pub(crate) fn follow_soon(&mut self, bucket: u32, now: Millis) {
+        if let Some(tokens) = &mut self.tokens {
+            tokens.timers.insert((now, bucket));
+        }
+    }
+
+    /// Sends the declarations again, if there have been any.
+    pub(crate) fn redeclare(&mut self) {
+        if let Some(tokens) = &mut self.tokens {
+            tokens.must_declare = tokens.has_declared;
+        }
+    }
+
+    pub(crate) fn set_foreign(&mut self, throttles: Vec<(String, Vec<KeyPart>)>) {
+        if let Some(tokens) = &mut self.tokens {
+            let foreign = throttles.into_iter().collect();
+            self.has_freed_name |= tokens.foreign != foreign;
+            tokens.foreign = foreign;
+        }
+    }
+
+    /// The next request to the grantor, unless one is in flight or there is nothing to say.
+    pub(crate) fn take_token_request(&mut self, now: Millis, group: GroupId) -> Option<TokenRequest> {
+        while let timers = &mut self.tokens.as_mut()?.timers
+            && let Some((at, bucket)) = timers.first().copied().filter(|it| it.0 <= now)
+        {
+            timers.remove(&(at, bucket));
+            self.follow(bucket, now);
+        }
+        let it = self.tokens.as_mut()?;
+        it.retry_at.take_if(|at| *at <= now);
+        let is_idle = it.wanted.is_empty() && it.reports.is_empty() && !it.must_declare;
+        if is_idle || it.asked.is_some() || it.retry_at.is_some() {
+            return None;
+        }
+        let buckets: Vec<_> = core::iter::from_fn(|| it.wanted.pop_first()).take(ASKS_MAX).collect();
+        let demands: Vec<_> = buckets.iter().map(|at| it.supplies.get(at).map_or(1, |it| it.demand)).collect();
+        let (reports, must_declare) = (core::mem::take(&mut it.reports), core::mem::take(&mut it.must_declare));
+        it.asked = Some((buckets.clone(), now));
+        let asks = buckets.into_iter().zip(demands);
+        Some(TokenRequest {
+            group,
+            declared: must_declare.then(|| self.declarations()),
+            reports,
+            asks: asks.map(|(bucket, tokens)| self.ask(bucket, tokens)).collect(),
+        })
+    }
+
+    fn declarations(&self) -> Vec<ThrottleSpec> {
+        let declared = self.iter().filter(|(_, it)| it.subscribers > 0);
+        let specs = declared.map(|(_, it)| ThrottleSpec {
+            name: it.name.to_string(),
+            limits: it.rules.limits().to_vec(),
+            key: it.key.to_vec(),
+            missing: it.rules.missing(),
+        });
+        specs.collect()
+    }
+
+    fn ask(&self, bucket: u32, tokens: u32) -> Ask {
+        let (it, throttle) = (self.buckets.at(bucket), self.of_bucket(bucket));
+        Ask {
+            name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
+            key: throttle.map(|it| it.key.to_vec()).unwrap_or_default(),
+            shared: it.shared,
+            values: Bytes::copy_from_slice(&it.values),
+            tokens,
+        }
+    }
+
+    /// Takes the grantor's answer; `None` if there was none.
+    pub(crate) fn on_granted(&mut self, now: Millis, answer: Option<(Vec<Grant>, bool)>) {
+        let Some(it) = &mut self.tokens else { return };
+        let Some((buckets, asked_at)) = it.asked.take() else {
+            return;
+        };
+        if answer.is_none() {
+            it.retry_at = Some(now.after_ms(RETRY_MS));
+        }
+        let (grants, is_unknown) = answer.unwrap_or((Vec::new(), true));
+        it.must_declare |= is_unknown;
+        let grants = grants.into_iter().chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
+        // A message with several buckets needs its first token until it has the last.
+        let keep_ms = KEEP_MS.max(4 * asked_at.until(now));
+        for (bucket, grant) in buckets.iter().zip(grants) {
+            let (state, until) = match grant {
+                Grant::Tokens { id, count } => {
+                    let until = asked_at.after_ms(USE_MS).min(now.after_ms(keep_ms));
+                    (State::Holding { id, count, used: 0, until }, until)
+                }
+                Grant::Wait { ms } => {
+                    let until = now.after_ms(ms.min(WAIT_MS_MAX));
+                    (State::Waiting { until }, until)
+                }
+            };
+            it.timers.insert((until, *bucket));
+            it.supplies.entry(*bucket).and_modify(|it| it.state = state);
+        }
+        for bucket in buckets {
+            self.follow(bucket, now);
+        }
+    }
+}

@@ -1,0 +1,446 @@
+//! A publish, a settlement or a transaction, divided among the groups of its queues.
+//!
+//! The meta group first gets the items whose group is not known, and names the other groups that
+//! need them. A transaction settles nothing before every group has what it publishes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tanda_engine::{
+    Content, Event, GroupId, Millis, Outcome, PublishBatch, PublishError, PublishItem,
+    PublishResult, PublishTarget, QueueEvent, QueueId, QueueKey, QueueRequest, Reasons,
+    SettleBatch, SettleError, SettleQueue, SettleResult, Settlement, Span,
+};
+
+use super::operation::Kind;
+use super::places::Places;
+
+/// The result of an item that no group has stored yet.
+const NOT_STORED: PublishResult = PublishResult::Sent { receivers: 0 };
+
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) kind: Kind,
+    publish: PublishBatch,
+    settle: SettleBatch,
+    published: Vec<PublishResult>,
+    settled: Vec<SettleResult>,
+    reasons: Reasons,
+    /// The copies that must be sent, as an item and its queue; `None` is the queue that it names.
+    copies: Vec<(u32, Option<QueueId>)>,
+    /// The items of a transaction that the meta group must route again.
+    unrouted: Vec<u32>,
+    /// The settlements that must be sent.
+    settlements: Vec<u32>,
+    /// The parts in flight.
+    parts: BTreeMap<GroupId, Part>,
+    /// A part has changed something.
+    has_effect: bool,
+    failure: Option<Failure>,
+    /// The groups of the queues that the batch names.
+    placed: BTreeMap<Arc<str>, GroupId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Failure {
+    /// A group has rolled its part of a transaction back.
+    Refused,
+    Unavailable(Outcome),
+    Storage,
+}
+
+/// What one group gets.
+#[derive(Debug, Default)]
+struct Part {
+    /// The batch's index of each item.
+    items: Vec<u32>,
+    /// The queues of each item; empty if the meta group is to route the items.
+    targets: Vec<Span>,
+    routes: Vec<QueueId>,
+    settlements: Vec<u32>,
+ /// The meta group has named other groups for some items.
+ has_routed: bool, }
+
+impl Batch {
+    /// Returns the batch, and its request for the meta group if it has one.
+    pub(super) fn start(request: QueueRequest, places: &Places) -> Option<(Self, Option<QueueRequest>)> {
+        let (kind, publish, settle) = match request {
+            QueueRequest::Publish(it) => (Kind::Publish, it, SettleBatch::default()),
+            QueueRequest::Settle(it) => (Kind::Settle, PublishBatch::default(), it),
+            QueueRequest::Transaction(publish, settle) => (Kind::Transaction, publish, settle),
+            QueueRequest::Get(_) => return None,
+        };
+        let mut batch = Self {
+            kind,
+            published: vec![NOT_STORED; publish.items.len()],
+            settled: vec![Ok(Millis(0)); settle.items.len()],
+            publish,
+            settle,
+            reasons: Reasons::default(),
+            copies: Vec::new(), unrouted: Vec::new(),
+            settlements: Vec::new(),
+            parts: BTreeMap::new(),
+            has_effect: false,
+            failure: None,
+            placed: BTreeMap::new(),
+        };
+        let part = batch.meta_part(places);
+        let is_needed = !part.items.is_empty() || !part.settlements.is_empty() || !batch.has_unsent();
+        let request = is_needed.then(|| batch.send(GroupId::META, part, None));
+        Some((batch, request))
+    }
+
+    fn meta_part(&mut self, places: &Places) -> Part {
+        let (mut part, mut last) = (Part::default(), None);
+        for (at, item) in (0..).zip(&self.publish.items) {
+            let name = queue_name(&self.publish, item);
+            let is_known = match last {
+                Some((known, is_known)) if known == name => is_known,
+                _ => name.is_some_and(|it| places.of_name(self.publish.vhost, it).is_some()),
+            };
+            last = Some((name, is_known));
+            match is_known {
+                true => self.copies.push((at, None)),
+                false => part.items.push(at),
+            }
+        }
+        let mut last = None;
+        for (at, item) in (0..).zip(&self.settle.items) {
+            let is_known = match last {
+                Some((known, is_known)) if is_same_queue(&self.settle, known, item.queue) => is_known,
+                _ => places.of_key(&settle_key(&self.settle, item.queue)).is_some(),
+            };
+            last = Some((item.queue, is_known));
+            let is_refused = matches!(item.settlement, Settlement::Refused(_));
+            match !is_refused && (is_known || !self.copies.is_empty()) {
+                true => self.settlements.push(at),
+                false => part.settlements.push(at),
+            }
+        }
+        part
+    }
+
+    /// Whether a part must still be sent, or may turn out to be needed.
+    pub(super) fn is_waiting(&self) -> bool {
+        let is_routing = |it: &Part| it.targets.is_empty() && !it.items.is_empty();
+        self.has_unsent() || self.parts.get(&GroupId::META).is_some_and(is_routing)
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.failure.is_none() && (!self.copies.is_empty() || !self.settlements.is_empty())
+    }
+
+    pub(super) fn is_in_flight(&self) -> bool {
+        !self.parts.is_empty()
+    }
+
+    /// The requests for the next groups, or the queues that must be looked up first. No part may be
+    /// in flight.
+    pub(super) fn next_parts(&mut self, places: &Places) -> Result<Vec<(GroupId, QueueRequest)>, Vec<QueueKey>> {
+        if !self.unrouted.is_empty() {
+            let part = Part { items: core::mem::take(&mut self.unrouted), ..Part::default() };
+            return Ok(vec![(GroupId::META, self.send(GroupId::META, part, None))]);
+        }
+        let (mut parts, mut unknown) = (BTreeMap::<GroupId, Part>::new(), Vec::new());
+        self.add_copies(places, &mut parts, &mut unknown);
+        let settlements = self.group_settlements(places, &mut unknown);
+        if !unknown.is_empty() {
+            return Err(unknown);
+        }
+        self.copies.clear();
+        let is_one_group = parts.len() == 1 && parts.keys().eq(settlements.keys());
+        if parts.is_empty() || is_one_group {
+            self.settlements.clear();
+            for (group, items) in settlements {
+                parts.entry(group).or_default().settlements = items;
+            }
+        }
+        let send = |(group, part)| (group, self.send(group, part, Some(places.as_of(group))));
+        Ok(parts.into_iter().map(send).collect())
+    }
+
+    fn add_copies(&mut self, places: &Places, parts: &mut BTreeMap<GroupId, Part>, unknown: &mut Vec<QueueKey>) {
+        self.copies.sort_unstable();
+        let mut last = None;
+        for (at, id) in &self.copies {
+            let item = self.publish.items.get(*at as usize);
+            let name = item.and_then(|it| queue_name(&self.publish, it));
+            // A queue that the client names may have been deleted and declared again.
+            let target = (name, id.filter(|_| name.is_none()));
+            let found = match last {
+                Some((known, found)) if known == target => found,
+                _ => {
+                    let by_name = |it: &str| QueueKey::Name(self.publish.vhost, it.into());
+                    let key = name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name);
+                    let found = places.resolve(&key);
+                    if let (Some(Some((_, group))), QueueKey::Name(_, name)) = (found, &key) {
+                        self.placed.insert(Arc::clone(name), group);
+                    }
+                    unknown.extend(found.is_none().then_some(key));
+                    found.flatten()
+                }
+            };
+            last = Some((target, found));
+            if let Some((id, group)) = found {
+                parts.entry(group).or_default().add(*at, id);
+            }
+        }
+    }
+
+    fn group_settlements(&self, places: &Places, unknown: &mut Vec<QueueKey>) -> BTreeMap<GroupId, Vec<u32>> {
+        let (mut groups, mut last) = (BTreeMap::<_, Vec<_>>::new(), None);
+        let items = self.settlements.iter().filter_map(|at| Some((*at, self.settle.items.get(*at as usize)?)));
+        for (at, item) in items {
+            let group = match last {
+                Some((known, group)) if is_same_queue(&self.settle, known, item.queue) => group,
+                _ => {
+                    let key = settle_key(&self.settle, item.queue);
+                    let found = places.resolve(&key);
+                    unknown.extend(found.is_none().then_some(key));
+                    found.flatten().map_or(GroupId::META, |it| it.1)
+                }
+            };
+            last = Some((item.queue, group));
+            groups.entry(group).or_default().push(at);
+        }
+        groups
+    }
+
+    fn send(&mut self, group: GroupId, part: Part, as_of: Option<u64>) -> QueueRequest {
+        let (whole, all) = (&self.publish, &self.settle);
+        let items = part.items.iter().filter_map(|at| whole.items.get(*at as usize));
+        let mut publish = PublishBatch {
+            items: items.copied().collect(),
+            routes: part.routes.clone(),
+            data: whole.data.clone(),
+            extra_keys: Vec::new(),
+            as_of,
+            ..*whole
+        };
+        if as_of.is_none() {
+            publish.routes.clone_from(&whole.routes);
+            publish.extra_keys.clone_from(&whole.extra_keys);
+        } else {
+            for (item, queues) in publish.items.iter_mut().zip(&part.targets) {
+                (item.target, item.extra_keys) = (PublishTarget::Queues(*queues), Span::default());
+            }
+            compact(&mut publish);
+        }
+        let items = part.settlements.iter().filter_map(|at| all.items.get(*at as usize));
+        let settle = SettleBatch {
+            vhost: all.vhost,
+            data: all.data.clone(),
+            items: items.copied().collect(),
+        };
+        self.parts.insert(group, part);
+        if self.kind == Kind::Transaction {
+            QueueRequest::Transaction(publish, settle)
+        } else if self.kind == Kind::Settle {
+            QueueRequest::Settle(settle)
+        } else {
+            QueueRequest::Publish(publish)
+        }
+    }
+
+    /// Takes what precedes the reply of a part.
+    pub(super) fn on_preamble(&mut self, group: GroupId, event: QueueEvent) {
+        let Some(part) = self.parts.get_mut(&group) else { return; }; if let QueueEvent::Routed(routed) = event { part.has_routed = true;
+            let copy = |(at, id): (u32, QueueId)| Some((*part.items.get(at as usize)?, Some(id)));
+            self.copies.extend(routed.into_iter().filter_map(copy));
+        } else if let QueueEvent::Reasons(reasons) = event {
+            self.reasons.add_part(reasons, &part.items);
+        }
+    }
+
+    /// Takes the reply of a part. Returns whether the group lacked one of its queues.
+    pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> bool {
+        let Some(part) = self.parts.remove(&group) else {
+            return false;
+        };
+        let unsent = self.copies.len() + self.settlements.len();
+        let is_routed = part.has_routed;
+        match event {
+            Event::Queue(_, QueueEvent::Published(results)) => self.add_published(&part, results),
+            Event::Queue(_, QueueEvent::Settled(results)) => self.add_settled(&part, results),
+            Event::Queue(_, QueueEvent::Committed(published, settled)) => {
+                self.add_committed(&part, published, settled, is_routed);
+            }
+            Event::Unavailable { outcome, .. } => self.fail(Failure::Unavailable(outcome)),
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Admin { .. } | Event::Blocked(_) | Event::StorageFailed { .. } => {
+                self.fail(Failure::Storage);
+            }
+        }
+        self.copies.len() + self.settlements.len() > unsent
+    }
+
+    fn add_published(&mut self, part: &Part, results: Vec<PublishResult>) {
+        for (number, (at, result)) in part.items.iter().zip(results).enumerate() {
+            let queues = part.queues_of(number);
+            if !queues.is_empty() && result == PublishResult::Refused(PublishError::QueueNotFound) {
+                self.copies.extend(queues.iter().map(|id| (*at, Some(*id))));
+                continue;
+            }
+            self.has_effect |= !matches!(result, PublishResult::Refused(_) | PublishResult::Unroutable | NOT_STORED);
+            let item = self.publish.items.get(*at as usize);
+            let is_topic = item.is_some_and(|it| it.target == PublishTarget::Topic);
+            if let Some(known) = self.published.get_mut(*at as usize) {
+                *known = match queues.len() {
+                    0 => result,
+                    count => joined(*known, result, is_topic.then_some(count)),
+                };
+            }
+        }
+    }
+
+    fn add_settled(&mut self, part: &Part, results: Vec<SettleResult>) {
+        for (at, result) in part.settlements.iter().zip(results) {
+            self.has_effect |= result.is_ok();
+            match self.settled.get_mut(*at as usize) {
+                Some(_) if result == Err(SettleError::Elsewhere) => self.settlements.push(*at),
+                Some(known) => *known = result,
+                None => {}
+            }
+        }
+        self.settlements.sort_unstable();
+    }
+
+    /// `is_routed`: the meta group has published its part, and left the settlements for later.
+    fn add_committed(&mut self, part: &Part, published: Vec<PublishResult>, settled: Vec<SettleResult>, is_routed: bool) {
+        let is_placed = !part.targets.is_empty();
+        let lacks_queue = |it: &PublishResult| is_placed && *it == PublishResult::Refused(PublishError::QueueNotFound);
+        let is_refused = published.iter().any(|it| matches!(it, PublishResult::Refused(_)) && !lacks_queue(it))
+            || settled.contains(&Err(SettleError::Forbidden));
+        let is_misdirected = published.iter().any(lacks_queue)
+            || settled.contains(&Err(SettleError::Elsewhere)) && !is_routed;
+        if is_misdirected && !is_refused {
+            if !is_placed {
+                // Nothing was routed, so the meta group must get these items again.
+                self.unrouted.clone_from(&part.items);
+            }
+            for (number, at) in part.items.iter().enumerate() {
+                let queues = part.queues_of(number).iter();
+                self.copies.extend(queues.map(|id| (*at, Some(*id))));
+            }
+            self.settlements.extend(&part.settlements);
+            return self.settlements.sort_unstable();
+        }
+        let had_effect = self.has_effect;
+        self.add_published(part, published);
+        self.add_settled(part, settled);
+        if is_refused {
+            self.has_effect = had_effect;
+            self.fail(Failure::Refused);
+        }
+    }
+
+    fn fail(&mut self, failure: Failure) {
+        // A part with an unknown outcome may have had an effect.
+        self.has_effect |= failure == Failure::Unavailable(Outcome::Unknown);
+        self.failure = self.failure.or(Some(failure));
+    }
+
+    /// Gives up on the parts that have not been sent.
+    pub(super) fn abandon(&mut self) {
+        self.fail(Failure::Unavailable(Outcome::NotExecuted));
+    }
+
+    /// The events for the session.
+    pub(super) fn finish(mut self, token: u32) -> impl Iterator<Item = Event> {
+        for (result, item) in self.published.iter_mut().zip(&self.publish.items) {
+            *result = match (*result, item.target) {
+                (NOT_STORED, PublishTarget::Name(_)) => PublishResult::Refused(PublishError::QueueNotFound),
+                (NOT_STORED, PublishTarget::Route) => PublishResult::Unroutable,
+                (result, _) => result,
+            };
+        }
+        let reply = match (self.failure, self.kind) {
+            (Some(Failure::Storage), _) => Event::StorageFailed { token },
+            (Some(_), _) if self.has_effect => Event::Unavailable { token, outcome: Outcome::Unknown },
+            (Some(Failure::Unavailable(outcome)), _) => Event::Unavailable { token, outcome },
+            (_, Kind::Transaction) => Event::Queue(token, QueueEvent::Committed(self.published, self.settled)),
+            (_, Kind::Settle) => Event::Queue(token, QueueEvent::Settled(self.settled)),
+            _ => Event::Queue(token, QueueEvent::Published(self.published)),
+        };
+        let is_named = self.publish.items.first().is_some_and(|it| matches!(it.target, PublishTarget::Name(_)));
+        let placed = (is_named && !self.placed.is_empty()).then(|| QueueEvent::Placed(self.placed.into_iter().collect()));
+        let reasons = (!self.reasons.is_empty()).then_some(QueueEvent::Reasons(self.reasons));
+        let is_answered = matches!(reply, Event::Queue(..));
+        let preamble = placed.into_iter().chain(reasons).filter(move |_| is_answered);
+        preamble.map(move |it| Event::Queue(token, it)).chain([reply])
+    }
+}
+
+impl Part {
+    fn add(&mut self, at: u32, id: QueueId) {
+        let end = u32::try_from(self.routes.len()).unwrap_or(u32::MAX);
+        match self.targets.last_mut() {
+            Some(last) if self.items.last() == Some(&at) => last.len += 1,
+            _ => {
+                self.items.push(at);
+                self.targets.push(Span { start: end, len: 1 });
+            }
+        }
+        self.routes.push(id);
+    }
+
+    fn queues_of(&self, number: usize) -> &[QueueId] {
+        let span = self.targets.get(number).copied().unwrap_or_default();
+        let range = span.start as usize..(span.start + span.len) as usize;
+        self.routes.get(range).unwrap_or_default()
+    }
+}
+
+/// The result of an item that several groups store. `topic` is the number of queues in the last.
+fn joined(known: PublishResult, new: PublishResult, topic: Option<usize>) -> PublishResult {
+    use PublishResult::{Duplicate, Refused, Sent, Stored};
+    match (known, new, topic.and_then(|it| u32::try_from(it).ok())) {
+        (Refused(_), ..) => known,
+        (_, Refused(_), _) => new,
+        (Sent { receivers }, Stored(_), Some(queues)) => Sent { receivers: receivers + queues },
+        (_, _, Some(_)) | (Stored(_), ..) | (Duplicate(_), Duplicate(_), _) => known,
+        _ => new,
+    }
+}
+
+/// The name of an item's only queue, if no exchange is needed to find it.
+fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Option<&'a str> {
+    if let PublishTarget::Name(name) = item.target {
+        return Some(name.text(&batch.data));
+    }
+    let (exchange, key) = Content::new(item.form, item.content.of(&batch.data)).address();
+    let is_direct = item.target == PublishTarget::Route && item.extra_keys.len == 0;
+    
+    (is_direct && exchange.is_empty()).then_some(key)
+}
+
+fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
+    match queue {
+        SettleQueue::Name(name) => QueueKey::Name(batch.vhost, name.text(&batch.data).into()),
+        SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
+    }
+}
+
+fn is_same_queue(batch: &SettleBatch, a: SettleQueue, b: SettleQueue) -> bool {
+    match (a, b) {
+        (SettleQueue::Name(a), SettleQueue::Name(b)) => a.of(&batch.data) == b.of(&batch.data),
+        (a, b) => a.id().is_some() && a.id() == b.id(),
+    }
+}
+
+/// Leaves out the bytes of other groups' items, if they are most of the data.
+fn compact(batch: &mut PublishBatch) {
+    let own: usize = batch.items.iter().map(|it| it.content.len as usize).sum();
+    if 2 * own + 4096 >= batch.data.len() {
+        return;
+    }
+    let mut data = Vec::with_capacity(own);
+    for item in &mut batch.items {
+        let spans = [Some(&mut item.content), Some(&mut item.fairness_key), item.idempotency_key.as_mut()];
+        for span in spans.into_iter().flatten() {
+            let start = u32::try_from(data.len()).unwrap_or(u32::MAX);
+            data.extend_from_slice(span.of(&batch.data));
+            span.start = start;
+        }
+    }
+    batch.data = data.into();
+}

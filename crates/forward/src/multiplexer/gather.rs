@@ -1,0 +1,180 @@
+//! Requests that every group answers, and lists that pass through the groups in turn.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::manage::{self, consumers, monitor, throttles};
+use tanda_engine::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
+
+/// The bits of a list's cursor from here on are the group.
+const GROUP_SHIFT: u32 = 26;
+
+/// Whether every group must answer; `Some(true)` if the reply is wrong without one of them.
+pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
+    use manage::Request::{Consumers, Monitor, Throttles};
+    if let AdminRequest::Manage(request) = request {
+        let is_gathered = matches!(
+            **request,
+            Monitor(monitor::Request::ReadBroker(_) | monitor::Request::ServedKeys(_))
+                | Consumers(consumers::Request::ConsumersOfConnection(_))
+                | Throttles(_)
+        );
+        return is_gathered.then_some(false);
+    }
+    if let AdminRequest::ThrottleStats { .. } | AdminRequest::ThrottleBucket { .. } = request {
+        return Some(false);
+    }
+    matches!(request, AdminRequest::ListQueues(_) | AdminRequest::ListQueuesOf { .. }).then_some(true)
+}
+
+/// Joins the replies of the groups. That of the meta group comes first.
+pub(super) fn join(request: &AdminRequest, replies: BTreeMap<GroupId, AdminReply>) -> Option<AdminReply> {
+    let mut joined = replies.into_values().reduce(|mut sum, reply| {
+        add(&mut sum, reply);
+        sum
+    })?;
+    match (&mut joined, request) {
+        (AdminReply::Queues(all), _) => {
+            all.sort_by(|a, b| a.name.cmp(&b.name));
+            all.dedup_by(|a, b| a.name == b.name);
+        }
+        (AdminReply::QueuesOf(Ok(all)), _) => {
+            all.sort_by(|a, b| a.name.cmp(&b.name));
+            all.dedup_by(|a, b| a.name == b.name);
+        }
+        (AdminReply::Throttle(Ok(it)), AdminRequest::ThrottleStats { top_buckets, .. }) => {
+            it.queues.sort_unstable();
+            it.buckets.sort_by_key(|it| core::cmp::Reverse(it.waiting));
+            it.buckets.truncate(*top_buckets as usize);
+        }
+        (AdminReply::Manage(reply), AdminRequest::Manage(request)) => {
+            if let manage::Reply::Throttles(throttles::Reply::ListThrottles(all)) = &mut **reply
+                && let manage::Request::Throttles(throttles::Request::ListThrottles(it)) = &**request
+            {
+                all.sort_by(|a, b| a.name.cmp(&b.name));
+                all.truncate(it.limit);
+            }
+        }
+        _ => {}
+    }
+    Some(joined)
+}
+
+fn add(sum: &mut AdminReply, reply: AdminReply) {
+    match (sum, reply) {
+        (AdminReply::Queues(all), AdminReply::Queues(more)) => all.extend(more),
+        (AdminReply::QueuesOf(Ok(all)), AdminReply::QueuesOf(Ok(more))) => all.extend(more),
+        (AdminReply::Throttle(Ok(sum)), AdminReply::Throttle(Ok(more))) => add_throttle(sum, more),
+        (AdminReply::Throttle(sum @ Err(_)), AdminReply::Throttle(other)) => *sum = other,
+        (AdminReply::ThrottleBucket(Ok(sum)), AdminReply::ThrottleBucket(Ok(it))) => add_bucket(sum, &it),
+        (AdminReply::ThrottleBucket(sum @ Err(_)), AdminReply::ThrottleBucket(other)) => *sum = other,
+        (AdminReply::Manage(sum), AdminReply::Manage(more)) => add_managed(sum, *more),
+        _ => {}
+    }
+}
+
+fn add_managed(sum: &mut manage::Reply, reply: manage::Reply) {
+    use consumers::Reply::ConsumersOfConnection;
+    use manage::Reply::{Consumers, Monitor, Throttles};
+    use monitor::Reply::{ReadBroker, ServedKeys};
+    use throttles::Reply::ListThrottles;
+    match (sum, reply) {
+        // The meta group counts the creation and deletion of every queue.
+        (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => {
+            sum.queues += &it.queues;
+            sum.publish += it.publish;
+            sum.confirm += it.confirm;
+            sum.queues_declared += it.queues_declared;
+        }
+        (Monitor(ServedKeys(all)), Monitor(ServedKeys(more))) => {
+            let served = all.iter_mut().zip(more).filter(|(_, it)| it.all.total > 0);
+            served.for_each(|(known, it)| *known = it);
+        }
+        (Consumers(ConsumersOfConnection(all)), Consumers(ConsumersOfConnection(more))) => {
+            all.extend(more);
+            all.truncate(consumers::CONSUMERS_MAX);
+        }
+        (Throttles(ListThrottles(all)), Throttles(ListThrottles(more))) => {
+            for it in more {
+                match all.iter_mut().find(|known| known.name == it.name) {
+                    Some(known) => add_summary(known, it),
+                    None => all.push(it),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+fn add_summary(sum: &mut ThrottleSummary, more: ThrottleSummary) {
+    sum.subscribers += more.subscribers;
+    sum.limits.extend(more.limits);
+    sum.limits.sort_unstable();
+    sum.limits.dedup();
+}
+
+/// The meta group counts the deliveries of all groups, and each group its waiting messages.
+fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
+    add_summary(&mut sum.summary, more.summary);
+    sum.queues.extend(more.queues);
+    sum.active_buckets = sum.active_buckets.max(more.active_buckets);
+    sum.buckets_at_limit = sum.buckets_at_limit.max(more.buckets_at_limit);
+    sum.waiting += more.waiting;
+    for it in more.buckets {
+        let mut known = sum.buckets.iter_mut();
+        match known.find(|known| (known.shared, &known.values) == (it.shared, &it.values)) {
+            Some(known) => add_bucket(known, &it),
+            None => sum.buckets.push(it),
+        }
+    }
+}
+
+fn add_bucket(sum: &mut BucketStats, more: &BucketStats) {
+    sum.waiting += more.waiting;
+    sum.next_room_at = sum.next_room_at.max(more.next_room_at);
+}
+
+fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
+    use manage::Request::{Consumers, Monitor};
+    let AdminRequest::Manage(request) = request else {
+        return None;
+    };
+    if let Monitor(monitor::Request::SumQueues(monitor::SumQueues { from }))
+    | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
+    | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
+        from: consumers::Cursor { queue: from, .. },
+        ..
+    })) = &mut **request
+    {
+        return Some(from);
+    }
+    None
+}
+
+/// Removes the group from the cursor of a list's request, and returns it.
+pub(super) fn take_group(request: &mut AdminRequest) -> Option<GroupId> {
+    let from = cursor(request)?;
+    let group = u8::try_from(*from >> GROUP_SHIFT).ok()?;
+    *from &= (1 << GROUP_SHIFT) - 1;
+    Some(GroupId(group))
+}
+
+/// Points the cursor of a slice from `group` at its rest, or else at the group `next`.
+pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option<GroupId>) {
+    use manage::Reply::{Consumers, Monitor};
+    let start = |group: GroupId| u32::from(group.0) << GROUP_SHIFT;
+    let advance = |from: Option<u32>| from.map(|it| it | start(group)).or_else(|| next.map(start));
+    let AdminReply::Manage(reply) = reply else {
+        return;
+    };
+    if let Monitor(monitor::Reply::SumQueues(monitor::Slice { next, .. }))
+    | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply
+    {
+        *next = advance(*next);
+    } else if let Consumers(consumers::Reply::ListConsumers(it)) = &mut **reply {
+        let mut cursor = it.next.unwrap_or_default();
+        it.next = advance(it.next.map(|it| it.queue)).map(|queue| {
+            cursor.queue = queue;
+            cursor
+        });
+    }
+}

@@ -1,0 +1,128 @@
+//! The router of each group, and the requests that the node sends on its own behalf.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_engine::{
+    ConnId, ConnLimits, ConnRequest, Event, GroupId, GroupRequest, Millis, ReplyTo, Request,
+};
+
+use super::Caller;
+use crate::{Leader, Router};
+
+/// The node's own connection to every group. No client's connection has this ID.
+pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
+
+/// Who waits for the reply to one of the node's own requests.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Asker {
+    Engine(Caller),
+    Connection(ConnId),
+}
+
+#[derive(Debug)]
+pub(super) struct Links {
+    incarnation: u64,
+    routers: BTreeMap<GroupId, (Router, Option<Leader>)>,
+    /// The groups to which [`OWN`] is connected.
+    connected: BTreeSet<GroupId>,
+    askers: BTreeMap<u32, Asker>,
+    next_token: u32,
+}
+
+/// What a connection needs of the rest of the multiplexer.
+pub(super) struct Cx<'a> {
+    pub(super) now: Millis,
+    pub(super) conn: ConnId,
+    pub(super) links: &'a mut Links,
+    pub(super) events: &'a mut Vec<(ConnId, Event)>,
+    pub(super) retries: &'a mut BTreeSet<(Millis, ConnId)>,
+}
+
+impl Links {
+    pub(super) fn new(incarnation: u64) -> Self {
+        Self {
+            incarnation,
+            routers: [(GroupId::META, (Router::new(incarnation), None))].into(),
+            connected: BTreeSet::new(),
+            askers: BTreeMap::new(),
+            next_token: 0,
+        }
+    }
+
+    fn entry(&mut self, group: GroupId) -> &mut (Router, Option<Leader>) {
+        let new = || (Router::new(self.incarnation), None);
+        self.routers.entry(group).or_insert_with(new)
+    }
+
+    pub(super) fn existing(&mut self, group: GroupId) -> Option<&mut Router> {
+        self.routers.get_mut(&group).map(|it| &mut it.0)
+    }
+
+    pub(super) fn routers(&mut self) -> impl Iterator<Item = (GroupId, &mut Router)> {
+        self.routers.iter_mut().map(|(group, it)| (*group, &mut it.0))
+    }
+
+    /// All groups, starting with the meta group.
+    pub(super) fn groups(&self) -> Vec<GroupId> {
+        self.routers.keys().copied().collect()
+    }
+
+    pub(super) fn leader(&self, group: GroupId) -> Option<Leader> {
+        self.routers.get(&group)?.1
+    }
+
+    /// Returns whether the leader has changed.
+    pub(super) fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) -> bool {
+        let (router, known) = self.entry(group);
+        router.set_leader(now, leader);
+        core::mem::replace(known, leader) != leader
+    }
+
+    pub(super) fn send(&mut self, now: Millis, group: GroupId, request: Request) {
+        let router = &mut self.entry(group).0;
+        router.on_request(now, request);
+        // The requests for a group without a leader must not hold up those for the others.
+        if router.is_congested() && !router.has_session() && !group.is_meta() {
+            router.refuse_waiting(now);
+        }
+    }
+
+    pub(super) fn ask(&mut self, now: Millis, group: GroupId, request: GroupRequest, asker: Asker) {
+        if self.connected.insert(group) {
+            let limits = ConnLimits {
+                outbound_bytes_max: 0,
+                subscriptions_max: 0,
+            };
+            self.send(now, group, Request::Conn(OWN, ConnRequest::Connect(limits)));
+        }
+        let (token, request) = (self.next_token, request.into());
+        self.next_token = token.wrapping_add(1);
+        self.askers.insert(token, asker);
+        let reply = ReplyTo { conn: OWN, token };
+        self.send(now, group, Request::Admin { reply, request });
+    }
+
+    pub(super) fn take_asker(&mut self, token: u32) -> Option<Asker> {
+        self.askers.remove(&token)
+    }
+
+    /// Moves the events of one router to `out`, and returns its group; `None` if no router has any.
+    pub(super) fn next_events(&mut self, out: &mut Vec<(ConnId, Event)>) -> Option<GroupId> {
+        self.routers().find_map(|(group, router)| {
+            router.drain_events(out);
+            (!out.is_empty()).then_some(group)
+        })
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Millis> {
+        self.routers.values().filter_map(|it| it.0.next_deadline()).min()
+    }
+
+    pub(super) fn is_congested(&self) -> bool {
+        self.routers.values().any(|it| it.0.is_congested())
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.routers.values().all(|it| it.0.is_idle())
+    }
+}

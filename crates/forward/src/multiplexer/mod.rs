@@ -1,0 +1,210 @@
+//! Sends each request of a node's connections to the groups that must handle it, and joins their
+//! replies (docs/internals/groups.md).
+//!
+//! A connection sends a request about an unknown queue to the meta group. A group that does not
+//! serve the queue refuses it without effect, and the connection then asks the meta group where the
+//! queue is, and sends the request again.
+
+mod batch;
+mod connection;
+mod gather;
+mod links;
+mod operation;
+mod outlet;
+mod pipeline;
+mod places;
+mod pools;
+mod subscriptions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_engine::{
+    AdminReply, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest, Millis,
+    NodeId, Request, Return,
+};
+
+use self::connection::Connection;
+use self::links::{Asker, Cx, Links, OWN};
+use crate::{Downstream, Leader, Upstream};
+
+/// The routers of one node, one for each group.
+#[derive(Debug)]
+pub struct Multiplexer {
+    links: Links,
+    /// Without data groups, every request goes straight to the meta group.
+    has_groups: bool,
+    connections: BTreeMap<ConnId, Connection>,
+    /// The connections that wait for the meta group to locate a queue, and will give up.
+    retries: BTreeSet<(Millis, ConnId)>,
+    events: Vec<(ConnId, Event)>,
+    returns: Vec<(Caller, Option<Return>)>,
+    /// The events of one router; empty between calls.
+    received: Vec<(ConnId, Event)>,
+}
+
+/// The engine on this node that has made a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// The engine's group.
+    pub group: GroupId,
+    /// The engine's term.
+    pub term: u32,
+    /// The engine's number for the call.
+    pub ticket: u32,
+}
+
+impl Multiplexer {
+    /// `incarnation` is random, and differs at each start of the process.
+    pub fn new(incarnation: u64, has_groups: bool) -> Self {
+        Self {
+            links: Links::new(incarnation),
+            has_groups,
+            connections: BTreeMap::new(),
+            retries: BTreeSet::new(),
+            events: Vec::new(),
+            returns: Vec::new(),
+            received: Vec::new(),
+        }
+    }
+
+    /// Names a group's leader; `None` if there is none, or if this node may not forward.
+    pub fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) {
+        if self.links.set_leader(now, group, leader) {
+            self.each_connection(now, |it, cx| it.on_leader_changed(cx, group));
+        }
+    }
+
+    /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
+    pub fn on_request(&mut self, now: Millis, request: Request) {
+        let Some(conn) = request.conn().filter(|_| self.has_groups) else {
+            return self.links.send(now, GroupId::META, request);
+        };
+        if let Request::Conn(_, ConnRequest::Connect(limits)) = request {
+            self.connections.entry(conn).or_insert_with(|| Connection::new(limits));
+        }
+        match self.connections.contains_key(&conn) {
+            true => self.with_connection(now, conn, |it, cx| it.on_request(cx, request)),
+            false => self.links.send(now, GroupId::META, request),
+        }
+    }
+
+    /// Carries a call of an engine on this node. [`Self::take_returns`] has its result.
+    pub fn call(&mut self, now: Millis, caller: Caller, to: GroupId, call: Call) {
+        self.links.ask(now, to, GroupRequest::Call(call), Asker::Engine(caller));
+    }
+
+    /// The results of calls; `None` if the outcome is unknown.
+    pub fn take_returns(&mut self) -> Vec<(Caller, Option<Return>)> {
+        core::mem::take(&mut self.returns)
+    }
+
+    /// Answers the unsent requests as if they had waited too long.
+    pub fn refuse_waiting(&mut self, now: Millis) {
+        self.links.routers().for_each(|(_, it)| it.refuse_waiting(now));
+    }
+
+    /// Takes a packet from a group's gateway on node `from`.
+    pub fn on_downstream(&mut self, now: Millis, (group, from): (GroupId, NodeId), it: Downstream) {
+        if let Some(router) = self.links.existing(group) {
+            router.on_downstream(now, from, it);
+        }
+    }
+
+    /// Runs the timers. Call [`Self::drain_events`] and [`Self::take_upstream`] afterwards.
+    pub fn run(&mut self, now: Millis) {
+        self.links.routers().for_each(|(_, it)| it.run(now));
+        while let Some((at, conn)) = self.retries.first().copied().filter(|it| it.0 <= now) {
+            self.retries.remove(&(at, conn));
+            self.with_connection(now, conn, Connection::advance);
+        }
+    }
+
+    /// When [`Self::run`] must next be called.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let retry = self.retries.first().map(|it| it.0);
+        self.links.next_deadline().into_iter().chain(retry).min()
+    }
+
+    /// The next packet and its destination. Call it until it returns `None`.
+    pub fn take_upstream(&mut self) -> Option<(GroupId, NodeId, Upstream)> {
+        let mut routers = self.links.routers();
+        routers.find_map(|(group, it)| it.take_upstream().map(|(to, packet)| (group, to, packet)))
+    }
+
+    /// Moves the events for local connections to `out`.
+    pub fn drain_events(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
+        if !self.has_groups {
+            return self.links.routers().for_each(|(_, it)| it.drain_events(out));
+        }
+        let mut received = core::mem::take(&mut self.received);
+        // An event may cause a request that a router refuses at once.
+        while let Some(group) = self.links.next_events(&mut received) {
+            for (conn, event) in received.drain(..) {
+                self.on_event(now, group, conn, event);
+            }
+        }
+        self.received = received;
+        out.append(&mut self.events);
+    }
+
+    fn on_event(&mut self, now: Millis, group: GroupId, conn: ConnId, event: Event) {
+        if conn != OWN {
+            return self.with_connection(now, conn, |it, cx| it.on_event(cx, group, event));
+        }
+        let (token, reply) = match event {
+            Event::Admin { token, reply } => (token, Some(*reply)),
+            Event::Unavailable { token, .. } | Event::StorageFailed { token } => (token, None),
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => return,
+        };
+        let reply = if let Some(AdminReply::Group(it)) = reply { Some(*it) } else { None };
+        match self.links.take_asker(token) {
+            Some(Asker::Engine(caller)) => {
+                let result = if let Some(GroupReply::Return(it)) = reply { Some(it) } else { None };
+                self.returns.push((caller, result));
+            }
+            Some(Asker::Connection(conn)) => {
+                let located = if let Some(GroupReply::Located(it)) = reply { Some(it) } else { None };
+                self.with_connection(now, conn, |it, cx| it.on_located(cx, located));
+            }
+            None => {}
+        }
+    }
+
+    fn with_connection(
+        &mut self,
+        now: Millis,
+        conn: ConnId,
+        act: impl FnOnce(&mut Connection, &mut Cx<'_>),
+    ) {
+        let Some(connection) = self.connections.get_mut(&conn) else {
+            return;
+        };
+        let cx = &mut Cx {
+            now,
+            conn,
+            links: &mut self.links,
+            events: &mut self.events,
+            retries: &mut self.retries,
+        };
+        act(connection, cx);
+        if connection.finish_closing(cx) {
+            self.connections.remove(&conn);
+        }
+    }
+
+    fn each_connection(&mut self, now: Millis, act: impl Fn(&mut Connection, &mut Cx<'_>)) {
+        for conn in self.connections.keys().copied().collect::<Vec<_>>() {
+            self.with_connection(now, conn, &act);
+        }
+    }
+
+    /// Whether the caller must stop taking requests from connections.
+    pub fn is_congested(&self) -> bool {
+        self.links.is_congested()
+    }
+
+    /// Whether no request is unsent or unacknowledged.
+    pub fn is_idle(&self) -> bool {
+        self.links.is_idle() && self.connections.values().all(Connection::is_idle)
+    }
+}

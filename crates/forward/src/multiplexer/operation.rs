@@ -1,0 +1,156 @@
+//! A request of a connection, from its arrival until the session has its reply.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{
+    AdminReply, AdminRequest, AttachedConsumer, Event, GroupId, Millis, QueueEvent, QueueKey,
+    Request, SubRequest,
+};
+
+use super::batch::Batch;
+
+/// The kind of a request that has a reply. Tokens of different kinds are independent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Publish,
+    Settle,
+    Transaction,
+    Get,
+    Subscribe,
+    Admin,
+}
+
+#[derive(Debug)]
+pub(super) struct Operation {
+    pub(super) token: u32,
+    /// When the operation stops waiting for its queue to be located.
+    pub(super) deadline: Millis,
+    pub(super) work: Work,
+}
+
+#[derive(Debug)]
+pub(super) enum Work {
+    Batch(Box<Batch>),
+    Single(Box<Single>),
+    Gather(Box<Gather>),
+    /// A slice of a list.
+    Slice,
+    /// A grant or a cancellation, which must follow the connection's earlier settlements.
+    Change(SubRequest),
+    /// A consumer that follows its queue.
+    Adopt(Box<AttachedConsumer>),
+    /// The reply to a deletion, which waits until the meta group has removed the bindings.
+    Deleted(QueueKey, Box<AdminReply>),
+}
+
+/// A request about one queue.
+#[derive(Debug)]
+pub(super) struct Single {
+    pub(super) kind: Kind,
+    pub(super) key: QueueKey,
+    pub(super) request: Request,
+    /// Later requests that refer to this one, and go wherever it goes.
+    pub(super) followers: Vec<Request>,
+    pub(super) sent_to: Option<GroupId>,
+}
+
+/// A request that every group answers.
+#[derive(Debug)]
+pub(super) struct Gather {
+    pub(super) request: AdminRequest,
+    /// The reply is wrong without one of the groups.
+    pub(super) needs_all: bool,
+    pub(super) replies: BTreeMap<GroupId, AdminReply>,
+    pub(super) unanswered: usize,
+    pub(super) failure: Option<Event>,
+}
+
+impl Kind {
+    /// The token of a reply, and the kinds of request that it may answer.
+    pub(super) fn of_reply(event: &Event) -> Option<(u32, Self, Self)> {
+        let (token, kind) = match event {
+            Event::Queue(token, event) => (token, match event {
+                QueueEvent::Published(_) => Self::Publish,
+                QueueEvent::Settled(_) => Self::Settle,
+                QueueEvent::Committed(..) => Self::Transaction,
+                QueueEvent::Got(_) => Self::Get,
+                QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
+                QueueEvent::Reasons(_)
+                | QueueEvent::Routed(_)
+                | QueueEvent::Placed(_)
+                | QueueEvent::Left(_)
+                | QueueEvent::Delivery(_)
+                | QueueEvent::SubscriptionEnded(_) => return None,
+            }),
+            Event::Admin { token, .. } => (token, Self::Admin),
+            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
+                return Some((*token, Self::Publish, Self::Admin));
+            }
+            Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => return None,
+        };
+        Some((*token, kind, kind))
+    }
+
+    /// Whether a group that refuses this request may refuse a later one that must not overtake it.
+    pub(super) const fn is_ordered(self) -> bool {
+        matches!(self, Self::Publish | Self::Transaction | Self::Settle)
+    }
+}
+
+impl Gather {
+    /// Returns the event for the session once every group has answered.
+    pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> Option<Event> {
+        let token = Kind::of_reply(&event)?.0;
+        if let Event::Admin { reply, .. } = event {
+            self.replies.insert(group, *reply);
+        } else if self.needs_all || group.is_meta() {
+            self.failure = Some(event);
+        }
+        self.unanswered -= 1;
+        if self.unanswered > 0 {
+            return None;
+        }
+        self.failure.take().or_else(|| {
+            let reply = super::gather::join(&self.request, core::mem::take(&mut self.replies))?;
+            Some(Event::Admin { token, reply: Box::new(reply) })
+        })
+    }
+}
+
+impl Single {
+    pub(super) fn new(key: QueueKey, request: Request) -> Self {
+        let kind = if let Request::Admin { .. } = request {
+            Kind::Admin
+        } else if let Request::Sub(..) = request {
+            Kind::Subscribe
+        } else {
+            Kind::Get
+        };
+        Self {
+            kind,
+            key,
+            request,
+            followers: Vec::new(),
+            sent_to: None,
+        }
+    }
+
+    /// Whether the request may change which queue has the name, so that later ones must wait.
+    pub(super) const fn changes_name(&self, group: GroupId) -> bool {
+        match &self.request {
+            Request::Admin { request: AdminRequest::DeclareQueue(_), .. } => !group.is_meta(),
+            request => is_deletion(request),
+        }
+    }
+
+    pub(super) const fn needs_leader(&self) -> bool {
+        matches!(&self.request, Request::Sub(_, SubRequest::Subscribe(it)) if it.needs_leader)
+    }
+}
+
+pub(super) const fn is_deletion(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Admin { request: AdminRequest::DeleteQueue { .. } | AdminRequest::RemoveQueue { .. }, .. }
+    )
+}

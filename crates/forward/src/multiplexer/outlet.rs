@@ -1,0 +1,154 @@
+//! What a connection shares among the groups: its attachment, its prefetch pools, its outbound
+//! budget, and whether it may publish.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_engine::{
+    ConnLimits, ConnRequest, Event, GroupId, Millis, PoolChange, QueueEvent, Request, WatchEvent,
+};
+
+use super::links::Cx;
+use super::pools::{Charges, Delivery, Pool};
+use crate::undo::{batch_of, undo_request};
+
+#[derive(Debug)]
+pub(super) struct Outlet {
+    limits: ConnLimits,
+    attached: BTreeSet<GroupId>,
+    pools: BTreeMap<u32, Pool>,
+    outbound: Charges,
+    blocked_by: BTreeSet<GroupId>,
+    /// The session has ended, so what events carry must go back.
+    pub(super) is_closed: bool,
+}
+
+impl Outlet {
+    pub(super) fn new(limits: ConnLimits) -> Self {
+        Self {
+            limits,
+            attached: BTreeSet::new(),
+            pools: BTreeMap::new(),
+            outbound: Charges::default(),
+            blocked_by: BTreeSet::new(),
+            is_closed: false,
+        }
+    }
+
+    /// Connects to a group, unless that has been done.
+    pub(super) fn attach(&mut self, cx: &mut Cx<'_>, group: GroupId) {
+        if self.attached.insert(group) {
+            tell(cx, group, ConnRequest::Connect(self.limits));
+            for (number, pool) in &self.pools {
+                tell(cx, group, ConnRequest::Pool(*number, pool.setting()));
+            }
+        }
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Cx<'_>, group: GroupId, request: Request) {
+        self.attach(cx, group);
+        cx.links.send(cx.now, group, request);
+    }
+
+    pub(super) fn tell_all(&self, cx: &mut Cx<'_>, request: &ConnRequest) {
+        for group in &self.attached {
+            tell(cx, *group, request.clone());
+        }
+    }
+
+    pub(super) fn on_drained(&mut self, cx: &mut Cx<'_>, bytes: u64) {
+        for (group, bytes) in self.outbound.take(bytes) {
+            tell(cx, group, ConnRequest::Drained(bytes));
+        }
+    }
+
+    pub(super) fn on_pool(&mut self, cx: &mut Cx<'_>, number: u32, change: PoolChange) {
+        let add = |credit: u64| ConnRequest::Pool(number, PoolChange::Add(credit.cast_signed()));
+        match (change, self.pools.remove(&number)) {
+            (PoolChange::Set { limit, left }, old) => {
+                self.pools.insert(number, Pool::new(limit, left, old));
+                self.tell_all(cx, &ConnRequest::Pool(number, change));
+            }
+            (PoolChange::Unlimited, Some(mut pool)) => {
+                pool.take_all(None).into_iter().for_each(|it| self.deliver(cx, it));
+                self.tell_all(cx, &ConnRequest::Pool(number, change));
+            }
+            (PoolChange::Add(credit), Some(mut pool)) => {
+                let (for_all, by_group) = pool.on_credit(credit);
+                if for_all > 0 {
+                    self.tell_all(cx, &add(for_all));
+                }
+                for (group, credit) in by_group {
+                    tell(cx, group, add(credit));
+                }
+                self.pools.insert(number, pool);
+            }
+            (PoolChange::Unlimited | PoolChange::Add(_), None) => {}
+        }
+        self.release(cx, number, None);
+    }
+
+    /// `pool` is that of the subscription, and whether the subscription has ended.
+    pub(super) fn on_delivery(&mut self, cx: &mut Cx<'_>, it: Delivery, pool: Option<(u32, bool)>) {
+        let Some((number, has_ended)) = pool else {
+            return self.deliver(cx, it);
+        };
+        let ended = has_ended.then_some(it.1);
+        match self.pools.get_mut(&number) {
+            Some(pool) => pool.hold(it),
+            None => self.deliver(cx, it),
+        }
+        self.release(cx, number, ended);
+    }
+
+    /// Passes on the deliveries that fit in a pool, and all of the subscription `ended`.
+    pub(super) fn release(&mut self, cx: &mut Cx<'_>, number: u32, ended: Option<u32>) {
+        let pool = self.pools.get_mut(&number).filter(|_| ended.is_some());
+        for it in pool.map(|it| it.take_all(ended)).unwrap_or_default() {
+            self.deliver(cx, it);
+        }
+        while let Some(it) = self.pools.get_mut(&number).and_then(Pool::take_next) {
+            self.deliver(cx, it);
+        }
+    }
+
+    fn deliver(&mut self, cx: &mut Cx<'_>, (group, token, batch): Delivery) {
+        self.emit(cx, group, Event::Queue(token, QueueEvent::Delivery(batch)));
+    }
+
+    /// Passes an event of a group to the session.
+    pub(super) fn emit(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
+        if self.is_closed {
+            if let Some(request) = undo_request(cx.conn, &event) {
+                cx.links.send(cx.now, group, request);
+            }
+            return;
+        }
+        // A peek has no lease end, and is not charged.
+        if let Some(batch) = batch_of(&event).filter(|it| it.lease_expires_at != Millis(0)) {
+            self.outbound.add(group, batch.budget_bytes());
+        } else if let Event::Watch(_, WatchEvent::Message(message)) = &event {
+            self.outbound.add(group, message.budget_bytes());
+        } else if let Event::Blocked(reason) = &event {
+            match reason {
+                Some(_) => self.blocked_by.insert(group),
+                None => self.blocked_by.remove(&group),
+            };
+            if reason.is_none() && !self.blocked_by.is_empty() {
+                return;
+            }
+        }
+        cx.events.push((cx.conn, event));
+    }
+
+    /// Returns the deliveries that still wait for a pool, and closes the connection in every group.
+    pub(super) fn disconnect(&mut self, cx: &mut Cx<'_>) {
+        for mut pool in core::mem::take(&mut self.pools).into_values() {
+            pool.take_all(None).into_iter().for_each(|it| self.deliver(cx, it));
+        }
+        self.tell_all(cx, &ConnRequest::Disconnect);
+    }
+}
+
+fn tell(cx: &mut Cx<'_>, group: GroupId, request: ConnRequest) {
+    cx.links.send(cx.now, group, Request::Conn(cx.conn, request));
+}

@@ -1,0 +1,95 @@
+//! The unfinished operations of a connection, in the order of their requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_engine::{GroupId, Millis};
+
+use super::operation::{Kind, Operation, Work};
+
+/// How long an operation waits for its queue to be located.
+const WAIT_MS: u64 = 5_000;
+/// The numbers below this are those of consumers that follow their queue, which go first.
+const FIRST_NUMBER: u64 = 1 << 62;
+
+#[derive(Debug, Default)]
+pub(super) struct Pipeline {
+    all: BTreeMap<u64, Operation>,
+    count: u64,
+    /// The operations that must still send something. Only the first may.
+    waiting: BTreeSet<u64>,
+    /// The requests in flight. A session uses one token for all replies that it ignores.
+    sent: BTreeSet<(GroupId, u32, Kind, u64)>,
+    /// The number of those that are ordered, by group.
+    ordered: BTreeMap<GroupId, usize>,
+    /// Groups that have refused a request, and may refuse later ones that are still in flight.
+    draining: BTreeSet<GroupId>,
+}
+
+impl Pipeline {
+    pub(super) fn add(&mut self, now: Millis, token: u32, work: Work) -> u64 {
+        self.count += 1;
+        let first = if let Work::Adopt(_) = work { 0 } else { FIRST_NUMBER };
+        let operation = Operation {
+            token,
+            deadline: now.after_ms(WAIT_MS),
+            work,
+        };
+        self.all.insert(first + self.count, operation);
+        first + self.count
+    }
+
+    pub(super) fn get(&mut self, number: u64) -> Option<&mut Operation> {
+        self.all.get_mut(&number)
+    }
+
+    pub(super) fn remove(&mut self, number: u64) -> Option<Operation> {
+        self.waiting.remove(&number);
+        self.all.remove(&number)
+    }
+
+    pub(super) fn set_waiting(&mut self, number: u64, is_waiting: bool) {
+        match is_waiting {
+            true => self.waiting.insert(number),
+            false => self.waiting.remove(&number),
+        };
+    }
+
+    /// The operation whose turn it is to send.
+    pub(super) fn next(&mut self) -> Option<u64> {
+        (self.draining).retain(|it| self.ordered.get(it).is_some_and(|count| *count > 0));
+        self.waiting.first().copied().filter(|_| self.draining.is_empty())
+    }
+
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &Operation> {
+        self.waiting.iter().filter_map(|number| self.all.get(number))
+    }
+
+    pub(super) fn on_sent(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {
+        self.sent.insert((group, token, kind, number));
+        *self.ordered.entry(group).or_default() += usize::from(kind.is_ordered());
+    }
+
+    /// The oldest request in flight that has this token and a kind in this range.
+    pub(super) fn find_sent(&self, group: GroupId, (token, first, last): (u32, Kind, Kind)) -> Option<(Kind, u64)> {
+        let mut found = self.sent.range((group, token, first, 0)..=(group, token, last, u64::MAX));
+        found.next().map(|it| (it.2, it.3))
+    }
+
+    pub(super) fn on_answered(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {
+        if self.sent.remove(&(group, token, kind, number)) && kind.is_ordered() {
+            self.ordered.entry(group).and_modify(|count| *count -= 1);
+        }
+    }
+
+    pub(super) fn on_refused(&mut self, group: GroupId) {
+        // The meta group gets its requests at once, and would never run out of them.
+        if !group.is_meta() {
+            self.draining.insert(group);
+        }
+    }
+
+    /// Whether no request must still be sent, now or after a refusal.
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.ordered.values().all(|count| *count == 0)
+    }
+}
