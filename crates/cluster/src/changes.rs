@@ -10,14 +10,14 @@ use tanda_engine::{
 };
 use tanda_node::Entries;
 
-use tanda_engine::NodeInfo;
-use crate::groups::{GroupPlan, Host, Planner};
-use tanda_engine::{GroupId, GroupView};
 use crate::MemberConfig;
+use crate::groups::{GroupPlan, Host, Planner};
 use crate::packet::{Applicant, Outbox};
 use crate::peers::{Peers, Status};
 use crate::placement::{Health, Move, Placement, Seat};
 use crate::roster::{NODES_MAX, Node, Roster};
+use tanda_engine::NodeInfo;
+use tanda_engine::{GroupId, GroupView};
 
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;
@@ -45,15 +45,18 @@ pub(crate) struct Cluster<'a> {
     pub(crate) roster: &'a Roster,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
-    pub(crate) entries: &'a Entries, pub(crate) groups: &'a [GroupView], pub(crate) plan: Option<&'a GroupPlan>,
+    pub(crate) entries: &'a Entries,
+    pub(crate) groups: &'a [GroupView],
+    pub(crate) plan: Option<&'a GroupPlan>,
 }
 
 /// The next step toward a change.
 pub(crate) enum Action {
     Commit(Roster),
     HandOver(NodeId),
- /// A data group must act.
- Wait, }
+    /// A data group must act.
+    Wait,
+}
 
 #[derive(Default)]
 pub(crate) struct Changes {
@@ -61,13 +64,16 @@ pub(crate) struct Changes {
     pending: VecDeque<(ReplyTo, ClusterChange, Millis)>,
     applicants: VecDeque<Applicant>,
     pub(crate) answers: Vec<Answer>,
-    check_at: Millis, pinned_until: Millis,
+    check_at: Millis,
+    pinned_until: Millis,
 }
 
 impl Changes {
     pub(crate) fn on_change(&mut self, now: Millis, reply: ReplyTo, change: ClusterChange) {
-        if let ClusterChange::MoveGroup(..) = change { self.pinned_until = now.after_ms(PINNED_MS); }
-if self.pending.len() < PENDING_MAX {
+        if let ClusterChange::MoveGroup(..) = change {
+            self.pinned_until = now.after_ms(PINNED_MS);
+        }
+        if self.pending.len() < PENDING_MAX {
             self.pending
                 .push_back((reply, change, now.after_ms(CHANGE_MS)));
         } else {
@@ -108,9 +114,12 @@ if self.pending.len() < PENDING_MAX {
         if let Some(roster) = cluster.with_next_plans(config, self.pinned_until <= cluster.now) {
             return Some(Action::Commit(roster));
         }
-        while let Some((reply, change, deadline)) = self.pending.front().copied() { let result = match cluster.step_toward(change) {
-            Ok(Some(Action::Wait)) if cluster.now < deadline => break,
-            Ok(Some(Action::Wait)) if matches!(change, ClusterChange::Remove(_)) => Err(refused(RETIRING.to_owned())),
+        while let Some((reply, change, deadline)) = self.pending.front().copied() {
+            let result = match cluster.step_toward(change) {
+                Ok(Some(Action::Wait)) if cluster.now < deadline => break,
+                Ok(Some(Action::Wait)) if matches!(change, ClusterChange::Remove(_)) => {
+                    Err(refused(RETIRING.to_owned()))
+                }
                 Ok(Some(action)) if cluster.now < deadline => return Some(action),
                 Ok(Some(_)) => Err(refused(
                     "the change did not take effect in time; check `tanda cluster status`"
@@ -134,10 +143,15 @@ if self.pending.len() < PENDING_MAX {
             }
         }
         self.check_at = cluster.now.after_ms(TICK_MS);
-        cluster.toward_plan().or_else(|| cluster.retire()).or_else(|| {
-            let roster = cluster.without_damaged(out);
-            roster.or_else(|| cluster.with_moved_vote(config)).map(Action::Commit)
-        })
+        cluster
+            .toward_plan()
+            .or_else(|| cluster.retire())
+            .or_else(|| {
+                let roster = cluster.without_damaged(out);
+                roster
+                    .or_else(|| cluster.with_moved_vote(config))
+                    .map(Action::Commit)
+            })
     }
 }
 
@@ -183,7 +197,9 @@ impl Cluster<'_> {
 
     /// `None` if the change has taken effect.
     fn step_toward(&self, change: ClusterChange) -> Result<Option<Action>, ClusterChangeError> {
-        use ClusterChange::{CancelDrain, Drain, Finalize, MoveGroup, MoveLeader, Remove}; let (Drain(id) | CancelDrain(id) | MoveLeader(id) | MoveGroup(_, id) | Remove(id)) = change else {
+        use ClusterChange::{CancelDrain, Drain, Finalize, MoveGroup, MoveLeader, Remove};
+        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | MoveGroup(_, id) | Remove(id)) = change
+        else {
             return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
         };
         let mut roster = self.roster.clone();
@@ -205,7 +221,9 @@ impl Cluster<'_> {
         match change {
             Drain(_) if id == self.own_id && node.is_draining => return hand_over().map(Some),
             Drain(_) if id == self.own_id => node.is_draining = hand_over().map(|_| true)?,
-            Drain(_) if node.is_draining && self.groups.iter().any(|it| it.leader == Some(id)) => return Ok(Some(Action::Wait)),
+            Drain(_) if node.is_draining && self.groups.iter().any(|it| it.leader == Some(id)) => {
+                return Ok(Some(Action::Wait));
+            }
             Drain(_) => node.is_draining = true,
             CancelDrain(_) => (node.is_draining, node.is_retiring) = (false, false),
             MoveGroup(group, _) => return self.move_group(group, id),
@@ -247,9 +265,14 @@ impl Cluster<'_> {
         let at = usize::from(group.0).wrapping_sub(1);
         let found = roster.groups.get_mut(at).zip(self.groups.get(at));
         // Fila calls a node that is not a member of the queue's group not found.
-        let (plan, seen) = found.filter(|it| it.0.replicas.contains(&id)).ok_or(ClusterChangeError::NodeNotFound)?;
-        if self.roster.is_draining(id) || !seen.replicas.iter().any(|it| it.node == id && it.is_up) {
-            return Err(refused(format!("node {id} is drained, unreachable or catching up; try again once it is up")));
+        let (plan, seen) = found
+            .filter(|it| it.0.replicas.contains(&id))
+            .ok_or(ClusterChangeError::NodeNotFound)?;
+        if self.roster.is_draining(id) || !seen.replicas.iter().any(|it| it.node == id && it.is_up)
+        {
+            return Err(refused(format!(
+                "node {id} is drained, unreachable or catching up; try again once it is up"
+            )));
         }
         Ok(match core::mem::replace(&mut plan.leader, id) == id {
             true => (seen.leader != Some(id)).then_some(Action::Wait),
@@ -259,7 +282,9 @@ impl Cluster<'_> {
 
     /// Whether data groups must move their replicas off a node before it is removed.
     fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
-        let has_replica = |it: &&GroupView| it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id);
+        let has_replica = |it: &&GroupView| {
+            it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id)
+        };
         let mut groups = self.groups.iter().filter(has_replica);
         if id == self.own_id || self.peers.is_reachable(self.now, id) {
             return Ok(groups.next().is_some());
@@ -288,8 +313,11 @@ impl Cluster<'_> {
             health: self.health(*id, config),
         });
         // The view follows the roster a moment later.
-        let is_seen = |((_, plan), seen): ((_, &GroupPlan), &GroupView)| (plan.leader, &plan.replicas) == (seen.planned_leader, &seen.planned);
-        let is_current = self.roster.groups.len() == self.groups.len() && self.roster.plans().zip(self.groups).all(is_seen);
+        let is_seen = |((_, plan), seen): ((_, &GroupPlan), &GroupView)| {
+            (plan.leader, &plan.replicas) == (seen.planned_leader, &seen.planned)
+        };
+        let is_current = self.roster.groups.len() == self.groups.len()
+            && self.roster.plans().zip(self.groups).all(is_seen);
         let planner = (config.group().is_meta() && is_current).then(|| Planner {
             hosts: hosts.collect(),
             plans: self.roster.groups.clone(),
@@ -298,20 +326,33 @@ impl Cluster<'_> {
             is_rebalancing: self.is_rebalancing,
             may_balance: may_balance && self.is_rebalancing,
         });
-        let groups = planner.map(Planner::next).filter(|it| *it != self.roster.groups)?;
-        Some(Roster { groups, ..self.roster.clone() })
+        let groups = planner
+            .map(Planner::next)
+            .filter(|it| *it != self.roster.groups)?;
+        Some(Roster {
+            groups,
+            ..self.roster.clone()
+        })
     }
 
     /// In a data group, the next step toward its planned leader, or away from unplanned members.
     fn toward_plan(&self) -> Option<Action> {
         let (plan, nodes) = (self.plan?, &self.roster.nodes);
-        let voter_on = |host: NodeId| self.roster.voters().find(|id| nodes.get(id).is_some_and(|it| it.info.host == host));
-        if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && self.can_lead(*id)) {
+        let voter_on = |host: NodeId| {
+            self.roster
+                .voters()
+                .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
+        };
+        if let Some(id) =
+            voter_on(plan.leader).filter(|id| *id != self.own_id && self.can_lead(*id))
+        {
             return Some(Action::HandOver(id));
         }
         let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());
         let (id, _) = nodes.iter().find(|(id, it)| {
-            **id != self.own_id && !self.is_planned(&it.info) && (is_complete || it.membership == Membership::Learner)
+            **id != self.own_id
+                && !self.is_planned(&it.info)
+                && (is_complete || it.membership == Membership::Learner)
         })?;
         self.without(*id).ok().map(Action::Commit)
     }
@@ -323,8 +364,13 @@ impl Cluster<'_> {
 
     /// The number of voters to reach. One node with a wrong setting cannot lower it.
     fn replication(&self) -> usize {
-        let asked = self.roster.nodes.values().map(|it| it.info.replication as usize);
-        self.plan.map_or_else(|| asked.max().unwrap_or(1), |it| it.replicas.len())
+        let asked = self
+            .roster
+            .nodes
+            .values()
+            .map(|it| it.info.replication as usize);
+        self.plan
+            .map_or_else(|| asked.max().unwrap_or(1), |it| it.replicas.len())
     }
 
     /// The roster with the newest cluster version, unless it has that already.
@@ -381,7 +427,9 @@ impl Cluster<'_> {
         };
         let id = self.roster.nodes.keys().copied().find(is_damaged)?;
         // The node's replicas of data groups are rebuilt with it.
-        if !self.has_intact_majority() || self.groups.iter().any(|it| it.leader.is_none()) { return None; }
+        if !self.has_intact_majority() || self.groups.iter().any(|it| it.leader.is_none()) {
+            return None;
+        }
         out.note(format!(
             "the data of node {id} is damaged; it is removed, and joins again as a new node"
         ));
@@ -391,7 +439,10 @@ impl Cluster<'_> {
     fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {
         let mut roster = self.roster.clone();
         // The version may have been raised since the applicant asked.
-        if roster.id_of(applicant.instance).is_some() || !self.is_planned(&applicant.info) || !applicant.info.supports(roster.version) {
+        if roster.id_of(applicant.instance).is_some()
+            || !self.is_planned(&applicant.info)
+            || !applicant.info.supports(roster.version)
+        {
             return Ok(None);
         }
         // A new directory at a member's address means that the member has lost its disk.
@@ -444,7 +495,9 @@ impl Cluster<'_> {
             health: match self.is_planned(&node.info) || *id == self.own_id {
                 true => self.health(*id, config),
                 false => Health::Lost,
-            }, }); let placement = Placement {
+            },
+        });
+        let placement = Placement {
             seats: seats.collect(),
             leader: self.own_id,
             replication: self.replication(),

@@ -1,7 +1,7 @@
 //! The settings of a member.
 
-use tanda_engine::{GroupId, NodeId};
 use tanda_engine::NodeInfo;
+use tanda_engine::{GroupId, NodeId};
 use tanda_node::NodeConfig;
 
 /// The newest cluster version of this release (docs/formats/replication.md).
@@ -50,7 +50,9 @@ impl MemberConfig {
                 zone: String::new(),
                 replication: 3,
                 release: env!("CARGO_PKG_VERSION").to_owned(),
-                version: CLUSTER_VERSION, shards: 0, host: NodeId(0),
+                version: CLUSTER_VERSION,
+                shards: 0,
+                host: NodeId(0),
             },
             init: false,
             has_belonged: false,
@@ -59,13 +61,17 @@ impl MemberConfig {
             replace_after_ms: 30_000,
             log_retention_bytes: 1 << 30,
             transfer_bytes_per_second: 64 << 20,
-            backlog_bytes_max: 64 << 20, stored_groups: Vec::new(), clock_offset_ms: 0,
+            backlog_bytes_max: 64 << 20,
+            stored_groups: Vec::new(),
+            clock_offset_ms: 0,
         }
     }
 
-    pub(crate) const fn group(&self) -> GroupId { self.node.engine.group }
+    pub(crate) const fn group(&self) -> GroupId {
+        self.node.engine.group
+    }
 
-/// Distinguishes this data directory from any other, also at the same address.
+    /// Distinguishes this data directory from any other, also at the same address.
     pub(crate) const fn instance(&self) -> u128 {
         self.node.log.log_id
     }

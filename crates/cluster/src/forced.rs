@@ -78,5 +78,6 @@ fn alone(mut roster: Roster, instance: u128) -> Option<(Roster, NodeId, Removed)
     let removed = others.map(|(id, node)| (id.0, node.info.address)).collect();
     let own = roster.nodes.get_mut(&own_id)?;
     (own.membership, own.is_draining) = (Membership::Voter, false);
-    own.is_retiring = false; Some((roster, own_id, removed))
+    own.is_retiring = false;
+    Some((roster, own_id, removed))
 }

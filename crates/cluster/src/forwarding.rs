@@ -38,7 +38,12 @@ impl Forwarding {
     }
 
     /// Names the leader of every group. `meta` is `None` to leave that of the meta group as it is.
-    pub(crate) fn set_leaders(&mut self, now: Millis, meta: Option<Option<Leader>>, published: &Published) {
+    pub(crate) fn set_leaders(
+        &mut self,
+        now: Millis,
+        meta: Option<Option<Leader>>,
+        published: &Published,
+    ) {
         if self.replica.is_some() {
             return;
         }
@@ -67,11 +72,15 @@ impl Forwarding {
             (groups::Body::Upstream(upstream), Some(replica), Some(it)) => {
                 it.gateway.on_upstream(now, replica.host, upstream);
             }
-            (groups::Body::Return(caller, result), _, Some(it)) => give_result(now, it, caller, result),
+            (groups::Body::Return(caller, result), _, Some(it)) => {
+                give_result(now, it, caller, result)
+            }
             (groups::Body::Downstream(group, it), None, _) => {
                 self.multiplexer.on_downstream(now, (group, own_id), it);
             }
-            (groups::Body::Call(caller, to, call), None, _) => self.multiplexer.call(now, caller, to, call),
+            (groups::Body::Call(caller, to, call), None, _) => {
+                self.multiplexer.call(now, caller, to, call)
+            }
             _ => {}
         }
     }
@@ -91,14 +100,24 @@ impl Forwarding {
             self.send_calls(now, it.term, out);
             it.route(now, &mut self.events, &membership.peers);
         }
-        for gateway in ended.as_mut().into_iter().chain(leadership.map(|it| &mut it.gateway)) {
+        for gateway in ended
+            .as_mut()
+            .into_iter()
+            .chain(leadership.map(|it| &mut it.gateway))
+        {
             while let Some((to, downstream)) = gateway.take_downstream() {
                 if let Some(replica) = &self.replica {
                     replica.answer(to, downstream, out);
                 } else if to == membership.id {
-                    self.multiplexer.on_downstream(now, (GroupId::META, to), downstream);
+                    self.multiplexer
+                        .on_downstream(now, (GroupId::META, to), downstream);
                 } else {
-                    membership.peers.send(out, to, Body::Downstream(GroupId::META, downstream), &[]);
+                    membership.peers.send(
+                        out,
+                        to,
+                        Body::Downstream(GroupId::META, downstream),
+                        &[],
+                    );
                 }
             }
         }
@@ -110,7 +129,11 @@ impl Forwarding {
                 && let AdminReply::Group(reply) = *reply
                 && let GroupReply::Call(to, call) = *reply
             {
-                let caller = Caller { group: out.group, term, ticket: token };
+                let caller = Caller {
+                    group: out.group,
+                    term,
+                    ticket: token,
+                };
                 match self.replica {
                     Some(_) => out.hand_to_meta(groups::Body::Call(caller, to, call)),
                     None => self.multiplexer.call(now, caller, to, call),
@@ -131,7 +154,10 @@ impl Forwarding {
         for (caller, result) in self.multiplexer.take_returns() {
             if !caller.group.is_meta() {
                 let body = groups::Body::Return(caller, result);
-                out.handoffs.push(Handoff { to: caller.group, body });
+                out.handoffs.push(Handoff {
+                    to: caller.group,
+                    body,
+                });
             } else if let Some(it) = &mut leadership {
                 give_result(now, it, caller, result);
                 self.has_requests = true;
@@ -150,7 +176,8 @@ impl Forwarding {
                 continue;
             };
             if to != it.id {
-                it.peers.send_to_group(out, (group, to), Body::Upstream(upstream));
+                it.peers
+                    .send_to_group(out, (group, to), Body::Upstream(upstream));
             } else if !group.is_meta() {
                 let body = groups::Body::Upstream(upstream);
                 out.handoffs.push(Handoff { to: group, body });
@@ -163,9 +190,17 @@ impl Forwarding {
 }
 
 /// Gives an engine the result of its call, unless that engine has ended.
-fn give_result<D: Disk>(now: Millis, leadership: &mut Leadership<D>, caller: Caller, result: Option<Return>) {
+fn give_result<D: Disk>(
+    now: Millis,
+    leadership: &mut Leadership<D>,
+    caller: Caller,
+    result: Option<Return>,
+) {
     if leadership.term == caller.term {
-        let reply = ReplyTo { conn: CALLS, token: caller.ticket };
+        let reply = ReplyTo {
+            conn: CALLS,
+            token: caller.ticket,
+        };
         let request = GroupRequest::Return(result).into();
         leadership.handle(now, Request::Admin { reply, request });
     }

@@ -12,14 +12,14 @@ use tanda_forward::Gateway;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
-use crate::groups::GroupPlan;
-use tanda_engine::{GroupHint, GroupReply, GroupView, ClusterChange};
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, Cluster};
+use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
 use crate::packet::Outbox;
 use crate::peers::{Peer, Peers};
 use crate::roster::Roster;
+use tanda_engine::{ClusterChange, GroupHint, GroupReply, GroupView};
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
@@ -60,10 +60,10 @@ pub(crate) struct Members<'a> {
     pub(crate) is_damaged: bool,
     /// When this node's flush in flight began.
     pub(crate) flush_began: Option<Millis>,
- /// In the meta group, the data groups.
- pub(crate) groups: &'a [GroupView],
- /// In a data group, its plan.
- pub(crate) plan: Option<&'a GroupPlan>,
+    /// In the meta group, the data groups.
+    pub(crate) groups: &'a [GroupView],
+    /// In a data group, its plan.
+    pub(crate) plan: Option<&'a GroupPlan>,
 }
 
 impl Members<'_> {
@@ -232,7 +232,10 @@ impl<D: Disk> Leadership<D> {
         if self.changes.is_due(now) && !members.groups.is_empty() {
             self.hint_groups(members);
         }
-        let cluster = Cluster { groups: members.groups, plan: members.plan, now,
+        let cluster = Cluster {
+            groups: members.groups,
+            plan: members.plan,
+            now,
             own_id: members.own_id,
             since: self.since,
             is_rebalancing: self.node.is_rebalancing(),
@@ -266,7 +269,8 @@ impl<D: Disk> Leadership<D> {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_roster(&roster.encode());
             }
-            Action::HandOver(to) => self.begin_handover(now, to), Action::Wait => {}
+            Action::HandOver(to) => self.begin_handover(now, to),
+            Action::Wait => {}
         }
         None
     }
@@ -277,12 +281,16 @@ impl<D: Disk> Leadership<D> {
             group: it.id,
             leader: it.leader,
             // Only a group that is known to be founded is never founded again.
-            is_open: members.roster.plans().any(|(id, plan)| id == it.id && plan.is_founded)
+            is_open: members
+                .roster
+                .plans()
+                .any(|(id, plan)| id == it.id && plan.is_founded)
                 && it.leader.is_some_and(|id| !members.roster.is_draining(id)),
         };
         let is_calm = members.groups.iter().all(GroupView::is_settled);
         let may_balance = is_calm && self.node.is_rebalancing();
-        self.node.set_groups(members.groups.iter().map(hint).collect(), may_balance);
+        self.node
+            .set_groups(members.groups.iter().map(hint).collect(), may_balance);
     }
 
     fn begin_handover(&mut self, now: Millis, to: NodeId) {
@@ -325,10 +333,13 @@ fn group_move(event: &Event) -> Option<(u32, ClusterChange)> {
         && let AdminReply::Group(reply) = &**reply
         && let GroupReply::MoveGroup(group, node) = **reply
     {
-        return Some((*token, match group.is_meta() {
-            true => ClusterChange::MoveLeader(node),
-            false => ClusterChange::MoveGroup(group, node),
-        }));
+        return Some((
+            *token,
+            match group.is_meta() {
+                true => ClusterChange::MoveLeader(node),
+                false => ClusterChange::MoveGroup(group, node),
+            },
+        ));
     }
     None
 }

@@ -7,25 +7,24 @@ use tanda_engine::{
     ApiKeyTable, ClusterView, ConnId, Event, Millis, QuotaTable, ReplyTo, Request, ScriptJob,
     UserTable, VhostId,
 };
-use tanda_forward::Multiplexer;
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
     NodeStats, RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
-use crate::groups::{self, Handoff, Hosting, Replica, ReplicaCommand, Report};
-use tanda_engine::GroupId;
-use crate::forwarding::Forwarding;
 use crate::backup::Backup;
+use crate::forwarding::Forwarding;
+use crate::groups::{self, Handoff, Hosting, ReplicaCommand, Report};
 use crate::joining::{HAS_DATA, recover_single_node};
 use crate::membership::Cx;
-use crate::packet::{Body, Outbox};
+use crate::packet::Outbox;
 use crate::probe::Probe;
 use crate::published::Published;
 use crate::role::Role;
 use crate::stage::{Receipt, Stage};
 use crate::{MemberConfig, Packet, PeerAlarms};
+use tanda_engine::GroupId;
 
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
     delete its data directory, so that it copies the state again";
@@ -58,9 +57,8 @@ pub struct Member<D: Disk> {
     published: Published,
     started_at: Millis,
     now: Millis,
-    
+
     backup: Backup,
-    
 }
 
 impl<D: Disk> Member<D> {
@@ -69,11 +67,14 @@ impl<D: Disk> Member<D> {
     /// # Errors
     /// See [`OpenError`].
     pub fn open(
-        disk: Arc<D>, mut config: MemberConfig, now: Millis, progress: &mut dyn FnMut(RecoveryProgress),
+        disk: Arc<D>,
+        mut config: MemberConfig,
+        now: Millis,
+        progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
         let has_groups = config.info.shards > 0;
- config.node.engine.has_groups = has_groups;
-let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
+        config.node.engine.has_groups = has_groups;
+        let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
         if follower.has_single_node_data() {
             if !config.init {
                 return Err(OpenError::Refused(HAS_DATA.to_owned()));
@@ -89,14 +90,18 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
         }
         let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
         out.group = config.group();
- let mut published = Published::default();
- if out.group.is_meta() { published.hosting = Hosting::new(&config.stored_groups); }
+        let mut published = Published::default();
+        if out.group.is_meta() {
+            published.hosting = Hosting::new(&config.stored_groups);
+        }
         let stage = Stage::of(&mut Cx {
             now,
             role: &mut role,
             config: &config,
             out: &mut out,
-            published: &published, plan: None, });
+            published: &published,
+            plan: None,
+        });
         if let Stage::Stopped(problem) = stage {
             return Err(OpenError::Refused(problem));
         }
@@ -150,7 +155,8 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
             return self.on_report(group, *report);
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
-        self.forwarding.on_handoff(self.now, own_id, leadership, handoff.body);
+        self.forwarding
+            .on_handoff(self.now, own_id, leadership, handoff.body);
     }
 
     fn on_report(&mut self, group: GroupId, report: Report) {
@@ -165,9 +171,17 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
     /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. One that is
     /// damaged is copied again from the group's other nodes; otherwise this member stops.
     pub fn on_replica_failed(&mut self, group: GroupId, problem: String, is_damage: bool) {
-        self.out.note(format!("the replica of group {group} cannot start: {problem}"));
+        self.out.note(format!(
+            "the replica of group {group} cannot start: {problem}"
+        ));
         let stopped = Some((problem, is_damage));
-        self.on_report(group, Report { stopped, ..Report::default() });
+        self.on_report(
+            group,
+            Report {
+                stopped,
+                ..Report::default()
+            },
+        );
     }
 
     /// Takes what the node must do about its replicas of data groups, in order. The caller does
@@ -180,9 +194,17 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
     /// [`Self::drain_packets`].
     pub fn drain_handoffs(&mut self, out: &mut Vec<Handoff>) {
         out.append(&mut self.out.handoffs);
-        let stopped = if let Stage::Stopped(problem) = &self.stage { Some(problem.as_str()) } else { None };
+        let stopped = if let Stage::Stopped(problem) = &self.stage {
+            Some(problem.as_str())
+        } else {
+            None
+        };
         if let Some(it) = &mut self.forwarding.replica {
-            out.extend(it.report(&self.published.view, crate::view::alarms(&self.role), stopped));
+            out.extend(it.report(
+                &self.published.view,
+                crate::view::alarms(&self.role),
+                stopped,
+            ));
         }
     }
 
@@ -194,7 +216,8 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
 
     /// Whether the caller should stop taking requests from its connections.
     #[must_use]
-    pub fn is_congested(&self) -> bool { self.forwarding.multiplexer.is_congested()
+    pub fn is_congested(&self) -> bool {
+        self.forwarding.multiplexer.is_congested()
     }
 
     /// Whether the leader has all requests of this node's connections.
@@ -265,16 +288,25 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
         let (now, role) = (self.now, &mut self.role);
         self.published.follow_damage(role);
         let Some(it) = self.stage.membership_mut() else {
-            self.published.set_outside(self.stage.own_state(&self.config));
-            return self.forwarding.set_leaders(now, Some(None), &self.published);
+            self.published
+                .set_outside(self.stage.own_state(&self.config));
+            return self
+                .forwarding
+                .set_leaders(now, Some(None), &self.published);
         };
         in_full |= core::mem::take(&mut it.has_new_leaders);
         if self.published.follow_tables(now, it, role) {
             self.forwarding.multiplexer.refuse_waiting(now);
         }
-        let leader = self.published.follow_view(now, it, role, &self.config, in_full);
+        let leader = self
+            .published
+            .follow_view(now, it, role, &self.config, in_full);
         // The last packets of a handover come first.
-        self.forwarding.set_leaders(now, it.ended_gateway.is_none().then_some(leader), &self.published);
+        self.forwarding.set_leaders(
+            now,
+            it.ended_gateway.is_none().then_some(leader),
+            &self.published,
+        );
         if role.entries().is_some_and(Entries::has_diverged) {
             self.out.note(DIVERGED.to_owned());
         }
@@ -315,7 +347,8 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
 
     fn send_upstream(&mut self) {
         let (it, leadership) = (self.stage.membership(), self.role.leadership_mut());
-        self.forwarding.send_upstream(self.now, (it, leadership), &mut self.out);
+        self.forwarding
+            .send_upstream(self.now, (it, leadership), &mut self.out);
     }
 
     /// When [`Self::run`] must be called even without input.
@@ -438,7 +471,7 @@ let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, p
     pub fn peer_alarms(&self) -> PeerAlarms {
         let membership = self.stage.membership();
         let of_peers = membership.map_or_else(PeerAlarms::default, |it| it.peers.alarms(self.now));
- of_peers.or(self.published.hosting.alarms())
+        of_peers.or(self.published.hosting.alarms())
     }
 
     /// Takes the virtual hosts whose deletion this node has learnt of.

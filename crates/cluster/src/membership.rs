@@ -10,8 +10,8 @@ use tanda_forward::Gateway;
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
-use crate::groups::GroupPlan;
 use self::report::Reporter;
+use crate::groups::GroupPlan;
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
 use crate::packet::{Body, Outbox, Transfer};
@@ -41,8 +41,9 @@ pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) config: &'a MemberConfig,
     pub(crate) out: &'a mut Outbox,
     pub(crate) published: &'a Published,
- /// In a data group, where the meta group wants it.
- pub(crate) plan: Option<&'a GroupPlan>, }
+    /// In a data group, where the meta group wants it.
+    pub(crate) plan: Option<&'a GroupPlan>,
+}
 
 impl<D: Disk> Cx<'_, D> {
     /// `None` while the log is closed.
@@ -76,8 +77,8 @@ pub(crate) struct Membership<D: Disk> {
     /// When the flush in flight began.
     pub(crate) flush_began: Option<Millis>,
     pub(crate) is_leaving: bool,
- /// A node has reported other leaderships of data groups.
- pub(crate) has_new_leaders: bool,
+    /// A node has reported other leaderships of data groups.
+    pub(crate) has_new_leaders: bool,
     /// The number of engines that have ended, and the last one's gateway while it has packets.
     pub(crate) engine_epoch: u64,
     pub(crate) ended_gateway: Option<Gateway>,
@@ -107,7 +108,8 @@ impl<D: Disk> Membership<D> {
             peers,
             lease: Lease::new(config.seed ^ (id.0 << 56)),
             reporter: Reporter::default(),
-            engine_clock, has_new_leaders: false,
+            engine_clock,
+            has_new_leaders: false,
             catch_up: CatchUp::new(id, config.seed),
             sender: Sender::new(config.transfer_bytes_per_second),
             tick_at: now,
@@ -212,7 +214,12 @@ impl<D: Disk> Membership<D> {
     pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
         let (wants_reply, busy_ms, term) = (status.wants_reply, status.busy_ms, status.term);
         self.engine_clock.on_status(now, &status);
-        let terms = |it: &Status| it.led.iter().map(|it| (it.group, it.term)).collect::<Vec<_>>();
+        let terms = |it: &Status| {
+            it.led
+                .iter()
+                .map(|it| (it.group, it.term))
+                .collect::<Vec<_>>()
+        };
         self.has_new_leaders |= self.peers.status(from).map(terms) != Some(terms(&status));
         if !self.peers.on_status(now, from, status) {
             return;
@@ -412,7 +419,9 @@ impl<D: Disk> Membership<D> {
             group: &self.replication.group,
             is_leaving: self.is_leaving,
             is_damaged: cx.published.damage.is_some(),
-            flush_began: self.flush_began, groups: &cx.published.view.groups, plan: cx.plan,
+            flush_began: self.flush_began,
+            groups: &cx.published.view.groups,
+            plan: cx.plan,
         };
         let successor = it.run(cx.now, &members, cx.config, cx.out);
         if let Some(to) = successor {

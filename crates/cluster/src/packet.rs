@@ -9,9 +9,9 @@ use tanda_engine::{NodeId, NodeInfo};
 use tanda_forward::{Downstream, Upstream};
 
 use crate::groups::Handoff;
-use tanda_engine::GroupId;
 use crate::peers::Status;
 use crate::roster::Roster;
+use tanda_engine::GroupId;
 
 /// The version of the links, which reject a node with another one. Adjacent releases must share it,
 /// so a new kind of packet waits for a new [`CLUSTER_VERSION`](crate::CLUSTER_VERSION) instead.
@@ -70,8 +70,8 @@ impl Packet {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Envelope {
     /// The group of the recipient. It is the first byte.
- pub(crate) group: GroupId,
-/// These are 0 where the sender does not know them.
+    pub(crate) group: GroupId,
+    /// These are 0 where the sender does not know them.
     pub(crate) cluster_id: u128,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
@@ -84,9 +84,10 @@ pub(crate) enum Body {
     Raft(Message),
     Status(Box<Status>),
     /// The envelope has the IDs of the meta group.
- Upstream(Upstream),
+    Upstream(Upstream),
     /// From the gateway of this group, for the member of the meta group.
- Downstream(GroupId, Downstream), Transfer(Transfer),
+    Downstream(GroupId, Downstream),
+    Transfer(Transfer),
     /// A node without a cluster asks to join.
     Join(Box<Applicant>),
     /// The answer of a node that has no cluster either.
@@ -160,10 +161,12 @@ pub(crate) fn split(mut bytes: Bytes, lens: impl Iterator<Item = u32>) -> Option
 
 /// What the member has to say to other nodes and to its operator.
 #[derive(Default)]
-pub(crate) struct Outbox { pub(crate) group: GroupId,
+pub(crate) struct Outbox {
+    pub(crate) group: GroupId,
     pub(crate) cluster_id: u128,
     pub(crate) from: NodeId,
-    pub(crate) packets: Vec<Packet>, pub(crate) handoffs: Vec<Handoff>,
+    pub(crate) packets: Vec<Packet>,
+    pub(crate) handoffs: Vec<Handoff>,
     pub(crate) notices: Vec<String>,
     /// The latest notices, which are not repeated.
     noted: Vec<String>,
@@ -177,13 +180,28 @@ impl Outbox {
         self.send_to_group(self.group, to, body, records);
     }
 
-    pub(crate) fn send_to_group(&mut self, group: GroupId, to: (NodeId, Arc<str>), body: Body, records: &[Bytes]) {
-        let envelope = Envelope { group, cluster_id: self.cluster_id, from: self.from, to: to.0, body };
+    pub(crate) fn send_to_group(
+        &mut self,
+        group: GroupId,
+        to: (NodeId, Arc<str>),
+        body: Body,
+        records: &[Bytes],
+    ) {
+        let envelope = Envelope {
+            group,
+            cluster_id: self.cluster_id,
+            from: self.from,
+            to: to.0,
+            body,
+        };
         self.send_envelope(to.1, &envelope, records);
     }
 
     pub(crate) fn hand_to_meta(&mut self, body: crate::groups::Body) {
-        self.handoffs.push(Handoff { to: GroupId::META, body });
+        self.handoffs.push(Handoff {
+            to: GroupId::META,
+            body,
+        });
     }
 
     pub(crate) fn send_envelope(&mut self, to: Arc<str>, envelope: &Envelope, records: &[Bytes]) {
@@ -206,7 +224,7 @@ impl Outbox {
             | Body::OtherVersion(_)
             | Body::OtherCluster(_) => Lane::Control,
         };
-        
+
         let head_bytes = postcard::experimental::serialized_size(envelope).unwrap_or(0);
         let capacity = head_bytes + records.iter().map(Bytes::len).sum::<usize>();
         match postcard::to_extend(envelope, Vec::with_capacity(capacity)) {
@@ -214,7 +232,8 @@ impl Outbox {
                 records
                     .iter()
                     .for_each(|record| bytes.extend_from_slice(record));
-                self.packets.push(Packet { to,
+                self.packets.push(Packet {
+                    to,
                     lane,
                     bytes: bytes.into(),
                 });

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
 
 use crate::groups::Led;
-use tanda_engine::GroupId;
 use crate::packet::{Body, Outbox};
 use crate::roster::{NODES_MAX, Roster};
+use tanda_engine::GroupId;
 
 /// A node that has sent nothing for this long is unreachable.
 const REACHABLE_MS: u64 = 2_000;
@@ -28,7 +28,10 @@ impl PeerAlarms {
     /// The alarms that either has.
     #[must_use]
     pub const fn or(self, other: Self) -> Self {
-        Self { memory: self.memory || other.memory, disk: self.disk || other.disk }
+        Self {
+            memory: self.memory || other.memory,
+            disk: self.disk || other.disk,
+        }
     }
 }
 
@@ -56,8 +59,8 @@ pub(crate) struct Status {
     pub(crate) is_damaged: bool,
     /// The recipient should send its status at once.
     pub(crate) wants_reply: bool,
- /// The data groups that the node leads.
- pub(crate) led: Vec<Led>,
+    /// The data groups that the node leads.
+    pub(crate) led: Vec<Led>,
 }
 
 #[derive(Debug)]
@@ -180,7 +183,12 @@ impl Peers {
     }
 
     /// Sends a packet to a node's member of a group.
-    pub(crate) fn send_to_group(&self, out: &mut Outbox, (group, to): (GroupId, NodeId), body: Body) {
+    pub(crate) fn send_to_group(
+        &self,
+        out: &mut Outbox,
+        (group, to): (GroupId, NodeId),
+        body: Body,
+    ) {
         if let Some(peer) = self.all.get(&to) {
             out.send_to_group(group, (to, Arc::clone(&peer.address)), body, &[]);
         }

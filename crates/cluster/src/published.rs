@@ -23,7 +23,8 @@ pub(crate) struct Published {
     digest: OnceCell<u64>,
     /// The first damage that the node has found in its data.
     pub(crate) damage: Option<String>,
-    pub(crate) view: Arc<ClusterView>, pub(crate) hosting: Hosting,
+    pub(crate) view: Arc<ClusterView>,
+    pub(crate) hosting: Hosting,
     /// The virtual hosts that were seen, in order.
     vhosts: Vec<VhostId>,
     /// Those of a later entry, which may not be committed yet.
@@ -66,8 +67,10 @@ impl Published {
     ) -> Option<Leader> {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
-        if in_full { self.hosting.follow_leaders(now, it.id, &it.peers); }
-if in_full || has_moved || role.is_deposed() {
+        if in_full {
+            self.hosting.follow_leaders(now, it.id, &it.peers);
+        }
+        if in_full || has_moved || role.is_deposed() {
             self.set_view(view::describe(now, it, role, config, self));
             self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }

@@ -1,8 +1,8 @@
 //! The members of a cluster, as its log stores them (docs/formats/replication.md).
 
 use crate::groups::GroupPlan;
-use tanda_engine::GroupId;
 use std::collections::BTreeMap;
+use tanda_engine::GroupId;
 
 use serde::{Deserialize, Serialize};
 use tanda_consensus::Members;
@@ -19,8 +19,8 @@ pub(crate) struct Roster {
     /// IDs are never reused, so a lower one that is missing was removed.
     pub(crate) next_id: u64,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
- /// In the meta group, the data groups from number 1 on.
- pub(crate) groups: Vec<GroupPlan>,
+    /// In the meta group, the data groups from number 1 on.
+    pub(crate) groups: Vec<GroupPlan>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,8 +30,8 @@ pub(crate) struct Node {
     pub(crate) info: NodeInfo,
     pub(crate) membership: Membership,
     pub(crate) is_draining: bool,
- /// The node is removed once no data group has a replica on it.
- pub(crate) is_retiring: bool,
+    /// The node is removed once no data group has a replica on it.
+    pub(crate) is_retiring: bool,
 }
 
 impl Roster {
@@ -40,7 +40,8 @@ impl Roster {
             version: info.version,
             cluster_id: instance.max(1),
             next_id: 1,
-            nodes: BTreeMap::new(), groups: Vec::new(),
+            nodes: BTreeMap::new(),
+            groups: Vec::new(),
         };
         roster.add(instance, info, Membership::Voter);
         roster
@@ -51,7 +52,8 @@ impl Roster {
             instance,
             info,
             membership,
-            is_draining: false, is_retiring: false,
+            is_draining: false,
+            is_retiring: false,
         };
         self.nodes.insert(NodeId(self.next_id), node);
         self.next_id += 1;
@@ -71,7 +73,9 @@ impl Roster {
             .nodes
             .keys()
             .all(|id| (1..self.next_id).contains(&id.0));
-        let is_bounded = self.nodes.len() <= NODES_MAX && self.groups.len() < GroupId::COUNT_MAX && self.next_id < u64::from(u32::MAX);
+        let is_bounded = self.nodes.len() <= NODES_MAX
+            && self.groups.len() < GroupId::COUNT_MAX
+            && self.next_id < u64::from(u32::MAX);
         has_valid_ids && is_bounded && self.voters().next().is_some()
     }
 
@@ -93,12 +97,16 @@ impl Roster {
     }
 
     pub(crate) fn is_draining(&self, id: NodeId) -> bool {
-        self.nodes.get(&id).is_some_and(|node| node.is_draining || node.is_retiring)
+        self.nodes
+            .get(&id)
+            .is_some_and(|node| node.is_draining || node.is_retiring)
     }
 
-    pub(crate) fn plans(&self) -> impl Iterator<Item = (GroupId, &GroupPlan)> { (1..=u8::MAX).map(GroupId).zip(&self.groups) }
+    pub(crate) fn plans(&self) -> impl Iterator<Item = (GroupId, &GroupPlan)> {
+        (1..=u8::MAX).map(GroupId).zip(&self.groups)
+    }
 
-pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.with(Membership::Voter)
     }
 

@@ -8,8 +8,8 @@ use tanda_forward::Multiplexer;
 use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 
-use crate::groups::Replica;
 use crate::MemberConfig;
+use crate::groups::Replica;
 use crate::joining::{Joined, Joining};
 use crate::membership::{Cx, Membership, REMOVED};
 use crate::packet::{Applicant, Body, Envelope};
@@ -29,8 +29,8 @@ pub(crate) enum Stage<D: Disk> {
 /// What the stage needs to know about the rest of the member when a packet arrives.
 pub(crate) struct Receipt<'a> {
     pub(crate) multiplexer: &'a mut Multiplexer,
- /// Only in a data group.
- pub(crate) replica: Option<&'a Replica>,
+    /// Only in a data group.
+    pub(crate) replica: Option<&'a Replica>,
     pub(crate) started_at: Millis,
     pub(crate) has_backup: bool,
 }
@@ -158,7 +158,11 @@ impl<D: Disk> Stage<D> {
         true
     }
 
-    pub(crate) fn stop_on<T>(&mut self, cx: &mut Cx<'_, D>, result: Result<T, String>) -> Option<T> {
+    pub(crate) fn stop_on<T>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        result: Result<T, String>,
+    ) -> Option<T> {
         let problem = match result {
             Ok(value) => return Some(value),
             Err(problem) => problem,
@@ -192,12 +196,21 @@ fn receive<D: Disk>(
     rest: Bytes,
     receipt: Receipt<'_>,
 ) -> Result<(), String> {
-    let Envelope { cluster_id, from, to, body, .. } = envelope;
+    let Envelope {
+        cluster_id,
+        from,
+        to,
+        body,
+        ..
+    } = envelope;
     let is_own_cluster = cluster_id == it.roster.cluster_id;
     let is_for_us =
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
     let is_member = is_for_us && !it.roster.was_removed(from);
-    let may_forward = receipt.replica.map_or_else(|| is_member && it.roster.nodes.contains_key(&from), |it| it.admits(cluster_id, from) && to == it.host);
+    let may_forward = receipt.replica.map_or_else(
+        || is_member && it.roster.nodes.contains_key(&from),
+        |it| it.admits(cluster_id, from) && to == it.host,
+    );
     match body {
         Body::Join(applicant) if is_valid_info(&applicant.info) => {
             answer_applicant(it, cx, *applicant)
@@ -238,7 +251,11 @@ fn receive<D: Disk>(
                 leadership.gateway.on_upstream(cx.now, from, upstream);
             }
         }
-        Body::Downstream(group, downstream) if is_member => { receipt.multiplexer.on_downstream(cx.now, (group, from), downstream); }
+        Body::Downstream(group, downstream) if is_member => {
+            receipt
+                .multiplexer
+                .on_downstream(cx.now, (group, from), downstream);
+        }
         Body::Raft(_)
         | Body::Status(_)
         | Body::Upstream(_)

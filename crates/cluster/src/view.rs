@@ -33,7 +33,12 @@ pub(crate) fn leader<D: Disk>(it: &Membership<D>, role: &Role<D>) -> Option<Node
 }
 
 pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
-    PeerAlarms { memory: role.leadership().is_some_and(|leader| leader.node.memory_short()), disk: role.store().is_some_and(Store::is_disk_short) }
+    PeerAlarms {
+        memory: role
+            .leadership()
+            .is_some_and(|leader| leader.node.memory_short()),
+        disk: role.store().is_some_and(Store::is_disk_short),
+    }
 }
 
 pub(crate) fn status<D: Disk>(
@@ -68,7 +73,8 @@ pub(crate) fn status<D: Disk>(
         // A deposed node cannot lead before it has reopened its log.
         is_leaving: it.is_leaving || role.is_deposed(),
         is_damaged: published.damage.is_some(),
-        wants_reply: false, led: published.hosting.led().cloned().collect(),
+        wants_reply: false,
+        led: published.hosting.led().cloned().collect(),
     }
 }
 
@@ -130,6 +136,7 @@ pub(crate) fn describe<D: Disk>(
         elections: it.reporter.earlier_elections + group.elections(),
         commit_index: group.commit(),
         snapshots_received: it.reporter.snapshots_received,
-        nodes: nodes.collect(), groups: published.hosting.describe(&it.roster),
+        nodes: nodes.collect(),
+        groups: published.hosting.describe(&it.roster),
     }
 }

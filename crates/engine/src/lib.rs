@@ -51,8 +51,8 @@ pub use api::auth::user_table::{
 };
 pub use api::call::{Call, Return};
 pub use api::cluster::{
-    ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, ReplicaView, NodeId, NodeInfo, NodeRole,
-    NodeView, OwnState,
+    ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NodeId, NodeInfo,
+    NodeRole, NodeView, OwnState, ReplicaView,
 };
 pub use api::config::{Defaults, EngineConfig, Limits};
 pub use api::content::{Content, ContentError, Form, Headers};
@@ -66,7 +66,8 @@ pub use api::explanation::{
     ReachedLimit,
 };
 pub use api::group::{
-    CALLS, Census, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey, QueueMove,
+    CALLS, Census, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey,
+    QueueMove,
 };
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,

@@ -100,7 +100,10 @@ fn heap_bytes(event: &Event) -> usize {
         Event::Watch(_, WatchEvent::Message(message)) => of_budget(message.budget_bytes()),
         Event::Admin { reply, .. } => {
             if let AdminReply::Manage(reply) = &**reply {
-                reply.weight_bytes() } else if let AdminReply::Group(reply) = &**reply { reply.weight_bytes() } else {
+                reply.weight_bytes()
+            } else if let AdminReply::Group(reply) = &**reply {
+                reply.weight_bytes()
+            } else {
                 ADMIN_REPLY_BYTES
             }
         }

@@ -7,9 +7,9 @@
 //!   match them by token. An ack on a fast queue is thus answered while other outputs of its
 //!   connection wait.
 
-use tanda_engine::GroupReply;
 use std::collections::VecDeque;
 use std::collections::vec_deque;
+use tanda_engine::GroupReply;
 
 use hashbrown::HashMap;
 use tanda_engine::{
@@ -204,11 +204,14 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
             QueueEvent::Delivery(_)
             | QueueEvent::Got(_)
             | QueueEvent::Subscribed(_)
-            | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_) => true,
+            | QueueEvent::Left(_)
+            | QueueEvent::SubscriptionEnded(_) => true,
             QueueEvent::Committed(..)
             | QueueEvent::Published(_)
             | QueueEvent::Settled(_)
-            | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Reasons(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Placed(_)
+            | QueueEvent::Reasons(_)
             | QueueEvent::SubscribeFailed(_) => false,
         },
         Event::Watch(..) => true,
@@ -269,7 +272,10 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Subscribed(_)
-            | QueueEvent::Reasons(_) | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_)
+            | QueueEvent::Reasons(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Placed(_)
+            | QueueEvent::Left(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::SubscriptionEnded(_),
         )
@@ -301,7 +307,12 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
         | Event::Unavailable { token, .. } => *token,
         Event::Queue(
             _,
-            QueueEvent::Delivery(_) | QueueEvent::Reasons(_) | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_),
+            QueueEvent::Delivery(_)
+            | QueueEvent::Reasons(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Placed(_)
+            | QueueEvent::Left(_)
+            | QueueEvent::SubscriptionEnded(_),
         )
         | Event::Blocked(_)
         | Event::Watch(_, WatchEvent::Message(_) | WatchEvent::Ended) => return None,
@@ -327,7 +338,10 @@ fn event_bytes(event: &Event) -> usize {
             }
             QueueEvent::Subscribed(_)
             | QueueEvent::SubscribeFailed(_)
-            | QueueEvent::Placed(_) | QueueEvent::Left(_) | QueueEvent::SubscriptionEnded(_) => 0, QueueEvent::Routed(routed) => size_of_val(routed.as_slice()),
+            | QueueEvent::Placed(_)
+            | QueueEvent::Left(_)
+            | QueueEvent::SubscriptionEnded(_) => 0,
+            QueueEvent::Routed(routed) => size_of_val(routed.as_slice()),
         },
         Event::Admin { reply, .. } => reply_bytes(reply),
         Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
@@ -362,7 +376,8 @@ fn reply_bytes(reply: &AdminReply) -> usize {
         AdminReply::ConfigList(entries) => {
             return entries.iter().map(|(k, v)| ENTRY + k.len() + v.len()).sum();
         }
-        AdminReply::Manage(reply) => return reply.weight_bytes(), AdminReply::Group(reply) => return reply.weight_bytes(),
+        AdminReply::Manage(reply) => return reply.weight_bytes(),
+        AdminReply::Group(reply) => return reply.weight_bytes(),
         AdminReply::Vhosts(vhosts) => vhosts.len(),
         AdminReply::QueuesOf(Ok(queues)) => {
             // Each queue includes its counters.

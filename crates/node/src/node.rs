@@ -104,7 +104,8 @@ impl<D: Disk> Node<D> {
 
     /// See [`Engine::set_groups`].
     pub fn set_groups(&mut self, hints: Vec<tanda_engine::GroupHint>, may_balance: bool) {
-        self.engine.set_groups(self.store.engine_now(), hints, may_balance);
+        self.engine
+            .set_groups(self.store.engine_now(), hints, may_balance);
     }
 
     /// The engine, whose state includes changes that are not durable yet.

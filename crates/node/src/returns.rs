@@ -72,7 +72,10 @@ impl<D: Disk> Node<D> {
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         if self.engine.is_overdue(self.store.engine_now(), batch) {
-            let late = DeliveryBatch { items: core::mem::take(&mut batch.items), ..batch.clone() };
+            let late = DeliveryBatch {
+                items: core::mem::take(&mut batch.items),
+                ..batch.clone()
+            };
             return self.defer_unreadable(sub, late, false);
         }
         let (log, counters) = (&mut self.store.log, &mut self.counters);

@@ -44,6 +44,11 @@ pub(crate) fn subscribe_refusal(
             format!("no queue '{queue}' in vhost '{vhost}'"),
         ),
         SubscribeError::TokenInUse => (TopologyCode::Internal, "token in use".to_owned()),
+        // Only Fila asks for a subscription on the leader.
+        SubscribeError::NotLeader(_) => (
+            TopologyCode::Internal,
+            "the queue has another leader".to_owned(),
+        ),
         SubscribeError::TooMany { max } => (
             TopologyCode::NotAllowed,
             format!("reached maximum ({max}) of {consumers} per connection"),

@@ -94,6 +94,7 @@ impl<K> Batch<K> {
             segments: self.segments,
         };
         let request = PublishBatch {
+            as_of: None,
             vhost,
             data,
             items: self.items,

@@ -41,8 +41,15 @@ impl Hosting {
             return false;
         };
         let essence = |it: &Report| {
-            let seats = |it: &Led| it.replicas.iter().map(|it| (it.node, it.membership)).collect();
-            it.led.as_ref().map(|it| -> (_, Vec<_>) { (it.term, seats(it)) })
+            let seats = |it: &Led| {
+                it.replicas
+                    .iter()
+                    .map(|it| (it.node, it.membership))
+                    .collect()
+            };
+            it.led
+                .as_ref()
+                .map(|it| -> (_, Vec<_>) { (it.term, seats(it)) })
         };
         let old = core::mem::replace(&mut it.report, report);
         essence(&old) != essence(&it.report)
@@ -60,9 +67,14 @@ impl Hosting {
 
     /// Finds the leader of each group.
     pub(crate) fn follow_leaders(&mut self, now: Millis, own_id: NodeId, peers: &Peers) {
-        let statuses = peers.ids().filter_map(|id| Some((id, peers.live_status(now, id)?)));
+        let statuses = peers
+            .ids()
+            .filter_map(|id| Some((id, peers.live_status(now, id)?)));
         let others = statuses.flat_map(|(id, it)| it.led.iter().map(move |led| (id, led)));
-        let own = self.hosted.values().filter_map(|it| Some((own_id, it.report.led.as_ref()?)));
+        let own = self
+            .hosted
+            .values()
+            .filter_map(|it| Some((own_id, it.report.led.as_ref()?)));
         let mut newest = BTreeMap::<GroupId, (NodeId, &Led)>::new();
         for (id, led) in others.chain(own) {
             if newest.get(&led.group).is_none_or(|it| it.1.term < led.term) {
@@ -71,7 +83,8 @@ impl Hosting {
         }
         self.leaders.values_mut().for_each(|it| it.0 = None);
         let newest = newest.into_iter();
-        self.leaders.extend(newest.map(|(group, (id, led))| (group, (Some(id), led.clone()))));
+        self.leaders
+            .extend(newest.map(|(group, (id, led))| (group, (Some(id), led.clone()))));
     }
 
     pub(crate) fn leader(&self, group: GroupId, own_id: NodeId) -> Option<Leader> {
@@ -105,8 +118,14 @@ impl Hosting {
         clock_offset_ms: i64,
         out: &mut Vec<Handoff>,
     ) -> Result<(), String> {
-        let (own_id, is_current) = (view.own_id.unwrap_or_default(), view.own_state == OwnState::Current);
-        let addresses = view.nodes.iter().map(|it| (it.id, it.info.address.as_str().into()));
+        let (own_id, is_current) = (
+            view.own_id.unwrap_or_default(),
+            view.own_state == OwnState::Current,
+        );
+        let addresses = view
+            .nodes
+            .iter()
+            .map(|it| (it.id, it.info.address.as_str().into()));
         let addresses: BTreeMap<_, Arc<str>> = addresses.collect();
         for ((group, plan), seen) in roster.plans().zip(&view.groups) {
             let is_planned = plan.replicas.contains(&own_id);
@@ -153,6 +172,6 @@ impl Hosting {
 }
 
 /// Whether a group has a replica of a removed node. That may be this one, if it was rebuilt.
-    fn has_unknown_host(group: &GroupView, view: &ClusterView) -> bool {
-        group.replicas.iter().any(|it| view.node(it.node).is_none())
-    }
+fn has_unknown_host(group: &GroupView, view: &ClusterView) -> bool {
+    group.replicas.iter().any(|it| view.node(it.node).is_none())
+}

@@ -47,7 +47,10 @@ impl Planner<'_> {
         self.add_groups();
         let is_settled = self.plans == before
             && self.seen.len() == before.len()
-            && self.seen.iter().all(|it| it.has_replicas() && it.leader == Some(it.planned_leader));
+            && self
+                .seen
+                .iter()
+                .all(|it| it.has_replicas() && it.leader == Some(it.planned_leader));
         if is_settled && self.may_balance && !self.balance_leaders() {
             self.balance_replicas();
         }
@@ -67,7 +70,10 @@ impl Planner<'_> {
     }
 
     fn replicas_on(&self, id: NodeId) -> usize {
-        self.plans.iter().filter(|it| it.replicas.contains(&id)).count()
+        self.plans
+            .iter()
+            .filter(|it| it.replicas.contains(&id))
+            .count()
     }
 
     /// The groups that a node leads beyond its shards.
@@ -129,9 +135,16 @@ impl Planner<'_> {
     }
 
     fn repair_replicas(&self, replicas: &mut Vec<NodeId>) {
-        let mut kept: Vec<_> = replicas.iter().copied().filter(|id| self.host(*id).is_some()).collect();
+        let mut kept: Vec<_> = replicas
+            .iter()
+            .copied()
+            .filter(|id| self.host(*id).is_some())
+            .collect();
         let is_lost = |id: &NodeId| self.host(*id).is_some_and(|it| it.health == Health::Lost);
-        if let Some(at) = kept.iter().position(is_lost).filter(|_| self.is_rebalancing)
+        if let Some(at) = kept
+            .iter()
+            .position(is_lost)
+            .filter(|_| self.is_rebalancing)
             && self.candidate(&kept).is_some()
         {
             kept.remove(at);
@@ -163,15 +176,25 @@ impl Planner<'_> {
             return;
         }
         let others = plan.replicas.iter().copied().filter(is_fit);
-        let best = actual.filter(is_fit).or_else(|| others.min_by_key(|id| (self.surplus(*id), *id)));
+        let best = actual
+            .filter(is_fit)
+            .or_else(|| others.min_by_key(|id| (self.surplus(*id), *id)));
         let kept = Some(plan.leader).filter(|it| plan.replicas.contains(it));
-        plan.leader = best.or(kept).or_else(|| plan.replicas.first().copied()).unwrap_or_default();
+        plan.leader = best
+            .or(kept)
+            .or_else(|| plan.replicas.first().copied())
+            .unwrap_or_default();
     }
 
     /// Passes one leadership along a chain of groups, from a node with too many to one with too
     /// few. Returns whether it did.
     fn balance_leaders(&mut self) -> bool {
-        let able: Vec<_> = self.hosts.iter().map(|it| it.id).filter(|id| self.can_lead(*id)).collect();
+        let able: Vec<_> = self
+            .hosts
+            .iter()
+            .map(|it| it.id)
+            .filter(|id| self.can_lead(*id))
+            .collect();
         let Some(chain) = able.iter().find_map(|from| self.chain_from(*from)) else {
             return false;
         };
@@ -192,7 +215,11 @@ impl Planner<'_> {
             }
             next += 1;
             for (at, (plan, seen)) in self.plans.iter().zip(self.seen).enumerate() {
-                for it in seen.replicas.iter().filter(|it| plan.leader == node && it.is_up) {
+                for it in seen
+                    .replicas
+                    .iter()
+                    .filter(|it| plan.leader == node && it.is_up)
+                {
                     if self.can_lead(it.node) && reached.iter().all(|known| known.0 != it.node) {
                         reached.push((it.node, [chain.as_slice(), &[(at, it.node)]].concat()));
                     }
@@ -211,13 +238,21 @@ impl Planner<'_> {
             followers.map(move |from| (at, plan, *from))
         });
         let found = moves.find_map(|(at, plan, from)| {
-            let rest: Vec<_> = plan.replicas.iter().copied().filter(|id| *id != from).collect();
+            let rest: Vec<_> = plan
+                .replicas
+                .iter()
+                .copied()
+                .filter(|id| *id != from)
+                .collect();
             let to = self.candidate(&rest).filter(|to| *to != from && is_calm)?;
             let crowd = |id| self.host(id).map_or(0, |it| self.in_zone(&rest, it.zone));
-            let is_better = (crowd(to), self.replicas_on(to) + 1) < (crowd(from), self.replicas_on(from));
+            let is_better =
+                (crowd(to), self.replicas_on(to) + 1) < (crowd(from), self.replicas_on(from));
             is_better.then(|| (at, [rest.as_slice(), &[to]].concat()))
         });
-        if let Some((plan, replicas)) = found.and_then(|(at, it)| Some((self.plans.get_mut(at)?, it))) {
+        if let Some((plan, replicas)) =
+            found.and_then(|(at, it)| Some((self.plans.get_mut(at)?, it)))
+        {
             plan.replicas = replicas;
         }
     }

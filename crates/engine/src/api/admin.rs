@@ -275,7 +275,7 @@ impl AdminRequest {
                 id.len() + grants.iter().map(grant).sum::<usize>()
             }
             Self::User(request) => request.weight_bytes(),
- Self::Group(request) => request.weight_bytes(),
+            Self::Group(request) => request.weight_bytes(),
             Self::OpenVhost { name }
             | Self::CreateVhost { name }
             | Self::DeleteVhost { name }

@@ -54,7 +54,10 @@ pub(crate) enum Order {
     /// Adds a part to a frozen queue. The first part replaces any earlier copy.
     Import(Part),
     /// Serves a frozen queue.
-    Activate { queue: QueueId, since: u64 },
+    Activate {
+        queue: QueueId,
+        since: u64,
+    },
     /// Deletes a queue if it is frozen.
     Drop(QueueId),
 }
@@ -141,7 +144,6 @@ pub(crate) enum Address {
         exchange: String,
         routing_key: Option<String>,
         at_least_once: bool,
-        
     },
     /// A redriven message. A dry run only checks that the queue exists.
     Queue { name: String, is_dry_run: bool },
@@ -158,7 +160,7 @@ pub(crate) struct Message {
     pub(crate) key: String,
     pub(crate) weight: u32,
     pub(crate) priority: u8,
-    
+
     pub(crate) delay_ms: u64,
     pub(crate) ttl_ms: Option<u64>,
 }
@@ -220,7 +222,10 @@ impl Call {
                 Order::Import(part) => part.bytes(),
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
-                Order::Check(_) | Order::Export { .. } | Order::Activate { .. } | Order::Drop(_) => 0,
+                Order::Check(_)
+                | Order::Export { .. }
+                | Order::Activate { .. }
+                | Order::Drop(_) => 0,
             },
             CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::Relay(all) => all.iter().map(|it| of(&it.message)).sum(),

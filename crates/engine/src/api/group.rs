@@ -64,7 +64,14 @@ impl Home {
 
     /// Whether this engine holds messages that no schedule lists.
     pub(crate) const fn is_frozen(self) -> bool {
-        matches!(self, Self::Frozen | Self::Moving { from: GroupId::META, .. })
+        matches!(
+            self,
+            Self::Frozen
+                | Self::Moving {
+                    from: GroupId::META,
+                    ..
+                }
+        )
     }
 
     /// The group that has the queue, as seen by the engine of group `own`.

@@ -79,7 +79,9 @@ pub enum Outcome {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NotExecuted | Self::Elsewhere => "this node reaches no leader; the request was not executed",
+            Self::NotExecuted | Self::Elsewhere => {
+                "this node reaches no leader; the request was not executed"
+            }
             Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
         })
     }

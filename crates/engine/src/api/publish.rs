@@ -36,7 +36,8 @@ impl Default for PublishBatch {
             routes: Vec::new(),
             extra_keys: Vec::new(),
             confirm: true,
-            blockable: None, as_of: None,
+            blockable: None,
+            as_of: None,
         }
     }
 }

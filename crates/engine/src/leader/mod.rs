@@ -80,7 +80,8 @@ pub struct Engine {
     // The rest is leader state.
     agenda: Agenda,
     consumers: Consumers,
-    grace: Grace, groups: Box<groups::Groups>,
+    grace: Grace,
+    groups: Box<groups::Groups>,
     blocked: Blocked,
     pressure: Pressure,
     watches: Watches,
@@ -155,13 +156,15 @@ impl Engine {
     ) {
         let cx = &mut Cx { now, journal, out };
         self.monitor.now = now;
-        if self.config.has_groups && self.refuse_misdirected(cx, &request) { return; }
+        if self.config.has_groups && self.refuse_misdirected(cx, &request) {
+            return;
+        }
         match request {
             Request::Conn(conn, request) => match request {
                 ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
                 ConnRequest::Attach(attachment) => self.on_attach(cx, conn, &attachment),
                 ConnRequest::Adopt(consumer) => self.restore_consumer(cx, conn, &consumer),
-ConnRequest::Detach => self.on_detach(cx, conn),
+                ConnRequest::Detach => self.on_detach(cx, conn),
                 ConnRequest::Disconnect => self.on_disconnect(cx, conn),
                 ConnRequest::Drained(bytes) => self.on_drained(conn, bytes),
                 ConnRequest::Pool(pool, change) => self.on_pool(conn, pool, change),
@@ -231,7 +234,8 @@ ConnRequest::Detach => self.on_detach(cx, conn),
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.run_waiters(now);
-        self.deliver(cx); self.run_groups(cx);
+        self.deliver(cx);
+        self.run_groups(cx);
         self.apply_pending_policies(cx);
         self.write_clients(cx);
         self.run_paging(cx, WRITES_MAX);
@@ -252,7 +256,14 @@ ConnRequest::Detach => self.on_detach(cx, conn),
         let kv = self.state.keyspaces.next_time();
         let (agenda, waiters) = (&self.agenda, self.consumers.budgets.waiters.next_deadline());
         let (throttles, grace) = (self.throttles.next_time(), self.grace.next_time());
-        let times = [agenda.next_timer(), throttles, kv, waiters, grace, self.next_group_deadline()];
+        let times = [
+            agenda.next_timer(),
+            throttles,
+            kv,
+            waiters,
+            grace,
+            self.next_group_deadline(),
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -399,7 +410,8 @@ ConnRequest::Detach => self.on_detach(cx, conn),
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
-        self.quotas.assert_invariants(&self.state, self.is_data_group());
+        self.quotas
+            .assert_invariants(&self.state, self.is_data_group());
         self.watches.assert_invariants(&self.state.topology);
         self.routes.traffic.assert_invariants(&self.state.topology);
         let mut needed = self
@@ -410,10 +422,14 @@ ConnRequest::Detach => self.on_detach(cx, conn),
         for (index, queue) in self.state.queues.iter() {
             needed += queue.segment_refs();
             if !queue.home().is_here() {
-                assert!(queue.home().is_frozen() || queue.messages() == 0, "messages of another group");
+                assert!(
+                    queue.home().is_frozen() || queue.messages() == 0,
+                    "messages of another group"
+                );
                 continue;
             }
-            queue.assert_invariants(); self.inspector().assert_consumers(index, queue);
+            queue.assert_invariants();
+            self.inspector().assert_consumers(index, queue);
             let waiting = queue.can_deliver();
             let name = &queue.identity().name;
             assert!(

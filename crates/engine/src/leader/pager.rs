@@ -123,7 +123,7 @@ impl Pager<'_> {
         }
         let (id, mut bytes) = (self.state.queues.at(index).identity().id, Vec::new());
         let pages = self.state.queues.at(index).mixed.after(0).cloned();
- for page in pages.collect::<Vec<_>>() {
+        for page in pages.collect::<Vec<_>>() {
             let images = mixed::read(self.storage, cx.journal, id, &page, &mut bytes)?;
             self.page_in_mixed(cx, index, &page, &images);
         }

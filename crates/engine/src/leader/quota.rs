@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::api::call::ByteLimit;
 use super::admin::declare::REPLY_QUEUE;
 use super::queue::Queue;
+use crate::api::call::ByteLimit;
 use crate::manage::quotas::QuotaStatus;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
@@ -191,7 +191,8 @@ impl Quotas {
             let earlier = planned.as_ref().and_then(|it| it.0.get(&number));
             let growth = bytes.saturating_add_signed(earlier.copied().unwrap_or(0));
             if let Some(account) = self.account_mut(number).filter(|_| growth > 0)
-                && (account.bytes_max).is_some_and(|max| account.bytes.used + account.elsewhere + growth > max)
+                && (account.bytes_max)
+                    .is_some_and(|max| account.bytes.used + account.elsewhere + growth > max)
             {
                 account.bytes.refusals += 1;
                 return Err(PublishError::Limited(Limit::StoredBytes(number)));
@@ -244,7 +245,12 @@ impl Quotas {
                 subject: subject.clone(),
                 quota: self.table.get(subject).cloned().unwrap_or_default(),
                 queues: account.map(|it| it.queues).unwrap_or_default(),
-                stored_bytes: account.map(|it| Usage { used: it.bytes.used + it.elsewhere, ..it.bytes }).unwrap_or_default(),
+                stored_bytes: account
+                    .map(|it| Usage {
+                        used: it.bytes.used + it.elsewhere,
+                        ..it.bytes
+                    })
+                    .unwrap_or_default(),
             }
         };
         match subject {
@@ -259,14 +265,23 @@ impl Quotas {
 
     /// The limits on stored bytes for another group, with this group's use.
     pub(crate) fn byte_limits(&self) -> Vec<ByteLimit> {
-        let limit = |it: &Account| Some(ByteLimit { subject: it.subject.clone(), max: it.bytes_max?, elsewhere: it.bytes.used });
+        let limit = |it: &Account| {
+            Some(ByteLimit {
+                subject: it.subject.clone(),
+                max: it.bytes_max?,
+                elsewhere: it.bytes.used,
+            })
+        };
         self.accounts.iter().flatten().filter_map(limit).collect()
     }
 
     /// Replaces all quotas of a data group.
     pub(crate) fn set_byte_limits(&mut self, limits: &[ByteLimit]) {
         let quota = |it: &ByteLimit| Quota([(Resource::StoredBytes, it.max.cast_signed())].into());
-        let table: QuotaTable = limits.iter().map(|it| (it.subject.clone(), quota(it))).collect();
+        let table: QuotaTable = limits
+            .iter()
+            .map(|it| (it.subject.clone(), quota(it)))
+            .collect();
         if table != *self.table {
             for subject in Arc::clone(&self.table).keys() {
                 self.set(subject, Quota::default());
@@ -290,7 +305,11 @@ impl Quotas {
 
     /// The subjects that have bytes in this group.
     pub(crate) fn stored_bytes(&self) -> Vec<(Subject, u64)> {
-        let used = self.accounts.iter().flatten().filter(|it| it.bytes.used > 0);
+        let used = self
+            .accounts
+            .iter()
+            .flatten()
+            .filter(|it| it.bytes.used > 0);
         used.map(|it| (it.subject.clone(), it.bytes.used)).collect()
     }
 
@@ -340,7 +359,8 @@ impl Quotas {
                 members: 0,
                 queues: Usage::default(),
                 bytes: Usage::default(),
-                bytes_max: None, elsewhere: 0,
+                bytes_max: None,
+                elsewhere: 0,
             });
         }
         self.by_subject.insert(subject.clone(), number);

@@ -61,7 +61,8 @@ impl Engine {
             storage: replica.storage,
             agenda: Agenda::new(&replica.config),
             consumers: Consumers::new(&replica.config, numbers_used),
-            grace: Grace::default(), groups: Box::default(),
+            grace: Grace::default(),
+            groups: Box::default(),
             blocked: Blocked::default(),
             pressure: Pressure::new(replica.config.memory_limit_bytes),
             watches: Watches::new(replica.config.hasher()),
@@ -100,7 +101,7 @@ impl Engine {
             engine.append(cx);
         }
         engine.start_groups(cx, granted);
-engine.match_exchanges();
+        engine.match_exchanges();
         for index in 0..engine.state.queues.end() {
             if engine.state.queues.get(index).is_some() {
                 engine.start_queue(cx, index)?;
@@ -140,7 +141,12 @@ engine.match_exchanges();
     }
 
     /// Derives a queue's leader state. Its clients cannot act for the next `start_ms`.
-    pub(crate) fn schedule_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex, start_ms: u64) -> Result<(), ReplayError> {
+    pub(crate) fn schedule_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        start_ms: u64,
+    ) -> Result<(), ReplayError> {
         self.match_queue(cx, index);
         self.state.queues.at_mut(index).body_lens = Lazy::default();
         let pager = self.pager();
@@ -148,7 +154,12 @@ engine.match_exchanges();
         let (config, others) = (&self.config, self.queue_bytes);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
         let serves_at = cx.now.after_ms(start_ms);
- schedule_all(self.state.queues.at_mut(index), (cx.now, serves_at), config, is_hot);
+        schedule_all(
+            self.state.queues.at_mut(index),
+            (cx.now, serves_at),
+            config,
+            is_hot,
+        );
         if self.config.is_replicated {
             self.await_clients(serves_at, index);
         }
@@ -195,13 +206,18 @@ fn numbers_used(config: &EngineConfig, now: Millis, journal: &dyn Journal) -> u6
     let steps = now.0.saturating_add(journal.order().0);
     // A consumer keeps its number when its queue moves, so the groups start far apart.
     let of_group = u64::from(config.group.0) << 26;
-    u64::from(config.is_replicated) * steps.saturating_mul(PER_MS_OR_ENTRY).saturating_add(of_group)
+    u64::from(config.is_replicated)
+        * steps
+            .saturating_mul(PER_MS_OR_ENTRY)
+            .saturating_add(of_group)
 }
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get
 /// their turns in the order of their first messages.
 fn schedule_all(
-    queue: &mut Queue, (now, serves_at): (Millis, Millis), engine: &EngineConfig,
+    queue: &mut Queue,
+    (now, serves_at): (Millis, Millis),
+    engine: &EngineConfig,
     is_hot: impl Fn(usize) -> bool,
 ) {
     queue.used_at = now;
@@ -241,7 +257,12 @@ fn schedule_all(
 }
 
 /// The lease that a consumer of the previous leader may still hold.
-fn inherited_lease(queue: &Queue, slot: Slot, (now, serves_at): (Millis, Millis), engine: &EngineConfig) -> Option<Lease> {
+fn inherited_lease(
+    queue: &Queue,
+    slot: Slot,
+    (now, serves_at): (Millis, Millis),
+    engine: &EngineConfig,
+) -> Option<Lease> {
     let config = queue.config();
     // On a single node, AMQP and FireMQ deliveries have ended with their connection. A message at
     // or behind an unclassified one was never delivered.
@@ -252,7 +273,7 @@ fn inherited_lease(queue: &Queue, slot: Slot, (now, serves_at): (Millis, Millis)
         return None;
     }
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
-    
+
     let (expires_at, reclaim) = match queue.lease_end(slot) {
         Some(end) if end != Millis::NEVER => (end.max(serves_at.after_ms(config.lease_ms)), false),
         Some(_) if engine.is_replicated => {

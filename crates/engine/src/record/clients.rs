@@ -1,7 +1,7 @@
 //! The part of a queue's record that only a cluster writes: the clients that the next leader waits for, and the queue's group.
 
-use crate::api::group::{GroupId, Home};
 use super::reader::Reader;
+use crate::api::group::{GroupId, Home};
 use crate::{ConnId, NodeId, Origin, ReplayError};
 
 const HAS_OWNER: u8 = 1;
@@ -16,7 +16,8 @@ pub(crate) struct QueueClients {
     pub(crate) owner: Option<Origin>,
     /// The subscriptions of a declared queue.
     pub(crate) subscriptions: u32,
-    pub(crate) sole: Option<SoleConsumer>, pub(crate) home: Home,
+    pub(crate) sole: Option<SoleConsumer>,
+    pub(crate) home: Home,
 }
 
 /// An exclusive consumer, or a single active consumer.
@@ -38,7 +39,8 @@ impl QueueClients {
         out.push(
             (u8::from(self.owner.is_some()) * HAS_OWNER)
                 | (u8::from(self.sole.is_some()) * HAS_SOLE)
-                | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE) | (u8::from(self.home != Home::default()) * HAS_HOME),
+                | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE)
+                | (u8::from(self.home != Home::default()) * HAS_HOME),
         );
         out.extend_from_slice(&self.subscriptions.to_be_bytes());
         if let Some(owner) = self.owner {
@@ -48,7 +50,9 @@ impl QueueClients {
             put_origin(out, sole.origin);
             out.extend_from_slice(&sole.number.to_be_bytes());
         }
- if self.home != Home::default() { put_home(out, self.home); }
+        if self.home != Home::default() {
+            put_home(out, self.home);
+        }
     }
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
@@ -70,8 +74,10 @@ impl QueueClients {
                 is_exclusive: flags & SOLE_IS_EXCLUSIVE != 0,
             });
         }
-        if flags & HAS_HOME != 0 { clients.home = read_home(reader)?; }
-Ok(clients)
+        if flags & HAS_HOME != 0 {
+            clients.home = read_home(reader)?;
+        }
+        Ok(clients)
     }
 }
 
@@ -105,11 +111,16 @@ fn put_home(out: &mut Vec<u8>, home: Home) {
 
 fn read_home(reader: &mut Reader<'_>) -> Result<Home, ReplayError> {
     Ok(match reader.u8()? {
-        0 => Home::Here { since: reader.u64()? },
+        0 => Home::Here {
+            since: reader.u64()?,
+        },
         1 => Home::Frozen,
         2 => Home::Creating(GroupId(reader.u8()?)),
         3 => Home::In(GroupId(reader.u8()?)),
-        4 => Home::Moving { from: GroupId(reader.u8()?), to: GroupId(reader.u8()?) },
+        4 => Home::Moving {
+            from: GroupId(reader.u8()?),
+            to: GroupId(reader.u8()?),
+        },
         5 => Home::Activating(GroupId(reader.u8()?)),
         n => return Err(reader.problem(&format!("a queue's home {n} is unknown"))),
     })

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::{Equivalent, HashMap};
 
-use crate::record::clients::QueueClients;
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
+use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
 use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, VhostId};
 
@@ -287,7 +287,8 @@ impl<Q: QueueRole> Queues<Q> {
             (self.at_mut(index).state_mut()).set_clients(record.clients.clone());
             if let Some(partner) = self.dead_letters_of(index) {
                 let (home, none) = (self.at(index).state().home(), QueueClients::default());
-                (self.at_mut(partner).state_mut()).set_clients(QueueClients { home, ..none }.boxed());
+                (self.at_mut(partner).state_mut())
+                    .set_clients(QueueClients { home, ..none }.boxed());
             }
         }
     }

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 
-use super::tokens::{Need, Tokens};
 use super::buckets::Buckets;
 use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
+use super::tokens::{Need, Tokens};
 use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
 use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleSpec};
@@ -63,7 +63,9 @@ pub(crate) struct Throttles {
 }
 
 impl Throttle {
-    pub(crate) const fn is_declared(&self) -> bool { self.subscribers > 0 || self.remote > 0 }
+    pub(crate) const fn is_declared(&self) -> bool {
+        self.subscribers > 0 || self.remote > 0
+    }
 }
 
 impl Throttles {
@@ -76,7 +78,8 @@ impl Throttles {
             permits: Permits::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
-            has_freed_name: false, tokens: None,
+            has_freed_name: false,
+            tokens: None,
         }
     }
 
@@ -119,7 +122,8 @@ impl Throttles {
             scope: Scope::of(key),
             rules: Rules::default(),
             queues: BTreeMap::new(),
-            subscribers: 0, remote: 0,
+            subscribers: 0,
+            remote: 0,
             buckets: 0,
         };
         let at = match self.slots.iter().position(Option::is_none) {
@@ -145,7 +149,10 @@ impl Throttles {
     ) -> Result<(), SubscribeError> {
         for spec in throttles {
             let name = || spec.name.clone();
-            let foreign = self.tokens.as_ref().and_then(|it| it.foreign_key(&spec.name));
+            let foreign = self
+                .tokens
+                .as_ref()
+                .and_then(|it| it.foreign_key(&spec.name));
             if foreign.is_some_and(|key| *key != *spec.key) {
                 return Err(SubscribeError::ThrottleConflict { name: name() });
             }
@@ -210,7 +217,9 @@ impl Throttles {
     }
 
     pub(crate) fn withdraw_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
-        let Some(at) = self.find(&spec.name, &spec.key) else { return; };
+        let Some(at) = self.find(&spec.name, &spec.key) else {
+            return;
+        };
         if let Some(it) = self.at_mut(at) {
             it.remote -= 1;
             it.rules.withdraw(spec, now);
@@ -220,7 +229,9 @@ impl Throttles {
     }
 
     fn on_subscribers_changed(&mut self, at: u32) {
-        if let Some(tokens) = &mut self.tokens { tokens.on_declarations_changed(); }
+        if let Some(tokens) = &mut self.tokens {
+            tokens.on_declarations_changed();
+        }
         let Some(it) = self.at(at) else { return };
         let (is_free, has_buckets) = (!it.is_declared(), it.buckets > 0);
         self.has_freed_name |= is_free;
@@ -299,7 +310,9 @@ impl Throttles {
                 has_capacity: own.history.available(&it.rules, now) > 0,
                 has_unsent: own.history.reserved() > 0,
             };
-            if tokens.follow(now, bucket, need) && own.waiters.is_empty() { return; }
+            if tokens.follow(now, bucket, need) && own.waiters.is_empty() {
+                return;
+            }
         }
         if self.buckets.follow(bucket, &it.rules, now) {
             it.buckets -= 1;
@@ -309,7 +322,9 @@ impl Throttles {
 
     /// Grants one delivery from a bucket.
     pub(crate) fn reserve(&mut self, bucket: u32, now: Millis) {
- if let Some(tokens) = &mut self.tokens { tokens.on_used(bucket); }
+        if let Some(tokens) = &mut self.tokens {
+            tokens.on_used(bucket);
+        }
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);
         if let Some(it) = slot.and_then(Option::as_ref) {
@@ -379,7 +394,9 @@ impl Throttles {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.buckets.memory_bytes() + self.permits.memory_bytes() + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
+        self.buckets.memory_bytes()
+            + self.permits.memory_bytes()
+            + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
     }
 
     pub(crate) fn assert_invariants(&self) {

@@ -184,8 +184,13 @@ impl ThrottleReplay {
     ///
     /// With `keeps_open`, those charges are returned by bucket instead, and each entry leaves one
     /// reservation that keeps its bucket.
-    pub(crate) fn finish(mut self, now: Millis, end: Lsn, keeps_open: bool) -> (Throttles, Vec<(u32, u64)>) {
-    let mut open = Vec::new();
+    pub(crate) fn finish(
+        mut self,
+        now: Millis,
+        end: Lsn,
+        keeps_open: bool,
+    ) -> (Throttles, Vec<(u32, u64)>) {
+        let mut open = Vec::new();
         self.throttles.unreleased.clear();
         let logged = self.charges.is_empty();
         self.throttles.permits.start(now, end, logged);
@@ -200,7 +205,9 @@ impl ThrottleReplay {
         for bucket in 0..self.throttles.buckets.end() {
             self.throttles.follow(bucket, now);
         }
-        self.throttles.drop_all_idle(); (self.throttles, open) }
+        self.throttles.drop_all_idle();
+        (self.throttles, open)
+    }
 
     fn keep_limits(&mut self, throttle: u32, limits: &[ThrottleLimit], now: Millis) {
         if let Some(it) = self.throttles.at_mut(throttle) {

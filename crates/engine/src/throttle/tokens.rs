@@ -49,20 +49,31 @@ struct Supply {
 #[derive(Clone, Copy, Debug)]
 enum State {
     Asking,
-    Waiting { until: Millis },
-    Holding { id: u64, count: u32, used: u32, until: Millis },
+    Waiting {
+        until: Millis,
+    },
+    Holding {
+        id: u64,
+        count: u32,
+        used: u32,
+        until: Millis,
+    },
 }
 
 impl Tokens {
     pub(super) fn available(&self, bucket: u32, now: Millis) -> u64 {
         match self.supplies.get(&bucket).map(|it| it.state) {
-            Some(State::Holding { count, used, until, .. }) if now < until => (count - used).into(),
+            Some(State::Holding {
+                count, used, until, ..
+            }) if now < until => (count - used).into(),
             _ => 0,
         }
     }
 
     pub(super) fn on_used(&mut self, bucket: u32) {
-        if let Some(State::Holding { count, used, .. }) = self.supplies.get_mut(&bucket).map(|it| &mut it.state) {
+        if let Some(State::Holding { count, used, .. }) =
+            self.supplies.get_mut(&bucket).map(|it| &mut it.state)
+        {
             *used = (*used + 1).min(*count);
         }
     }
@@ -73,16 +84,27 @@ impl Tokens {
 
     /// Moves a bucket on to its next state, and returns whether it must be kept.
     pub(super) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
-        let (mut demand, state) = self.supplies.get(&bucket).map_or((1, None), |it| (it.demand, Some(it.state)));
+        let (mut demand, state) = self
+            .supplies
+            .get(&bucket)
+            .map_or((1, None), |it| (it.demand, Some(it.state)));
         match state {
             Some(State::Asking) => return true,
             Some(State::Waiting { until }) if now < until && need.has_waiters => return true,
-            Some(State::Holding { count, used, until, .. }) if need.has_unsent || used < count && now < until => {
+            Some(State::Holding {
+                count, used, until, ..
+            }) if need.has_unsent || used < count && now < until => {
                 return true;
             }
-            Some(State::Holding { id, count, used, .. }) => {
+            Some(State::Holding {
+                id, count, used, ..
+            }) => {
                 self.reports.push((id, used));
-                demand = if used == count { demand.max(2 * used) } else { used.max(1) };
+                demand = if used == count {
+                    demand.max(2 * used)
+                } else {
+                    used.max(1)
+                };
             }
             Some(State::Waiting { .. }) | None => {}
         }
@@ -144,7 +166,11 @@ impl Throttles {
     }
 
     /// The next request to the grantor, unless one is in flight or there is nothing to say.
-    pub(crate) fn take_token_request(&mut self, now: Millis, group: GroupId) -> Option<TokenRequest> {
+    pub(crate) fn take_token_request(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+    ) -> Option<TokenRequest> {
         while let timers = &mut self.tokens.as_mut()?.timers
             && let Some((at, bucket)) = timers.first().copied().filter(|it| it.0 <= now)
         {
@@ -157,16 +183,26 @@ impl Throttles {
         if is_idle || it.asked.is_some() || it.retry_at.is_some() {
             return None;
         }
-        let buckets: Vec<_> = core::iter::from_fn(|| it.wanted.pop_first()).take(ASKS_MAX).collect();
-        let demands: Vec<_> = buckets.iter().map(|at| it.supplies.get(at).map_or(1, |it| it.demand)).collect();
-        let (reports, must_declare) = (core::mem::take(&mut it.reports), core::mem::take(&mut it.must_declare));
+        let buckets: Vec<_> = core::iter::from_fn(|| it.wanted.pop_first())
+            .take(ASKS_MAX)
+            .collect();
+        let demands: Vec<_> = buckets
+            .iter()
+            .map(|at| it.supplies.get(at).map_or(1, |it| it.demand))
+            .collect();
+        let (reports, must_declare) = (
+            core::mem::take(&mut it.reports),
+            core::mem::take(&mut it.must_declare),
+        );
         it.asked = Some((buckets.clone(), now));
         let asks = buckets.into_iter().zip(demands);
         Some(TokenRequest {
             group,
             declared: must_declare.then(|| self.declarations()),
             reports,
-            asks: asks.map(|(bucket, tokens)| self.ask(bucket, tokens)).collect(),
+            asks: asks
+                .map(|(bucket, tokens)| self.ask(bucket, tokens))
+                .collect(),
         })
     }
 
@@ -203,14 +239,24 @@ impl Throttles {
         }
         let (grants, is_unknown) = answer.unwrap_or((Vec::new(), true));
         it.must_declare |= is_unknown;
-        let grants = grants.into_iter().chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
+        let grants = grants
+            .into_iter()
+            .chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
         // A message with several buckets needs its first token until it has the last.
         let keep_ms = KEEP_MS.max(4 * asked_at.until(now));
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
                 Grant::Tokens { id, count } => {
                     let until = asked_at.after_ms(USE_MS).min(now.after_ms(keep_ms));
-                    (State::Holding { id, count, used: 0, until }, until)
+                    (
+                        State::Holding {
+                            id,
+                            count,
+                            used: 0,
+                            until,
+                        },
+                        until,
+                    )
                 }
                 Grant::Wait { ms } => {
                     let until = now.after_ms(ms.min(WAIT_MS_MAX));

@@ -134,7 +134,8 @@ impl Session {
             ConnRequest::Disconnect => _ = self.conns.remove(&conn),
             ConnRequest::Connect(_) | ConnRequest::Detach => return Err(Broken),
             ConnRequest::Drained(_)
-            | ConnRequest::Adopt(_) | ConnRequest::Pool(..)
+            | ConnRequest::Adopt(_)
+            | ConnRequest::Pool(..)
             | ConnRequest::CancelWait(_)
             | ConnRequest::GotUndelivered(_) => {}
         }

@@ -58,12 +58,16 @@ struct Part {
     targets: Vec<Span>,
     routes: Vec<QueueId>,
     settlements: Vec<u32>,
- /// The meta group has named other groups for some items.
- has_routed: bool, }
+    /// The meta group has named other groups for some items.
+    has_routed: bool,
+}
 
 impl Batch {
     /// Returns the batch, and its request for the meta group if it has one.
-    pub(super) fn start(request: QueueRequest, places: &Places) -> Option<(Self, Option<QueueRequest>)> {
+    pub(super) fn start(
+        request: QueueRequest,
+        places: &Places,
+    ) -> Option<(Self, Option<QueueRequest>)> {
         let (kind, publish, settle) = match request {
             QueueRequest::Publish(it) => (Kind::Publish, it, SettleBatch::default()),
             QueueRequest::Settle(it) => (Kind::Settle, PublishBatch::default(), it),
@@ -77,7 +81,8 @@ impl Batch {
             publish,
             settle,
             reasons: Reasons::default(),
-            copies: Vec::new(), unrouted: Vec::new(),
+            copies: Vec::new(),
+            unrouted: Vec::new(),
             settlements: Vec::new(),
             parts: BTreeMap::new(),
             has_effect: false,
@@ -85,7 +90,8 @@ impl Batch {
             placed: BTreeMap::new(),
         };
         let part = batch.meta_part(places);
-        let is_needed = !part.items.is_empty() || !part.settlements.is_empty() || !batch.has_unsent();
+        let is_needed =
+            !part.items.is_empty() || !part.settlements.is_empty() || !batch.has_unsent();
         let request = is_needed.then(|| batch.send(GroupId::META, part, None));
         Some((batch, request))
     }
@@ -107,8 +113,12 @@ impl Batch {
         let mut last = None;
         for (at, item) in (0..).zip(&self.settle.items) {
             let is_known = match last {
-                Some((known, is_known)) if is_same_queue(&self.settle, known, item.queue) => is_known,
-                _ => places.of_key(&settle_key(&self.settle, item.queue)).is_some(),
+                Some((known, is_known)) if is_same_queue(&self.settle, known, item.queue) => {
+                    is_known
+                }
+                _ => places
+                    .of_key(&settle_key(&self.settle, item.queue))
+                    .is_some(),
             };
             last = Some((item.queue, is_known));
             let is_refused = matches!(item.settlement, Settlement::Refused(_));
@@ -136,9 +146,15 @@ impl Batch {
 
     /// The requests for the next groups, or the queues that must be looked up first. No part may be
     /// in flight.
-    pub(super) fn next_parts(&mut self, places: &Places) -> Result<Vec<(GroupId, QueueRequest)>, Vec<QueueKey>> {
+    pub(super) fn next_parts(
+        &mut self,
+        places: &Places,
+    ) -> Result<Vec<(GroupId, QueueRequest)>, Vec<QueueKey>> {
         if !self.unrouted.is_empty() {
-            let part = Part { items: core::mem::take(&mut self.unrouted), ..Part::default() };
+            let part = Part {
+                items: core::mem::take(&mut self.unrouted),
+                ..Part::default()
+            };
             return Ok(vec![(GroupId::META, self.send(GroupId::META, part, None))]);
         }
         let (mut parts, mut unknown) = (BTreeMap::<GroupId, Part>::new(), Vec::new());
@@ -159,7 +175,12 @@ impl Batch {
         Ok(parts.into_iter().map(send).collect())
     }
 
-    fn add_copies(&mut self, places: &Places, parts: &mut BTreeMap<GroupId, Part>, unknown: &mut Vec<QueueKey>) {
+    fn add_copies(
+        &mut self,
+        places: &Places,
+        parts: &mut BTreeMap<GroupId, Part>,
+        unknown: &mut Vec<QueueKey>,
+    ) {
         self.copies.sort_unstable();
         let mut last = None;
         for (at, id) in &self.copies {
@@ -187,9 +208,16 @@ impl Batch {
         }
     }
 
-    fn group_settlements(&self, places: &Places, unknown: &mut Vec<QueueKey>) -> BTreeMap<GroupId, Vec<u32>> {
+    fn group_settlements(
+        &self,
+        places: &Places,
+        unknown: &mut Vec<QueueKey>,
+    ) -> BTreeMap<GroupId, Vec<u32>> {
         let (mut groups, mut last) = (BTreeMap::<_, Vec<_>>::new(), None);
-        let items = self.settlements.iter().filter_map(|at| Some((*at, self.settle.items.get(*at as usize)?)));
+        let items = self
+            .settlements
+            .iter()
+            .filter_map(|at| Some((*at, self.settle.items.get(*at as usize)?)));
         for (at, item) in items {
             let group = match last {
                 Some((known, group)) if is_same_queue(&self.settle, known, item.queue) => group,
@@ -208,7 +236,10 @@ impl Batch {
 
     fn send(&mut self, group: GroupId, part: Part, as_of: Option<u64>) -> QueueRequest {
         let (whole, all) = (&self.publish, &self.settle);
-        let items = part.items.iter().filter_map(|at| whole.items.get(*at as usize));
+        let items = part
+            .items
+            .iter()
+            .filter_map(|at| whole.items.get(*at as usize));
         let mut publish = PublishBatch {
             items: items.copied().collect(),
             routes: part.routes.clone(),
@@ -226,7 +257,10 @@ impl Batch {
             }
             compact(&mut publish);
         }
-        let items = part.settlements.iter().filter_map(|at| all.items.get(*at as usize));
+        let items = part
+            .settlements
+            .iter()
+            .filter_map(|at| all.items.get(*at as usize));
         let settle = SettleBatch {
             vhost: all.vhost,
             data: all.data.clone(),
@@ -244,7 +278,11 @@ impl Batch {
 
     /// Takes what precedes the reply of a part.
     pub(super) fn on_preamble(&mut self, group: GroupId, event: QueueEvent) {
-        let Some(part) = self.parts.get_mut(&group) else { return; }; if let QueueEvent::Routed(routed) = event { part.has_routed = true;
+        let Some(part) = self.parts.get_mut(&group) else {
+            return;
+        };
+        if let QueueEvent::Routed(routed) = event {
+            part.has_routed = true;
             let copy = |(at, id): (u32, QueueId)| Some((*part.items.get(at as usize)?, Some(id)));
             self.copies.extend(routed.into_iter().filter_map(copy));
         } else if let QueueEvent::Reasons(reasons) = event {
@@ -266,7 +304,12 @@ impl Batch {
                 self.add_committed(&part, published, settled, is_routed);
             }
             Event::Unavailable { outcome, .. } => self.fail(Failure::Unavailable(outcome)),
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Admin { .. } | Event::Blocked(_) | Event::StorageFailed { .. } => {
+            Event::Queue(..)
+            | Event::Kv { .. }
+            | Event::Watch(..)
+            | Event::Admin { .. }
+            | Event::Blocked(_)
+            | Event::StorageFailed { .. } => {
                 self.fail(Failure::Storage);
             }
         }
@@ -280,7 +323,10 @@ impl Batch {
                 self.copies.extend(queues.iter().map(|id| (*at, Some(*id))));
                 continue;
             }
-            self.has_effect |= !matches!(result, PublishResult::Refused(_) | PublishResult::Unroutable | NOT_STORED);
+            self.has_effect |= !matches!(
+                result,
+                PublishResult::Refused(_) | PublishResult::Unroutable | NOT_STORED
+            );
             let item = self.publish.items.get(*at as usize);
             let is_topic = item.is_some_and(|it| it.target == PublishTarget::Topic);
             if let Some(known) = self.published.get_mut(*at as usize) {
@@ -305,10 +351,20 @@ impl Batch {
     }
 
     /// `is_routed`: the meta group has published its part, and left the settlements for later.
-    fn add_committed(&mut self, part: &Part, published: Vec<PublishResult>, settled: Vec<SettleResult>, is_routed: bool) {
+    fn add_committed(
+        &mut self,
+        part: &Part,
+        published: Vec<PublishResult>,
+        settled: Vec<SettleResult>,
+        is_routed: bool,
+    ) {
         let is_placed = !part.targets.is_empty();
-        let lacks_queue = |it: &PublishResult| is_placed && *it == PublishResult::Refused(PublishError::QueueNotFound);
-        let is_refused = published.iter().any(|it| matches!(it, PublishResult::Refused(_)) && !lacks_queue(it))
+        let lacks_queue = |it: &PublishResult| {
+            is_placed && *it == PublishResult::Refused(PublishError::QueueNotFound)
+        };
+        let is_refused = published
+            .iter()
+            .any(|it| matches!(it, PublishResult::Refused(_)) && !lacks_queue(it))
             || settled.contains(&Err(SettleError::Forbidden));
         let is_misdirected = published.iter().any(lacks_queue)
             || settled.contains(&Err(SettleError::Elsewhere)) && !is_routed;
@@ -348,25 +404,42 @@ impl Batch {
     pub(super) fn finish(mut self, token: u32) -> impl Iterator<Item = Event> {
         for (result, item) in self.published.iter_mut().zip(&self.publish.items) {
             *result = match (*result, item.target) {
-                (NOT_STORED, PublishTarget::Name(_)) => PublishResult::Refused(PublishError::QueueNotFound),
+                (NOT_STORED, PublishTarget::Name(_)) => {
+                    PublishResult::Refused(PublishError::QueueNotFound)
+                }
                 (NOT_STORED, PublishTarget::Route) => PublishResult::Unroutable,
                 (result, _) => result,
             };
         }
         let reply = match (self.failure, self.kind) {
             (Some(Failure::Storage), _) => Event::StorageFailed { token },
-            (Some(_), _) if self.has_effect => Event::Unavailable { token, outcome: Outcome::Unknown },
+            (Some(_), _) if self.has_effect => Event::Unavailable {
+                token,
+                outcome: Outcome::Unknown,
+            },
             (Some(Failure::Unavailable(outcome)), _) => Event::Unavailable { token, outcome },
-            (_, Kind::Transaction) => Event::Queue(token, QueueEvent::Committed(self.published, self.settled)),
+            (_, Kind::Transaction) => {
+                Event::Queue(token, QueueEvent::Committed(self.published, self.settled))
+            }
             (_, Kind::Settle) => Event::Queue(token, QueueEvent::Settled(self.settled)),
             _ => Event::Queue(token, QueueEvent::Published(self.published)),
         };
-        let is_named = self.publish.items.first().is_some_and(|it| matches!(it.target, PublishTarget::Name(_)));
-        let placed = (is_named && !self.placed.is_empty()).then(|| QueueEvent::Placed(self.placed.into_iter().collect()));
+        let is_named = self
+            .publish
+            .items
+            .first()
+            .is_some_and(|it| matches!(it.target, PublishTarget::Name(_)));
+        let placed = (is_named && !self.placed.is_empty())
+            .then(|| QueueEvent::Placed(self.placed.into_iter().collect()));
         let reasons = (!self.reasons.is_empty()).then_some(QueueEvent::Reasons(self.reasons));
         let is_answered = matches!(reply, Event::Queue(..));
-        let preamble = placed.into_iter().chain(reasons).filter(move |_| is_answered);
-        preamble.map(move |it| Event::Queue(token, it)).chain([reply])
+        let preamble = placed
+            .into_iter()
+            .chain(reasons)
+            .filter(move |_| is_answered);
+        preamble
+            .map(move |it| Event::Queue(token, it))
+            .chain([reply])
     }
 }
 
@@ -396,7 +469,9 @@ fn joined(known: PublishResult, new: PublishResult, topic: Option<usize>) -> Pub
     match (known, new, topic.and_then(|it| u32::try_from(it).ok())) {
         (Refused(_), ..) => known,
         (_, Refused(_), _) => new,
-        (Sent { receivers }, Stored(_), Some(queues)) => Sent { receivers: receivers + queues },
+        (Sent { receivers }, Stored(_), Some(queues)) => Sent {
+            receivers: receivers + queues,
+        },
         (_, _, Some(_)) | (Stored(_), ..) | (Duplicate(_), Duplicate(_), _) => known,
         _ => new,
     }
@@ -409,14 +484,16 @@ fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Option<&'a str
     }
     let (exchange, key) = Content::new(item.form, item.content.of(&batch.data)).address();
     let is_direct = item.target == PublishTarget::Route && item.extra_keys.len == 0;
-    
+
     (is_direct && exchange.is_empty()).then_some(key)
 }
 
 fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
     match queue {
         SettleQueue::Name(name) => QueueKey::Name(batch.vhost, name.text(&batch.data).into()),
-        SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
+        SettleQueue::Id(id)
+        | SettleQueue::Held { queue: id, .. }
+        | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
     }
 }
 
@@ -435,7 +512,11 @@ fn compact(batch: &mut PublishBatch) {
     }
     let mut data = Vec::with_capacity(own);
     for item in &mut batch.items {
-        let spans = [Some(&mut item.content), Some(&mut item.fairness_key), item.idempotency_key.as_mut()];
+        let spans = [
+            Some(&mut item.content),
+            Some(&mut item.fairness_key),
+            item.idempotency_key.as_mut(),
+        ];
         for span in spans.into_iter().flatten() {
             let start = u32::try_from(data.len()).unwrap_or(u32::MAX);
             data.extend_from_slice(span.of(&batch.data));

@@ -108,10 +108,17 @@ impl Connection {
                     return;
                 };
                 let (kind, is_waiting) = (batch.kind, batch.is_waiting());
-                let number = self.pipeline.add(cx.now, token, Work::Batch(Box::new(batch)));
+                let number = self
+                    .pipeline
+                    .add(cx.now, token, Work::Batch(Box::new(batch)));
                 self.pipeline.set_waiting(number, is_waiting);
                 if let Some(request) = first {
-                    self.send(cx, GroupId::META, (kind, number), Request::Queue(reply, request));
+                    self.send(
+                        cx,
+                        GroupId::META,
+                        (kind, number),
+                        Request::Queue(reply, request),
+                    );
                 }
             }
             Request::Sub(sub, change) => self.accept_change(cx, sub, change),
@@ -139,15 +146,23 @@ impl Connection {
                 let group = found.map_or(GroupId::META, |it| it.1);
                 self.outlet.send(cx, group, Request::Conn(conn, request));
             }
-            ConnRequest::Disconnect | ConnRequest::Attach(_) | ConnRequest::Adopt(_) | ConnRequest::Detach => {}
+            ConnRequest::Disconnect
+            | ConnRequest::Attach(_)
+            | ConnRequest::Adopt(_)
+            | ConnRequest::Detach => {}
         }
     }
 
     fn accept_single(&mut self, cx: &mut Cx<'_>, token: u32, single: Single) {
-        let group = self.places.of_key(&single.key).map_or(GroupId::META, |it| it.1);
+        let group = self
+            .places
+            .of_key(&single.key)
+            .map_or(GroupId::META, |it| it.1);
         let (is_barrier, is_admin) = (single.changes_name(group), single.kind == Kind::Admin);
         let is_direct = group.is_meta() && !single.needs_leader();
-        let number = self.pipeline.add(cx.now, token, Work::Single(Box::new(single)));
+        let number = self
+            .pipeline
+            .add(cx.now, token, Work::Single(Box::new(single)));
         self.barrier = is_barrier.then_some(number);
         if !is_admin {
             self.opening.insert(token, number);
@@ -161,7 +176,9 @@ impl Connection {
     fn accept_change(&mut self, cx: &mut Cx<'_>, sub: SubId, change: SubRequest) {
         let is_end = matches!(change, SubRequest::Unsubscribe(_));
         let request = self.follow(cx, sub.token, Request::Sub(sub, change));
-        let (Some(Request::Sub(_, change)), Some(it)) = (request, self.subscriptions.get(sub.token)) else {
+        let (Some(Request::Sub(_, change)), Some(it)) =
+            (request, self.subscriptions.get(sub.token))
+        else {
             return;
         };
         if let Some(pool) = it.pool.filter(|_| is_end) {
@@ -180,11 +197,13 @@ impl Connection {
     fn follow(&mut self, cx: &mut Cx<'_>, token: u32, request: Request) -> Option<Request> {
         let number = self.opening.get(&token).copied();
         let operation = number.and_then(|it| self.pipeline.get(it));
-        let (Some(number), Some(Work::Single(it))) = (number, operation.map(|it| &mut it.work)) else {
+        let (Some(number), Some(Work::Single(it))) = (number, operation.map(|it| &mut it.work))
+        else {
             return Some(request);
         };
         // This ends a blocked pop without a reply.
-        let ends = it.kind == Kind::Get && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
+        let ends =
+            it.kind == Kind::Get && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
         it.followers.push(request.clone());
         let group = it.sent_to;
         if let Some(group) = group {
@@ -202,10 +221,17 @@ impl Connection {
         let token = reply.token;
         if let Some(group) = gather::take_group(&mut request) {
             let number = self.pipeline.add(cx.now, token, Work::Slice);
-            return self.send(cx, group, (Kind::Admin, number), Request::Admin { reply, request });
+            return self.send(
+                cx,
+                group,
+                (Kind::Admin, number),
+                Request::Admin { reply, request },
+            );
         }
         let Some(needs_all) = gather::needs_all(&request) else {
-            return self.outlet.send(cx, GroupId::META, Request::Admin { reply, request });
+            return self
+                .outlet
+                .send(cx, GroupId::META, Request::Admin { reply, request });
         };
         let mut groups = cx.links.groups();
         groups.retain(|it| needs_all || it.is_meta() || cx.links.leader(*it).is_some());
@@ -219,11 +245,22 @@ impl Connection {
         let number = self.pipeline.add(cx.now, token, work);
         for group in groups {
             let request = request.clone();
-            self.send(cx, group, (Kind::Admin, number), Request::Admin { reply, request });
+            self.send(
+                cx,
+                group,
+                (Kind::Admin, number),
+                Request::Admin { reply, request },
+            );
         }
     }
 
-    fn send(&mut self, cx: &mut Cx<'_>, group: GroupId, (kind, number): (Kind, u64), request: Request) {
+    fn send(
+        &mut self,
+        cx: &mut Cx<'_>,
+        group: GroupId,
+        (kind, number): (Kind, u64),
+        request: Request,
+    ) {
         let token = request.reply_to().map_or(0, |it| it.token);
         self.pipeline.on_sent(group, (token, kind), number);
         self.outlet.send(cx, group, request);
@@ -238,7 +275,11 @@ impl Connection {
         let (token, conn, places) = (operation.token, cx.conn, &self.places);
         let is_overdue = operation.deadline <= cx.now && !places.is_asking();
         let resolve = |key: &QueueKey, must_ask: bool| {
-            let found = if must_ask { places.fresh(key) } else { places.resolve(key) };
+            let found = if must_ask {
+                places.fresh(key)
+            } else {
+                places.resolve(key)
+            };
             found.ok_or_else(|| vec![key.clone()])
         };
         match &mut operation.work {
@@ -250,7 +291,12 @@ impl Connection {
                     parts = Ok(Vec::new());
                 }
                 for (group, part) in parts? {
-                    self.send(cx, group, (kind, number), Request::Queue(ReplyTo { conn, token }, part));
+                    self.send(
+                        cx,
+                        group,
+                        (kind, number),
+                        Request::Queue(ReplyTo { conn, token }, part),
+                    );
                 }
                 self.follow_batch(cx, number);
             }
@@ -262,11 +308,19 @@ impl Connection {
                 let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
                 let found = resolve(&it.queue.map_or_else(name, QueueKey::Id), false);
                 // The meta group ends the subscription of a queue that it does not have.
-                let found = found.or_else(|keys| (is_overdue && self.outlet.is_closed).then_some(None).ok_or(keys))?;
+                let found = found.or_else(|keys| {
+                    (is_overdue && self.outlet.is_closed)
+                        .then_some(None)
+                        .ok_or(keys)
+                })?;
                 self.finish(cx, number, found.map_or(GroupId::META, |it| it.1));
             }
-            Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => return Err(vec![key.clone()]),
-            Work::Deleted(..) | Work::Change(_) | Work::Gather(_) | Work::Slice => self.finish(cx, number, GroupId::META),
+            Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
+                return Err(vec![key.clone()]);
+            }
+            Work::Deleted(..) | Work::Change(_) | Work::Gather(_) | Work::Slice => {
+                self.finish(cx, number, GroupId::META)
+            }
         }
         Ok(true)
     }
@@ -285,7 +339,8 @@ impl Connection {
                     self.subscriptions.set_group(token, Some(group));
                 }
                 let conn = cx.conn;
-                self.outlet.send(cx, group, Request::Conn(conn, ConnRequest::Adopt(it)));
+                self.outlet
+                    .send(cx, group, Request::Conn(conn, ConnRequest::Adopt(it)));
                 self.on_leader_changed(cx, group);
             }
             Work::Batch(_) | Work::Single(_) | Work::Gather(_) | Work::Slice => {}
@@ -300,7 +355,8 @@ impl Connection {
             self.end_subscription(cx, token);
         }
         let conn = cx.conn;
-        self.outlet.send(cx, group, Request::Sub(SubId { conn, token }, change));
+        self.outlet
+            .send(cx, group, Request::Sub(SubId { conn, token }, change));
     }
 
     fn end_subscription(&mut self, cx: &mut Cx<'_>, token: u32) {
@@ -312,14 +368,23 @@ impl Connection {
 
     /// `group` is `None` if the queue does not exist, which the meta group then says.
     fn send_single(&mut self, cx: &mut Cx<'_>, number: u64, group: Option<GroupId>) {
-        let Some((token, Work::Single(it))) = self.pipeline.get(number).map(|it| (it.token, &mut it.work)) else {
+        let Some((token, Work::Single(it))) =
+            self.pipeline.get(number).map(|it| (it.token, &mut it.work))
+        else {
             return;
         };
-        match group.filter(|_| it.needs_leader()).map(|it| cx.links.leader(it)) {
+        match group
+            .filter(|_| it.needs_leader())
+            .map(|it| cx.links.leader(it))
+        {
             Some(None) => return self.answer(cx, number, unavailable(token)),
             Some(Some(leader)) if !leader.is_local => {
                 let error = SubscribeError::NotLeader(leader.id);
-                return self.answer(cx, number, Event::Queue(token, QueueEvent::SubscribeFailed(error)));
+                return self.answer(
+                    cx,
+                    number,
+                    Event::Queue(token, QueueEvent::SubscribeFailed(error)),
+                );
             }
             Some(Some(_)) | None => {}
         }
@@ -334,7 +399,9 @@ impl Connection {
 
     fn answer(&mut self, cx: &mut Cx<'_>, number: u64, event: Event) {
         if let Some(operation) = self.pipeline.remove(number) {
-            self.opening.extract_if(operation.token..=operation.token, |_, it| *it == number).next();
+            self.opening
+                .extract_if(operation.token..=operation.token, |_, it| *it == number)
+                .next();
         }
         self.outlet.emit(cx, GroupId::META, event);
     }
@@ -348,8 +415,12 @@ impl Connection {
         if is_waiting || batch.is_in_flight() {
             return self.pipeline.set_waiting(number, is_waiting);
         }
-        if let Some((token, Work::Batch(batch))) = self.pipeline.remove(number).map(|it| (it.token, it.work)) {
-            batch.finish(token).for_each(|event| self.outlet.emit(cx, GroupId::META, event));
+        if let Some((token, Work::Batch(batch))) =
+            self.pipeline.remove(number).map(|it| (it.token, it.work))
+        {
+            batch
+                .finish(token)
+                .for_each(|event| self.outlet.emit(cx, GroupId::META, event));
         }
     }
 
@@ -358,16 +429,23 @@ impl Connection {
             return;
         }
         if self.places.is_full() {
-            return cx.links.groups().into_iter().for_each(|it| self.forget_group(cx, it));
+            return cx
+                .links
+                .groups()
+                .into_iter()
+                .for_each(|it| self.forget_group(cx, it));
         }
         // The requests behind the first usually need the same lookup.
         let singles = self.pipeline.waiting().take(256).filter_map(|it| {
-            let Work::Single(single) = &it.work else { return None; };
+            let Work::Single(single) = &it.work else {
+                return None;
+            };
             Some(&single.key).filter(|key| self.places.of_key(key).is_none())
         });
         keys.extend(singles.cloned());
         let request = GroupRequest::Locate(self.places.ask(keys));
-        cx.links.ask(cx.now, GroupId::META, request, Asker::Connection(cx.conn));
+        cx.links
+            .ask(cx.now, GroupId::META, request, Asker::Connection(cx.conn));
     }
 
     fn forget_group(&mut self, cx: &mut Cx<'_>, group: GroupId) {
@@ -402,13 +480,22 @@ impl Connection {
             self.places.on_delivery(batch.queue_id, group);
         }
         let reply = Kind::of_reply(&event);
-        match (reply.and_then(|it| Some((it.0, self.pipeline.find_sent(group, it)?))), event) {
+        match (
+            reply.and_then(|it| Some((it.0, self.pipeline.find_sent(group, it)?))),
+            event,
+        ) {
             (Some((token, (kind, number))), event) => {
                 self.pipeline.on_answered(group, (token, kind), number);
                 self.on_reply(cx, group, number, event);
             }
             (None, Event::Queue(token, event)) => self.on_queue_event(cx, group, token, event),
-            (None, Event::Unavailable { outcome: Outcome::Elsewhere, .. }) => {}
+            (
+                None,
+                Event::Unavailable {
+                    outcome: Outcome::Elsewhere,
+                    ..
+                },
+            ) => {}
             (None, event) => self.outlet.emit(cx, group, event),
         }
         self.advance(cx);
@@ -424,8 +511,13 @@ impl Connection {
             self.forget_group(cx, group);
             taken.into_iter().for_each(|it| self.on_left(cx, it));
         } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
-            let found = self.pipeline.find_sent(group, (token, Kind::Publish, Kind::Transaction));
-            if let Some(Work::Batch(batch)) = found.and_then(|it| self.pipeline.get(it.1)).map(|it| &mut it.work) {
+            let found = self
+                .pipeline
+                .find_sent(group, (token, Kind::Publish, Kind::Transaction));
+            if let Some(Work::Batch(batch)) = found
+                .and_then(|it| self.pipeline.get(it.1))
+                .map(|it| &mut it.work)
+            {
                 batch.on_preamble(group, event);
             }
         } else {
@@ -440,7 +532,9 @@ impl Connection {
         if consumer.state == ConsumerState::Live {
             self.subscriptions.set_group(consumer.token, None);
         }
-        let number = self.pipeline.add(cx.now, consumer.token, Work::Adopt(Box::new(consumer)));
+        let number = self
+            .pipeline
+            .add(cx.now, consumer.token, Work::Adopt(Box::new(consumer)));
         self.pipeline.set_waiting(number, true);
     }
 
@@ -452,7 +546,15 @@ impl Connection {
                 }
                 self.follow_batch(cx, number);
             }
-            Some(Work::Single(it)) if matches!(event, Event::Unavailable { outcome: Outcome::Elsewhere, .. }) => {
+            Some(Work::Single(it))
+                if matches!(
+                    event,
+                    Event::Unavailable {
+                        outcome: Outcome::Elsewhere,
+                        ..
+                    }
+                ) =>
+            {
                 it.sent_to = None;
                 self.pipeline.set_waiting(number, true);
                 self.forget_group(cx, group);
@@ -467,7 +569,11 @@ impl Connection {
                 if let Event::Admin { reply, .. } = &mut event {
                     // A list leaves out the groups that have no leader.
                     let mut later = cx.links.groups().into_iter().filter(|it| *it > group);
-                    gather::continue_list(reply, group, later.find(|it| cx.links.leader(*it).is_some()));
+                    gather::continue_list(
+                        reply,
+                        group,
+                        later.find(|it| cx.links.leader(*it).is_some()),
+                    );
                 }
                 self.answer(cx, number, event);
             }
@@ -476,8 +582,12 @@ impl Connection {
     }
 
     fn on_single_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, event: Event) {
-        let Some(operation) = self.pipeline.get(number) else { return; };
-        let (token, Work::Single(it)) = (operation.token, &operation.work) else { return; };
+        let Some(operation) = self.pipeline.get(number) else {
+            return;
+        };
+        let (token, Work::Single(it)) = (operation.token, &operation.work) else {
+            return;
+        };
         let is_ended = |it: &Request| matches!(it, Request::Sub(_, SubRequest::Unsubscribe(_)));
         if let Request::Sub(_, SubRequest::Subscribe(spec)) = &it.request
             && let Event::Queue(_, QueueEvent::Subscribed(_)) = event
@@ -486,13 +596,18 @@ impl Connection {
             if it.followers.iter().any(is_ended) {
                 self.subscriptions.remove(token);
             }
-        } else if is_deletion(&it.request) && !group.is_meta() && let Event::Admin { reply, .. } = event {
+        } else if is_deletion(&it.request)
+            && !group.is_meta()
+            && let Event::Admin { reply, .. } = event
+        {
             operation.work = Work::Deleted(it.key.clone(), reply);
             self.pipeline.set_waiting(number, true);
             return self.forget_group(cx, group);
         }
         self.pipeline.remove(number);
-        self.opening.extract_if(token..=token, |_, it| *it == number).next();
+        self.opening
+            .extract_if(token..=token, |_, it| *it == number)
+            .next();
         self.outlet.emit(cx, group, event);
         self.on_leader_changed(cx, group);
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::manage::{self, consumers, monitor, throttles};
-use tanda_engine::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
+use tanda_engine::{
+    AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary,
+};
 
 /// The bits of a list's cursor from here on are the group.
 const GROUP_SHIFT: u32 = 26;
@@ -23,11 +25,18 @@ pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
     if let AdminRequest::ThrottleStats { .. } | AdminRequest::ThrottleBucket { .. } = request {
         return Some(false);
     }
-    matches!(request, AdminRequest::ListQueues(_) | AdminRequest::ListQueuesOf { .. }).then_some(true)
+    matches!(
+        request,
+        AdminRequest::ListQueues(_) | AdminRequest::ListQueuesOf { .. }
+    )
+    .then_some(true)
 }
 
 /// Joins the replies of the groups. That of the meta group comes first.
-pub(super) fn join(request: &AdminRequest, replies: BTreeMap<GroupId, AdminReply>) -> Option<AdminReply> {
+pub(super) fn join(
+    request: &AdminRequest,
+    replies: BTreeMap<GroupId, AdminReply>,
+) -> Option<AdminReply> {
     let mut joined = replies.into_values().reduce(|mut sum, reply| {
         add(&mut sum, reply);
         sum
@@ -48,7 +57,8 @@ pub(super) fn join(request: &AdminRequest, replies: BTreeMap<GroupId, AdminReply
         }
         (AdminReply::Manage(reply), AdminRequest::Manage(request)) => {
             if let manage::Reply::Throttles(throttles::Reply::ListThrottles(all)) = &mut **reply
-                && let manage::Request::Throttles(throttles::Request::ListThrottles(it)) = &**request
+                && let manage::Request::Throttles(throttles::Request::ListThrottles(it)) =
+                    &**request
             {
                 all.sort_by(|a, b| a.name.cmp(&b.name));
                 all.truncate(it.limit);
@@ -65,8 +75,12 @@ fn add(sum: &mut AdminReply, reply: AdminReply) {
         (AdminReply::QueuesOf(Ok(all)), AdminReply::QueuesOf(Ok(more))) => all.extend(more),
         (AdminReply::Throttle(Ok(sum)), AdminReply::Throttle(Ok(more))) => add_throttle(sum, more),
         (AdminReply::Throttle(sum @ Err(_)), AdminReply::Throttle(other)) => *sum = other,
-        (AdminReply::ThrottleBucket(Ok(sum)), AdminReply::ThrottleBucket(Ok(it))) => add_bucket(sum, &it),
-        (AdminReply::ThrottleBucket(sum @ Err(_)), AdminReply::ThrottleBucket(other)) => *sum = other,
+        (AdminReply::ThrottleBucket(Ok(sum)), AdminReply::ThrottleBucket(Ok(it))) => {
+            add_bucket(sum, &it)
+        }
+        (AdminReply::ThrottleBucket(sum @ Err(_)), AdminReply::ThrottleBucket(other)) => {
+            *sum = other
+        }
         (AdminReply::Manage(sum), AdminReply::Manage(more)) => add_managed(sum, *more),
         _ => {}
     }

@@ -59,7 +59,9 @@ impl Links {
     }
 
     pub(super) fn routers(&mut self) -> impl Iterator<Item = (GroupId, &mut Router)> {
-        self.routers.iter_mut().map(|(group, it)| (*group, &mut it.0))
+        self.routers
+            .iter_mut()
+            .map(|(group, it)| (*group, &mut it.0))
     }
 
     /// All groups, starting with the meta group.
@@ -72,7 +74,12 @@ impl Links {
     }
 
     /// Returns whether the leader has changed.
-    pub(super) fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) -> bool {
+    pub(super) fn set_leader(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        leader: Option<Leader>,
+    ) -> bool {
         let (router, known) = self.entry(group);
         router.set_leader(now, leader);
         core::mem::replace(known, leader) != leader
@@ -115,7 +122,10 @@ impl Links {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        self.routers.values().filter_map(|it| it.0.next_deadline()).min()
+        self.routers
+            .values()
+            .filter_map(|it| it.0.next_deadline())
+            .min()
     }
 
     pub(super) fn is_congested(&self) -> bool {

@@ -80,7 +80,9 @@ impl Multiplexer {
             return self.links.send(now, GroupId::META, request);
         };
         if let Request::Conn(_, ConnRequest::Connect(limits)) = request {
-            self.connections.entry(conn).or_insert_with(|| Connection::new(limits));
+            self.connections
+                .entry(conn)
+                .or_insert_with(|| Connection::new(limits));
         }
         match self.connections.contains_key(&conn) {
             true => self.with_connection(now, conn, |it, cx| it.on_request(cx, request)),
@@ -90,7 +92,8 @@ impl Multiplexer {
 
     /// Carries a call of an engine on this node. [`Self::take_returns`] has its result.
     pub fn call(&mut self, now: Millis, caller: Caller, to: GroupId, call: Call) {
-        self.links.ask(now, to, GroupRequest::Call(call), Asker::Engine(caller));
+        self.links
+            .ask(now, to, GroupRequest::Call(call), Asker::Engine(caller));
     }
 
     /// The results of calls; `None` if the outcome is unknown.
@@ -100,7 +103,9 @@ impl Multiplexer {
 
     /// Answers the unsent requests as if they had waited too long.
     pub fn refuse_waiting(&mut self, now: Millis) {
-        self.links.routers().for_each(|(_, it)| it.refuse_waiting(now));
+        self.links
+            .routers()
+            .for_each(|(_, it)| it.refuse_waiting(now));
     }
 
     /// Takes a packet from a group's gateway on node `from`.
@@ -134,7 +139,10 @@ impl Multiplexer {
     /// Moves the events for local connections to `out`.
     pub fn drain_events(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
         if !self.has_groups {
-            return self.links.routers().for_each(|(_, it)| it.drain_events(out));
+            return self
+                .links
+                .routers()
+                .for_each(|(_, it)| it.drain_events(out));
         }
         let mut received = core::mem::take(&mut self.received);
         // An event may cause a request that a router refuses at once.
@@ -156,14 +164,26 @@ impl Multiplexer {
             Event::Unavailable { token, .. } | Event::StorageFailed { token } => (token, None),
             Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => return,
         };
-        let reply = if let Some(AdminReply::Group(it)) = reply { Some(*it) } else { None };
+        let reply = if let Some(AdminReply::Group(it)) = reply {
+            Some(*it)
+        } else {
+            None
+        };
         match self.links.take_asker(token) {
             Some(Asker::Engine(caller)) => {
-                let result = if let Some(GroupReply::Return(it)) = reply { Some(it) } else { None };
+                let result = if let Some(GroupReply::Return(it)) = reply {
+                    Some(it)
+                } else {
+                    None
+                };
                 self.returns.push((caller, result));
             }
             Some(Asker::Connection(conn)) => {
-                let located = if let Some(GroupReply::Located(it)) = reply { Some(it) } else { None };
+                let located = if let Some(GroupReply::Located(it)) = reply {
+                    Some(it)
+                } else {
+                    None
+                };
                 self.with_connection(now, conn, |it, cx| it.on_located(cx, located));
             }
             None => {}

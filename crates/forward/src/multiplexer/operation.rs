@@ -69,19 +69,22 @@ impl Kind {
     /// The token of a reply, and the kinds of request that it may answer.
     pub(super) fn of_reply(event: &Event) -> Option<(u32, Self, Self)> {
         let (token, kind) = match event {
-            Event::Queue(token, event) => (token, match event {
-                QueueEvent::Published(_) => Self::Publish,
-                QueueEvent::Settled(_) => Self::Settle,
-                QueueEvent::Committed(..) => Self::Transaction,
-                QueueEvent::Got(_) => Self::Get,
-                QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
-                QueueEvent::Reasons(_)
-                | QueueEvent::Routed(_)
-                | QueueEvent::Placed(_)
-                | QueueEvent::Left(_)
-                | QueueEvent::Delivery(_)
-                | QueueEvent::SubscriptionEnded(_) => return None,
-            }),
+            Event::Queue(token, event) => (
+                token,
+                match event {
+                    QueueEvent::Published(_) => Self::Publish,
+                    QueueEvent::Settled(_) => Self::Settle,
+                    QueueEvent::Committed(..) => Self::Transaction,
+                    QueueEvent::Got(_) => Self::Get,
+                    QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
+                    QueueEvent::Reasons(_)
+                    | QueueEvent::Routed(_)
+                    | QueueEvent::Placed(_)
+                    | QueueEvent::Left(_)
+                    | QueueEvent::Delivery(_)
+                    | QueueEvent::SubscriptionEnded(_) => return None,
+                },
+            ),
             Event::Admin { token, .. } => (token, Self::Admin),
             Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
                 return Some((*token, Self::Publish, Self::Admin));
@@ -112,7 +115,10 @@ impl Gather {
         }
         self.failure.take().or_else(|| {
             let reply = super::gather::join(&self.request, core::mem::take(&mut self.replies))?;
-            Some(Event::Admin { token, reply: Box::new(reply) })
+            Some(Event::Admin {
+                token,
+                reply: Box::new(reply),
+            })
         })
     }
 }
@@ -138,7 +144,10 @@ impl Single {
     /// Whether the request may change which queue has the name, so that later ones must wait.
     pub(super) const fn changes_name(&self, group: GroupId) -> bool {
         match &self.request {
-            Request::Admin { request: AdminRequest::DeclareQueue(_), .. } => !group.is_meta(),
+            Request::Admin {
+                request: AdminRequest::DeclareQueue(_),
+                ..
+            } => !group.is_meta(),
             request => is_deletion(request),
         }
     }
@@ -151,6 +160,9 @@ impl Single {
 pub(super) const fn is_deletion(request: &Request) -> bool {
     matches!(
         request,
-        Request::Admin { request: AdminRequest::DeleteQueue { .. } | AdminRequest::RemoveQueue { .. }, .. }
+        Request::Admin {
+            request: AdminRequest::DeleteQueue { .. } | AdminRequest::RemoveQueue { .. },
+            ..
+        }
     )
 }

@@ -69,7 +69,9 @@ impl Outlet {
                 self.tell_all(cx, &ConnRequest::Pool(number, change));
             }
             (PoolChange::Unlimited, Some(mut pool)) => {
-                pool.take_all(None).into_iter().for_each(|it| self.deliver(cx, it));
+                pool.take_all(None)
+                    .into_iter()
+                    .for_each(|it| self.deliver(cx, it));
                 self.tell_all(cx, &ConnRequest::Pool(number, change));
             }
             (PoolChange::Add(credit), Some(mut pool)) => {
@@ -143,12 +145,15 @@ impl Outlet {
     /// Returns the deliveries that still wait for a pool, and closes the connection in every group.
     pub(super) fn disconnect(&mut self, cx: &mut Cx<'_>) {
         for mut pool in core::mem::take(&mut self.pools).into_values() {
-            pool.take_all(None).into_iter().for_each(|it| self.deliver(cx, it));
+            pool.take_all(None)
+                .into_iter()
+                .for_each(|it| self.deliver(cx, it));
         }
         self.tell_all(cx, &ConnRequest::Disconnect);
     }
 }
 
 fn tell(cx: &mut Cx<'_>, group: GroupId, request: ConnRequest) {
-    cx.links.send(cx.now, group, Request::Conn(cx.conn, request));
+    cx.links
+        .send(cx.now, group, Request::Conn(cx.conn, request));
 }

@@ -28,7 +28,11 @@ pub(super) struct Pipeline {
 impl Pipeline {
     pub(super) fn add(&mut self, now: Millis, token: u32, work: Work) -> u64 {
         self.count += 1;
-        let first = if let Work::Adopt(_) = work { 0 } else { FIRST_NUMBER };
+        let first = if let Work::Adopt(_) = work {
+            0
+        } else {
+            FIRST_NUMBER
+        };
         let operation = Operation {
             token,
             deadline: now.after_ms(WAIT_MS),
@@ -57,11 +61,16 @@ impl Pipeline {
     /// The operation whose turn it is to send.
     pub(super) fn next(&mut self) -> Option<u64> {
         (self.draining).retain(|it| self.ordered.get(it).is_some_and(|count| *count > 0));
-        self.waiting.first().copied().filter(|_| self.draining.is_empty())
+        self.waiting
+            .first()
+            .copied()
+            .filter(|_| self.draining.is_empty())
     }
 
     pub(super) fn waiting(&self) -> impl Iterator<Item = &Operation> {
-        self.waiting.iter().filter_map(|number| self.all.get(number))
+        self.waiting
+            .iter()
+            .filter_map(|number| self.all.get(number))
     }
 
     pub(super) fn on_sent(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {
@@ -70,8 +79,14 @@ impl Pipeline {
     }
 
     /// The oldest request in flight that has this token and a kind in this range.
-    pub(super) fn find_sent(&self, group: GroupId, (token, first, last): (u32, Kind, Kind)) -> Option<(Kind, u64)> {
-        let mut found = self.sent.range((group, token, first, 0)..=(group, token, last, u64::MAX));
+    pub(super) fn find_sent(
+        &self,
+        group: GroupId,
+        (token, first, last): (u32, Kind, Kind),
+    ) -> Option<(Kind, u64)> {
+        let mut found = self
+            .sent
+            .range((group, token, first, 0)..=(group, token, last, u64::MAX));
         found.next().map(|it| (it.2, it.3))
     }
 

@@ -107,7 +107,8 @@ impl Places {
             return;
         };
         for (key, place) in keys.into_iter().zip(located.places) {
-            self.fresh.insert(key, place.as_ref().map(|it| (it.id, it.group)));
+            self.fresh
+                .insert(key, place.as_ref().map(|it| (it.id, it.group)));
             let Some(place) = place else { continue };
             if place.group.is_meta() {
                 self.as_of.insert(place.group, located.as_of);

@@ -100,7 +100,9 @@ impl Pool {
         let is_taken = |it: &Delivery| token.is_none_or(|token| it.1 == token);
         let (taken, kept): (VecDeque<_>, _) = self.held.drain(..).partition(is_taken);
         self.held = kept;
-        taken.iter().for_each(|(group, _, batch)| self.charge(*group, batch));
+        taken
+            .iter()
+            .for_each(|(group, _, batch)| self.charge(*group, batch));
         taken.into()
     }
 

@@ -59,7 +59,10 @@ impl Subscriptions {
 
     /// The subscriptions in a group that only its leader's node may serve.
     pub(super) fn bound_to(&self, group: GroupId) -> Vec<u32> {
-        let bound = self.live.iter().filter(|(_, it)| it.needs_leader && it.group == Some(group));
+        let bound = self
+            .live
+            .iter()
+            .filter(|(_, it)| it.needs_leader && it.group == Some(group));
         bound.map(|(token, _)| *token).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! The requests that wait for a session, or for its window.
 
-use tanda_engine::{SubId, SubRequest};
 use std::collections::VecDeque;
+use tanda_engine::{SubId, SubRequest};
 
 use tanda_engine::{Millis, Request};
 
@@ -54,7 +54,11 @@ impl Backlog {
     pub(super) fn take_changes(&mut self, of: Option<SubId>) -> Vec<SubRequest> {
         let mut changes = Vec::new();
         self.requests.retain(|it| {
-            let Request::Sub(sub, change @ (SubRequest::Grant(_) | SubRequest::Unsubscribe(_))) = &it.request else { return true; };
+            let Request::Sub(sub, change @ (SubRequest::Grant(_) | SubRequest::Unsubscribe(_))) =
+                &it.request
+            else {
+                return true;
+            };
             if Some(*sub) == of {
                 self.bytes -= it.request.weight_bytes();
                 changes.push(change.clone());

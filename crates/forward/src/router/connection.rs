@@ -10,12 +10,12 @@ use tanda_engine::{
     PublishResult, QueueEvent, QueueRequest, Request, SubRequest, WatchEvent, WatchRequest,
 };
 
-use tanda_engine::SettleError;
 use super::backlog::Unsent;
 use super::consumers::Consumers;
 use super::pending::{Aftermath, Kind, Pending, PendingRequests};
 use super::retry::{self, Ending};
 use crate::undo::batch_of;
+use tanda_engine::SettleError;
 
 #[derive(Debug, Default)]
 pub(super) struct Connection {
@@ -77,7 +77,7 @@ impl Connection {
                 self.consumers.on_pool(*pool, *change);
             }
             Request::Conn(_, ConnRequest::Adopt(consumer)) => self.consumers.adopt(consumer),
-Request::Conn(_, ConnRequest::CancelWait(token)) => {
+            Request::Conn(_, ConnRequest::CancelWait(token)) => {
                 let _is_waiting = self.pending.follow(*token, Kind::Kv, order, &request)
                     || self.pending.follow(*token, Kind::Get, order, &request);
             }
@@ -180,7 +180,11 @@ Request::Conn(_, ConnRequest::CancelWait(token)) => {
             (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
                 // These are sent again to the queue's new group, which needs their consumers.
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event {
-                    let refused = batch.items.iter().zip(results).filter(|it| *it.1 == Err(SettleError::Elsewhere));
+                    let refused = batch
+                        .items
+                        .iter()
+                        .zip(results)
+                        .filter(|it| *it.1 == Err(SettleError::Elsewhere));
                     refused.for_each(|(item, _)| self.consumers.on_rolled_back(&[*item]));
                 }
                 self.consumers.on_settled(&batch.items);
@@ -232,9 +236,11 @@ Request::Conn(_, ConnRequest::CancelWait(token)) => {
         self.pending.end(conn, ending, out);
     }
 
-    pub(super) const fn consumers(&mut self) -> &mut Consumers { &mut self.consumers }
+    pub(super) const fn consumers(&mut self) -> &mut Consumers {
+        &mut self.consumers
+    }
 
-pub(super) const fn close(&mut self) {
+    pub(super) const fn close(&mut self) {
         self.is_closed = true;
     }
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
 
-use tanda_engine::{AttachedConsumer, SubId};
 use super::backlog::{Backlog, Unsent};
 use super::connection::Connection;
 use super::pending::Aftermath;
 use super::retry::Ending;
 use crate::undo::{is_undo, undo_request};
+use tanda_engine::{AttachedConsumer, SubId};
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
@@ -148,7 +148,9 @@ impl Connections {
 
     pub(super) fn take_consumer(&mut self, conn: ConnId, number: u64) -> Option<AttachedConsumer> {
         let consumers = self.all.get_mut(&conn)?.consumers();
-        let sub = consumers.token_of(number).map(|token| SubId { conn, token });
+        let sub = consumers
+            .token_of(number)
+            .map(|token| SubId { conn, token });
         for change in self.backlog.take_changes(sub) {
             consumers.on_change(sub?.token, &change);
         }

@@ -77,8 +77,16 @@ impl Consumers {
 
     pub(super) fn adopt(&mut self, it: &AttachedConsumer) {
         let mut consumer = Consumer::new(it.number, it.token, it.state, it.spec.clone());
-        let hold = |it: &HeldLease| Hold { deliveries: it.deliveries, redrives: it.redrives, is_settling: false };
-        consumer.held = it.held.iter().map(|lease| (lease.id, hold(lease))).collect();
+        let hold = |it: &HeldLease| Hold {
+            deliveries: it.deliveries,
+            redrives: it.redrives,
+            is_settling: false,
+        };
+        consumer.held = it
+            .held
+            .iter()
+            .map(|lease| (lease.id, hold(lease)))
+            .collect();
         (consumer.queue, consumer.credit) = (it.queue, it.credit);
         self.by_holder.insert(holder_of(it.number), consumer);
         if it.state == ConsumerState::Live {

@@ -9,13 +9,13 @@ mod retry;
 
 use tanda_engine::{ConnId, Event, Millis, NodeId, Request};
 
-use tanda_engine::AttachedConsumer;
 use self::connections::Connections;
 use self::retry::Ending;
 use crate::channel::Channel;
 use crate::packet::{
     Downstream, DownstreamBody, GatewayMessage, RouterMessage, SessionId, Upstream, UpstreamBody,
 };
+use tanda_engine::AttachedConsumer;
 
 /// How long requests wait for a leader.
 const WAIT_MS: u64 = 5_000;

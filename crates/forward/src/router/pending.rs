@@ -169,7 +169,12 @@ impl Kind {
             QueueEvent::Committed(..) => Self::Transaction,
             QueueEvent::Got(_) => Self::Get,
             QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
-            QueueEvent::Reasons(_) | QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_) | QueueEvent::Delivery(_) | QueueEvent::SubscriptionEnded(_) => {
+            QueueEvent::Reasons(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Placed(_)
+            | QueueEvent::Left(_)
+            | QueueEvent::Delivery(_)
+            | QueueEvent::SubscriptionEnded(_) => {
                 return None;
             }
         })

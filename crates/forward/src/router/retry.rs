@@ -6,8 +6,8 @@ use tanda_engine::{
     SettleQueue, SettleResult, Settlement, Take,
 };
 
-use tanda_engine::GroupRequest;
 use super::backlog::Unsent;
+use tanda_engine::GroupRequest;
 
 /// How a session ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,8 @@ impl Retry {
             Request::Admin { request, .. } => (
                 is_idempotent(request),
                 // The next leader answers a change that moves the leadership.
-                matches!(request, AdminRequest::ChangeCluster(_)) || matches!(request, AdminRequest::Group(it) if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
+                matches!(request, AdminRequest::ChangeCluster(_))
+                    || matches!(request, AdminRequest::Group(it) if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
             ),
             Request::Queue(_, QueueRequest::Settle(_)) | Request::Sub(..) | Request::Watch(..) => {
                 (true, false)
@@ -111,7 +112,9 @@ fn is_idempotent(request: &AdminRequest) -> bool {
         // A second generated name is harmless only if the first queue ends with the connection.
         AdminRequest::DeclareQueue(it) => !it.name.is_empty() || it.exclusive || it.passive,
         AdminRequest::Manage(request) => is_read(request),
- AdminRequest::Group(request) => !matches!(**request, GroupRequest::Call(_) | GroupRequest::Return(_)),
+        AdminRequest::Group(request) => {
+            !matches!(**request, GroupRequest::Call(_) | GroupRequest::Return(_))
+        }
         AdminRequest::CheckScripts { .. }
         | AdminRequest::QueueStats { .. }
         | AdminRequest::InspectQueue { .. }

@@ -67,7 +67,10 @@ impl Link {
                 | QueueEvent::Subscribed(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
-                | QueueEvent::SubscriptionEnded(_),
+                | QueueEvent::SubscriptionEnded(_)
+                | QueueEvent::Routed(_)
+                | QueueEvent::Placed(_)
+                | QueueEvent::Left(_),
             )
             | Event::Blocked(_) => {}
         }
@@ -151,7 +154,9 @@ impl Link {
                     );
                     Failure::new(ErrorCode::Internal, text)
                 }
-                (_, Outcome::NotExecuted) => self.overloaded(outcome.to_string()),
+                (_, Outcome::NotExecuted | Outcome::Elsewhere) => {
+                    self.overloaded(outcome.to_string())
+                }
                 (_, Outcome::Unknown) => Failure::new(ErrorCode::Internal, outcome.to_string()),
             };
             let asked = Asked::command(entry.request_id);
@@ -227,7 +232,10 @@ fn memory_bytes(event: &Event) -> usize {
             | QueueEvent::Subscribed(_)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Delivery(_)
-            | QueueEvent::SubscriptionEnded(_),
+            | QueueEvent::SubscriptionEnded(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Placed(_)
+            | QueueEvent::Left(_),
         )
         | Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::Admin { .. }

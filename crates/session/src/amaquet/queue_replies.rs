@@ -312,7 +312,7 @@ fn write_settled(out: &mut Writer<'_>, text: &str, result: Option<&SettleResult>
             }
             return;
         }
-        Some(Err(SettleError::MessageNotFound)) => (
+        Some(Err(SettleError::MessageNotFound | SettleError::Elsewhere)) => (
             ErrorCode::NotFound,
             "the message is not leased from this queue",
         ),

@@ -187,6 +187,7 @@ impl Open {
             count => u32::from(count),
         };
         let spec = SubscribeSpec {
+            needs_leader: false,
             vhost: link.vhost,
             queue: options.queue.clone(),
             credit: Some(prefetch).filter(|_| !options.no_ack),

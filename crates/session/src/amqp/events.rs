@@ -63,6 +63,11 @@ impl Open {
             Event::Unavailable { token, outcome } => self.on_unavailable(link, token, outcome),
             // The lifecycle handles this.
             Event::Blocked(_) => {}
+            // These concern the routing between groups.
+            Event::Queue(
+                _,
+                QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_),
+            ) => {}
             // These belong to Amaquet.
             Event::Kv { .. } | Event::Watch(..) => {}
         }

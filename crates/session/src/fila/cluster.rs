@@ -7,9 +7,9 @@ use tanda_engine::{ClusterView, NodeId, NodeView, Outcome, OwnState};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 
-use tanda_engine::GroupId;
 use super::outbound::Outbound;
 use crate::login::STALE_NODE;
+use tanda_engine::GroupId;
 
 /// The cluster as seen from one listener.
 #[derive(Debug)]

@@ -1,34 +1,47 @@
 //! The results of cluster requests. Routes and the status need no leader.
 
-use tanda_engine::{
-    AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, NodeView, Outcome,
-    QueueSummary, Rebalancing,
-};
+use tanda_engine::{ClusterChangeError, ClusterStatus, NodeView, Outcome, Rebalancing};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::{
     DrainNodeResult, GetClusterStatusResult, GetRoutesResult, MoveQueueLeaderResult, NodeInfo,
     NodeState, QueueRoute, RebalancingMode,
 };
 
-use std::sync::Arc;
-use tanda_engine::{GroupId, GroupRequest};
 use super::cluster::{Cluster, Refusal};
 use super::link::Link;
 use super::on_cluster::RouteNames;
 use super::slots::{Entry, Kind};
+use std::sync::Arc;
+use tanda_engine::{GroupId, GroupRequest};
 
 /// Answers `GetRoutes`, whose validated body is `body`. Omits the queues that the peer has no
 /// permission on, and missing ones if the engine has listed its `queues`.
-pub(super) fn routes(link: &mut Link, id: u32, body: &[u8], queues: Option<&[(Arc<str>, GroupId)]>) {
+pub(super) fn routes(
+    link: &mut Link,
+    id: u32,
+    body: &[u8],
+    queues: Option<&[(Arc<str>, GroupId)]>,
+) {
     let names = RouteNames::new(body);
     let mut homes: Vec<(&str, Option<GroupId>)> = match (names.is_all(), queues) {
         (true, Some(queues)) => queues.iter().map(|it| (&*it.0, Some(it.1))).collect(),
         (true, None) => {
             return Refusal::Unavailable(Outcome::NotExecuted).send(&mut link.outbound, id);
         }
-        (false, None) => names.filter_map(Result::ok).map(|name| (name, None)).collect(),
+        (false, None) => names
+            .filter_map(Result::ok)
+            .map(|name| (name, None))
+            .collect(),
         (false, Some(all)) => {
-            let home = |name| Some((name, Some(all.get(all.binary_search_by(|it| (*it.0).cmp(name)).ok()?)?.1)));
+            let home = |name| {
+                Some((
+                    name,
+                    Some(
+                        all.get(all.binary_search_by(|it| (*it.0).cmp(name)).ok()?)?
+                            .1,
+                    ),
+                ))
+            };
             names.filter_map(Result::ok).filter_map(home).collect()
         }
     };
@@ -40,7 +53,12 @@ pub(super) fn routes(link: &mut Link, id: u32, body: &[u8], queues: Option<&[(Ar
             Some(it) => it.leader(group.unwrap_or(GroupId::META)),
             None => (0, link.config.advertised_addr.as_str()),
         };
-        QueueRoute { queue, leader_node_id, leader_addr, shards: Vec::new() }
+        QueueRoute {
+            queue,
+            leader_node_id,
+            leader_addr,
+            shards: Vec::new(),
+        }
     };
     let result = GetRoutesResult {
         error_code: ErrorCode::Ok,
@@ -67,7 +85,8 @@ pub(super) fn status(link: &mut Link, id: u32, status: Option<&ClusterStatus>) {
             node_id: 0,
             addr: &link.config.advertised_addr,
             state: NodeState::Up.to_wire(),
-            queue_leaderships: queues.iter().sum(), }],
+            queue_leaderships: queues.iter().sum(),
+        }],
     };
     let result = GetClusterStatusResult {
         error_code: ErrorCode::Ok,
@@ -86,7 +105,7 @@ fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: &[u32]) -> NodeInfo
         (true, false) => NodeState::Up,
     };
     let groups = (0..=u8::MAX).map(GroupId).zip(queues);
- let led = groups.filter(|it| cluster.view.leader_of(it.0) == Some(node.id));
+    let led = groups.filter(|it| cluster.view.leader_of(it.0) == Some(node.id));
     NodeInfo {
         node_id: node.id.0,
         addr: cluster.address(node),
@@ -96,8 +115,18 @@ fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: &[u32]) -> NodeInfo
 }
 
 /// Continues `MoveQueueLeader` once its queue has been looked up.
-pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) { let error_code = if queue.is_none() { ErrorCode::QueueNotFound } else if let (Kind::MoveLeader(target), Some(_), Some(name)) = (&entry.kind, &link.cluster, queue) {
-        let request = GroupRequest::Move { vhost: link.config.vhost, name: name.to_owned(), to: *target }.into();
+pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) {
+    let error_code = if queue.is_none() {
+        ErrorCode::QueueNotFound
+    } else if let (Kind::MoveLeader(target), Some(_), Some(name)) =
+        (&entry.kind, &link.cluster, queue)
+    {
+        let request = GroupRequest::Move {
+            vhost: link.config.vhost,
+            name: name.to_owned(),
+            to: *target,
+        }
+        .into();
         return link.ask(entry.request_id, Kind::MoveLeader(*target), request);
     } else {
         // A single node has no ID.

@@ -32,7 +32,7 @@ pub(super) const fn publish(error: PublishError) -> ErrorCode {
 /// One item of an `AckResult`, `NackResult` or `ExtendLeaseResult`.
 pub(super) const fn settle(error: SettleError) -> ErrorCode {
     match error {
-        SettleError::MessageNotFound => ErrorCode::MessageNotFound,
+        SettleError::MessageNotFound | SettleError::Elsewhere => ErrorCode::MessageNotFound,
         SettleError::Forbidden => ErrorCode::Forbidden,
     }
 }
@@ -43,6 +43,10 @@ pub(super) fn subscribe(error: &SubscribeError) -> (ErrorCode, String) {
         SubscribeError::QueueNotFound => (
             ErrorCode::QueueNotFound,
             "there is no queue of this name".to_owned(),
+        ),
+        SubscribeError::NotLeader(_) => (
+            ErrorCode::NotLeader,
+            "another node leads this queue".to_owned(),
         ),
         SubscribeError::TokenInUse => (
             ErrorCode::InternalError,

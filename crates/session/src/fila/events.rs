@@ -11,8 +11,6 @@ use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
-use std::sync::Arc;
-use tanda_engine::GroupId;
 use super::cluster::{Cluster, Refusal};
 use super::cluster_replies;
 use super::errors;
@@ -21,6 +19,8 @@ use super::replies;
 use super::slots::Kind;
 use super::unsent::Lot;
 use crate::convert::to_fila;
+use std::sync::Arc;
+use tanda_engine::GroupId;
 
 /// Target body size of a delivery frame; a single message may exceed it. It amortizes the frame
 /// overhead without delaying queued replies for long.
@@ -49,10 +49,16 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
         }
         Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
         Event::Queue(token, QueueEvent::Placed(queues)) => link.slots.set_forwarded(token, queues),
-Event::StorageFailed { token } => storage_failed(link, token),
+        Event::StorageFailed { token } => storage_failed(link, token),
         Event::Unavailable { token, outcome } => unavailable(link, token, outcome),
         // Fila never sends the requests that cause these.
-        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_) | QueueEvent::Routed(_) | QueueEvent::Left(_))
+        Event::Queue(
+            _,
+            QueueEvent::Committed(..)
+            | QueueEvent::Got(_)
+            | QueueEvent::Routed(_)
+            | QueueEvent::Left(_),
+        )
         | Event::Kv { .. }
         | Event::Watch(..)
         | Event::Blocked(_) => {}
@@ -63,7 +69,11 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
     let Some(entry) = link.slots.remove(token) else {
         return;
     };
-    if !results.is_empty() && results.iter().all(|it| *it == PublishResult::Refused(PublishError::Overloaded)) {
+    if !results.is_empty()
+        && results
+            .iter()
+            .all(|it| *it == PublishResult::Refused(PublishError::Overloaded))
+    {
         // The engine rejected the whole batch.
         return link.channel_full(entry.request_id);
     }
@@ -104,8 +114,13 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
 fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [(Arc<str>, GroupId)]) -> Vec<RouteHint<'a>> {
     let hint = |(queue, group): &'a (Arc<str>, GroupId)| {
         let (leader_node_id, leader_addr) = cluster.leader(*group);
-        let is_useful = !leader_addr.is_empty() && cluster.view.leader_of(*group) != cluster.view.own_id;
-        is_useful.then_some(RouteHint { queue, leader_node_id, leader_addr })
+        let is_useful =
+            !leader_addr.is_empty() && cluster.view.leader_of(*group) != cluster.view.own_id;
+        is_useful.then_some(RouteHint {
+            queue,
+            leader_node_id,
+            leader_addr,
+        })
     };
     queues.iter().filter_map(hint).collect()
 }
@@ -190,7 +205,9 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
 fn subscribe_failed(link: &mut Link, token: u32, error: &SubscribeError) {
     if let Some(entry) = link.slots.remove(token) {
         if let (SubscribeError::NotLeader(id), Some(cluster)) = (error, &link.cluster) {
-            return cluster.not_leader(*id).send(&mut link.outbound, entry.request_id);
+            return cluster
+                .not_leader(*id)
+                .send(&mut link.outbound, entry.request_id);
         }
         let (code, text) = errors::subscribe(error);
         link.outbound.error(entry.request_id, code, &text, &[]);

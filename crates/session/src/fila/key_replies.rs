@@ -54,6 +54,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         | AdminReply::Bindings(_)
         | AdminReply::Channels(_)
         | AdminReply::Manage(_)
+        | AdminReply::Group(_)
         | AdminReply::VhostCounts(_)
         | AdminReply::QueuesOf(_)
         | AdminReply::QueueDeclared(_)

@@ -16,6 +16,7 @@ use super::requests::Requests;
 use super::slots::{Kind, Slots};
 use crate::quota::Admission;
 use crate::reasons::PendingReasons;
+use tanda_engine::GroupId;
 
 /// A complete, undecoded request.
 #[derive(Debug)]
@@ -83,14 +84,12 @@ impl Link {
             .is_some()
     }
 
-    /// The ID and address of the node that leads every queue; 0 on a single node.
-    pub(super) fn leader(&self) -> (u64, String) {
-        let single = (0, self.config.advertised_addr.as_str());
-        let (id, address) = self.cluster.as_ref().map_or(single, Cluster::leader);
-        (id, address.to_owned())
+    /// The ID of the node that leads a group; 0 on a single node, or if unknown.
+    pub(super) fn leader_id(&self, group: GroupId) -> u64 {
+        self.cluster.as_ref().map_or(0, |it| it.leader(group).0)
     }
 
-    /// The number of nodes, each of which holds every queue; 0 on a single node.
+    /// The number of nodes; 0 on a single node.
     pub(super) fn node_count(&self) -> u32 {
         let count = self.cluster.as_ref().map_or(0, |it| it.view.nodes.len());
         u32::try_from(count).unwrap_or(u32::MAX)

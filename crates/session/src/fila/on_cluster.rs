@@ -8,10 +8,10 @@ use tanda_wire::fila::cluster::{
     SetRebalancingResult,
 };
 
-use tanda_engine::GroupRequest;
 use super::cluster_replies;
 use super::link::{Call, Link};
 use super::slots::Kind;
+use tanda_engine::GroupRequest;
 
 /// Validates the names now and parses them again when the engine's list arrives, so that millions
 /// of names need no memory beyond their frame.

@@ -13,6 +13,8 @@ use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueMessage};
 use super::SessionConfig;
 use super::link::{Call, Link};
 use super::slots::Kind;
+use std::sync::Arc;
+use tanda_engine::GroupId;
 
 pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     let items = match EnqueueBatch::decode_header(&call.body) {
@@ -33,7 +35,11 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         return;
     };
     link.slots.note_published(token, call.body.len());
-    if link.cluster.as_ref().is_some_and(|it| it.view.groups.is_empty() && !it.view.is_leader()) {
+    if link
+        .cluster
+        .as_ref()
+        .is_some_and(|it| it.view.groups.is_empty() && !it.view.is_leader())
+    {
         link.slots
             .set_forwarded(token, queues_of(&items, &call.body));
     }
@@ -49,7 +55,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
 }
 
 /// The distinct queues of a batch, as many as a reply has room for.
-fn queues_of(items: &[PublishItem], body: &[u8]) -> Box<[Box<str>]> {
+fn queues_of(items: &[PublishItem], body: &[u8]) -> Vec<(Arc<str>, GroupId)> {
     let mut queues = BTreeSet::new();
     for item in items {
         if let PublishTarget::Name(queue) = item.target
@@ -58,7 +64,10 @@ fn queues_of(items: &[PublishItem], body: &[u8]) -> Box<[Box<str>]> {
             queues.insert(queue.text(body));
         }
     }
-    queues.into_iter().map(Box::from).collect()
+    queues
+        .into_iter()
+        .map(|name| (name.into(), GroupId::META))
+        .collect()
 }
 
 /// Rejects a batch over the item limit. Returns true if it did.

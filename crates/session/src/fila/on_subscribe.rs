@@ -30,7 +30,8 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
         vhost: link.config.vhost,
         queue: consume.queue.to_owned(),
         credit: Some(consume.credit).filter(|credit| has_credit && *credit > 0),
-        lease: LeaseMode::Timed, needs_leader: true,
+        lease: LeaseMode::Timed,
+        needs_leader: true,
         throttles,
         ..SubscribeSpec::default()
     };

@@ -10,13 +10,13 @@ use tanda_wire::fila::queue_admin::{
 use tanda_wire::fila::redrive::RedriveResult;
 use tanda_wire::fila::stats::{FairnessKeyStats, GetStatsResult};
 
-use tanda_engine::GroupReply;
 use super::cluster_replies;
 use super::errors::{self, code_of};
 use super::key_replies;
 use super::link::Link;
 use super::slots::{Entry, Kind};
 use super::throttles;
+use tanda_engine::GroupReply;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each kind of reply")]
 pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
@@ -36,8 +36,10 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         AdminReply::ThrottleBucket(result) => throttles::bucket(link, id, result),
         AdminReply::Queues(queues) => list_queues(link, id, queues),
         AdminReply::Group(reply) => {
- if let (Kind::Routes(body), GroupReply::Homes(homes)) = (&entry.kind, &**reply) { cluster_replies::routes(link, id, body, Some(homes)); }
-        },
+            if let (Kind::Routes(body), GroupReply::Homes(homes)) = (&entry.kind, &**reply) {
+                cluster_replies::routes(link, id, body, Some(homes));
+            }
+        }
         AdminReply::Redriven(result) => redriven(link, id, *result),
         AdminReply::ConfigSet(result) => {
             let error_code = code_of(*result, errors::set_config);
@@ -54,7 +56,9 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
             );
         }
         AdminReply::ClusterStatus(status) => cluster_replies::status(link, id, Some(status)),
-        AdminReply::Inspected(result) => cluster_replies::move_leader(link, entry, result.as_ref().ok().map(|it| &*it.name)),
+        AdminReply::Inspected(result) => {
+            cluster_replies::move_leader(link, entry, result.as_ref().ok().map(|it| &*it.name))
+        }
         AdminReply::ClusterChanged(result) => cluster_replies::changed(link, entry, result),
         AdminReply::ApiKeyCreated(_)
         | AdminReply::ApiKeyRevoked(_)
@@ -155,7 +159,11 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
         active_fairness_keys: counts.active_fairness_keys,
         active_consumers: counts.active_consumers,
         quantum: stats.quantum,
-        leader_node_id: link.leader_id(stats.group), replication_count: link.cluster.as_ref().map_or(0, |it| u32::try_from(it.replicas(stats.group)).unwrap_or(0)),
+        leader_node_id: link.leader_id(stats.group),
+        replication_count: link
+            .cluster
+            .as_ref()
+            .map_or(0, |it| u32::try_from(it.replicas(stats.group)).unwrap_or(0)),
         per_key_stats,
         active_throttles: stats.throttles.iter().map(throttles::summary).collect(),
     };
@@ -172,7 +180,9 @@ fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
             name: &queue.name,
             depth: queue.counts.depth,
             in_flight: queue.counts.in_flight,
-            active_consumers: queue.counts.active_consumers, leader_node_id: link.leader_id(queue.group), })
+            active_consumers: queue.counts.active_consumers,
+            leader_node_id: link.leader_id(queue.group),
+        })
         .collect();
     let error_code = ErrorCode::Ok;
     link.outbound.body(

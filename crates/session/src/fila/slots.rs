@@ -10,6 +10,8 @@ use tanda_engine::NodeId;
 use tanda_wire::fila::ErrorCode;
 
 use super::on_keys::KeysCall;
+use std::sync::Arc;
+use tanda_engine::GroupId;
 
 /// The request or subscription behind a token.
 #[derive(Debug)]
@@ -21,7 +23,7 @@ pub(super) struct Entry {
     /// The size of an `Enqueue`.
     published_bytes: usize,
     /// The queues of an `Enqueue` that this node forwards.
-    pub(super) forwarded: Box<[Box<str>]>,
+    pub(super) forwarded: Vec<(Arc<str>, GroupId)>,
 }
 
 #[derive(Debug)]
@@ -137,7 +139,7 @@ impl Slots {
             kind,
             queue: None,
             published_bytes: 0,
-            forwarded: Box::default(),
+            forwarded: Vec::new(),
         });
         let token = u32::from(slot.generation) << 16 | u32::from(index);
         if subscribing {
@@ -216,7 +218,7 @@ impl Slots {
         }
     }
 
-    pub(super) fn set_forwarded(&mut self, token: u32, queues: Box<[Box<str>]>) {
+    pub(super) fn set_forwarded(&mut self, token: u32, queues: Vec<(Arc<str>, GroupId)>) {
         if let Some(entry) = self.entry_mut(token) {
             entry.forwarded = queues;
         }

@@ -45,6 +45,11 @@ impl Open {
             Event::Unavailable { token, outcome } => self.on_unavailable(link, token, outcome),
             // The lifecycle handles this.
             Event::Blocked(_) => {}
+            // These concern the routing between groups.
+            Event::Queue(
+                _,
+                QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_),
+            ) => {}
             // These belong to Amaquet.
             Event::Kv { .. } | Event::Watch(..) => {}
         }
@@ -75,6 +80,10 @@ impl Open {
         let fault = match reason {
             SubscriptionEnd::QueueDeleted => {
                 Fault::new(ReplyCode::NotFound, "the queue was deleted")
+            }
+            // Only Fila asks for a subscription on the leader.
+            SubscriptionEnd::NotLeader(_) => {
+                Fault::new(ReplyCode::InternalError, "the queue has another leader")
             }
             SubscriptionEnd::AckTimedOut { timeout_ms } => {
                 // The engine requeued them, and other consumers may hold them now.

@@ -13,7 +13,7 @@ use super::pending::{Call, Published, Waiting};
 impl Open {
     pub(super) fn on_unavailable(&mut self, link: &mut Link, token: u32, outcome: Outcome) {
         let code = match outcome {
-            Outcome::NotExecuted => ReplyCode::ResourceError,
+            Outcome::NotExecuted | Outcome::Elsewhere => ReplyCode::ResourceError,
             Outcome::Unknown => ReplyCode::InternalError,
         };
         let fault = Fault::new(code, outcome.to_string());

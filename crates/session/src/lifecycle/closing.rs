@@ -84,7 +84,10 @@ impl Closing {
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::SubscriptionEnded(_)
                 | QueueEvent::Committed(..)
-                | QueueEvent::Got(_),
+                | QueueEvent::Got(_)
+                | QueueEvent::Routed(_)
+                | QueueEvent::Placed(_)
+                | QueueEvent::Left(_),
             )
             | Event::Kv { .. }
             | Event::Watch(..)

@@ -53,9 +53,17 @@ fn spread(hosts: &[Host<'_>], count: impl Fn(NodeId) -> usize) -> usize {
 }
 
 fn assert_balanced(hosts: &[Host<'_>], plans: &[GroupPlan]) {
-    let leaders = spread(hosts, |id| plans.iter().filter(|it| it.leader == id).count());
-    let replicas = spread(hosts, |id| plans.iter().filter(|it| it.replicas.contains(&id)).count());
-    assert!(leaders <= 1 && replicas <= 1, "{} nodes: {plans:?}", hosts.len());
+    let leaders = spread(hosts, |id| {
+        plans.iter().filter(|it| it.leader == id).count()
+    });
+    let replicas = spread(hosts, |id| {
+        plans.iter().filter(|it| it.replicas.contains(&id)).count()
+    });
+    assert!(
+        leaders <= 1 && replicas <= 1,
+        "{} nodes: {plans:?}",
+        hosts.len()
+    );
     for plan in plans {
         assert_eq!(plan.replicas.len(), hosts.len().min(3));
         assert!(plan.replicas.contains(&plan.leader));
@@ -104,7 +112,11 @@ fn a_drained_node_keeps_its_replicas_and_leads_nothing() {
     let plans = settle(&hosts, Vec::new(), true);
     hosts[1].is_draining = true;
     let drained = settle(&hosts, plans, false);
-    assert!(drained.iter().all(|it| it.leader != NodeId(2) && it.replicas.contains(&NodeId(2))));
+    assert!(
+        drained
+            .iter()
+            .all(|it| it.leader != NodeId(2) && it.replicas.contains(&NodeId(2)))
+    );
     hosts[1].is_draining = false;
     assert_eq!(settle(&hosts, drained.clone(), false), drained);
     assert_balanced(&hosts, &settle(&hosts, drained, true));

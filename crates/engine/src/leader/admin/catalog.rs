@@ -224,7 +224,8 @@ impl Engine {
 
     /// Updates the leader state that depends on the topology. Call before applying the record.
     pub(in crate::leader) fn on_catalog_change(&mut self, record: &CatalogRecord) {
-        self.quotas.on_catalog_change(record, &self.state.topology); self.note_shared_change(record);
+        self.quotas.on_catalog_change(record, &self.state.topology);
+        self.note_shared_change(record);
         match record {
             CatalogRecord::Queue(queue) if self.state.queues.index_of(queue.id).is_none() => {}
             CatalogRecord::QueueDeleted { exchanges, .. }

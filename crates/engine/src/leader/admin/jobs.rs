@@ -107,7 +107,7 @@ impl Engine {
             SliceResult::Done(reply) => self.answer(cx, job.reply, *reply),
             SliceResult::Ask(candidates) => self.classify_dead_letters(job, candidates),
             SliceResult::Relay(letters) => self.relay_redrive(cx, job, letters),
-SliceResult::More => self.agenda.jobs.push_back(job),
+            SliceResult::More => self.agenda.jobs.push_back(job),
         }
     }
 }

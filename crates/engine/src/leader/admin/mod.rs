@@ -17,7 +17,6 @@ pub(crate) mod vhosts;
 
 use std::sync::Arc;
 
-use crate::record::clients::QueueClients;
 use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
@@ -25,6 +24,7 @@ use super::Cx;
 use super::script::redrive::Redrive;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
+use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{
     AdminReply, AdminRequest, ConnId, CreateQueueError, DeleteQueueError, DeliveryDurability,
@@ -187,7 +187,7 @@ impl Engine {
             }
             AdminRequest::Manage(request) => return super::manage::handle(self, cx, to, *request),
             AdminRequest::Group(request) => return self.on_group_request(cx, to, *request),
-AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
+            AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
             AdminRequest::Purge { vhost, name } => {
                 return self.purge_named(cx, to, (vhost, &name));
             }
@@ -257,7 +257,12 @@ AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
             next_position: 1,
             dead_letters_next_position: 1,
             config: spec.resolve(&self.config.defaults),
-            creator: spec.creator.clone().map(Arc::new), clients: QueueClients { home: self.choose_home(), ..QueueClients::default() }.boxed(),
+            creator: spec.creator.clone().map(Arc::new),
+            clients: QueueClients {
+                home: self.choose_home(),
+                ..QueueClients::default()
+            }
+            .boxed(),
         };
         let index = self.put_queue(cx, record);
         self.set_scripts(index);
@@ -285,7 +290,8 @@ AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
         for index in both.into_iter().flatten().filter(|_| is_new) {
             let queue = self.state.queues.at_mut(index);
             self.monitor.on_created(queue);
-            self.quotas.add_queue(queue, &self.state.topology); self.on_queue_added(index);
+            self.quotas.add_queue(queue, &self.state.topology);
+            self.on_queue_added(index);
         }
         // No reply waits for the record of a queue that does not survive a restart.
         if !self.state.queues.at(index).is_transient() {

@@ -65,12 +65,24 @@ impl Engine {
         }
     }
 
-    pub(crate) fn restore_consumer(&mut self, cx: &mut Cx<'_>, conn: ConnId, it: &AttachedConsumer) {
+    pub(crate) fn restore_consumer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        conn: ConnId,
+        it: &AttachedConsumer,
+    ) {
         let (token, queues) = (it.token, &self.state.queues);
-        let index = it.queue.map_or_else(|| queues.find_in(it.spec.vhost, &it.spec.queue), |id| queues.index_of(id));
+        let index = it.queue.map_or_else(
+            || queues.find_in(it.spec.vhost, &it.spec.queue),
+            |id| queues.index_of(id),
+        );
         let event = if self.is_elsewhere(index) {
             QueueEvent::Left(it.number)
-        } else if self.attach_consumer(cx, SubId { conn, token }, it).is_none() && it.state == ConsumerState::Live {
+        } else if self
+            .attach_consumer(cx, SubId { conn, token }, it)
+            .is_none()
+            && it.state == ConsumerState::Live
+        {
             QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted)
         } else {
             return;
@@ -276,7 +288,8 @@ impl Engine {
         while let Some(id) = self.grace.changed.pop_first() {
             let index = self.state.queues.index_of(id);
             // A dead-letter queue has no record of its own.
-            if let Some(index) = index.filter(|it| !self.state.queues.at(*it).is_dead_letter()) && self.home(index).is_here()
+            if let Some(index) = index.filter(|it| !self.state.queues.at(*it).is_dead_letter())
+                && self.home(index).is_here()
                 && let clients = self.current_clients(index)
                 && clients != self.state.queues.at(index).clients()
             {
@@ -300,7 +313,8 @@ impl Engine {
                 .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));
         }
         QueueClients {
-            owner: queue.clients().owner, home: queue.home(),
+            owner: queue.clients().owner,
+            home: queue.home(),
             subscriptions,
             sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
         }

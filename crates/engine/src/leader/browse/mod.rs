@@ -3,6 +3,6 @@
 pub(crate) mod filter;
 pub(crate) mod peek;
 pub(crate) mod redrive;
+mod relayed;
 pub(crate) mod scan;
 pub(crate) mod transfer;
-mod relayed;

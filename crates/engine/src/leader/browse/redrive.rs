@@ -4,11 +4,11 @@
 //! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`]. Only pages
 //! with a message to move are loaded, and the step pages their other messages out again.
 
-use super::relayed::Relayed;
-use crate::api::call::Fate;
 use super::filter::state_of;
+use super::relayed::Relayed;
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::transfer::Transfer;
+use crate::api::call::Fate;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SliceResult;
@@ -44,8 +44,9 @@ pub(crate) struct Redriving {
     moved: u64,
     progress: RedriveProgress,
     is_over: bool,
- /// The messages for other groups.
- relayed: Relayed, }
+    /// The messages for other groups.
+    relayed: Relayed,
+}
 
 /// Why a message has not moved.
 enum Stay {
@@ -80,7 +81,8 @@ impl Redriving {
             loaded: Vec::new(),
             batch: Candidates::default(),
             moved: 0,
-            is_over: false, relayed: Relayed::default(),
+            is_over: false,
+            relayed: Relayed::default(),
         }
     }
 
@@ -129,12 +131,15 @@ impl Redriving {
         let batch = core::mem::take(&mut self.batch);
         let result = engine.move_or_classify(cx, self.from, batch, &mut self.to_parent);
         // A step has either a parent or other destinations.
-        self.relayed.take_letters().map_or(result, SliceResult::Relay)
+        self.relayed
+            .take_letters()
+            .map_or(result, SliceResult::Relay)
     }
 
     /// Returns true at the end of the step.
     fn visit_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> bool {
-        while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len() < self.request.count
+        while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
+            < self.request.count
             && let Some(found) = self.scan.current(engine.state.queues.at_mut(self.from))
         {
             if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
@@ -261,7 +266,14 @@ impl Redriving {
         Ok(())
     }
 
-    fn relay(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found, content: Content<'_>, name: String) -> Result<(), Stay> {
+    fn relay(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        found: &Found,
+        content: Content<'_>,
+        name: String,
+    ) -> Result<(), Stay> {
         if !self.is_permitted(&name)? {
             return Err(Stay::Skipped(Skip::Forbidden, Some(name)));
         }
@@ -277,17 +289,31 @@ impl Redriving {
         let queue = engine.state.queues.at_mut(self.from);
         let transfer = Transfer::new(cx.now, queue, found, content, &name);
         let bytes = content.payload().map_or(0, |it| it.len() as u64);
-        self.relayed.push(queue, (slot, found.message.id), transfer, (name, bytes));
+        self.relayed
+            .push(queue, (slot, found.message.id), transfer, (name, bytes));
         Ok(())
     }
 
     /// Takes the fates of the messages that went to other groups.
-    pub(crate) fn on_relayed(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, fates: impl Iterator<Item = Fate>) {
+    pub(crate) fn on_relayed(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        fates: impl Iterator<Item = Fate>,
+    ) {
         for (name, result) in self.relayed.finish(engine, cx, self.from, fates) {
             match result {
                 Ok(load) => self.count(&name, load),
-                Err(Some(reason)) => *self.progress.skipped.entry((reason, Some(name))).or_default() += 1,
-                Err(None) => (self.progress.failure, self.is_over) = (Some(BrowseError::Unavailable), true),
+                Err(Some(reason)) => {
+                    *self
+                        .progress
+                        .skipped
+                        .entry((reason, Some(name)))
+                        .or_default() += 1
+                }
+                Err(None) => {
+                    (self.progress.failure, self.is_over) = (Some(BrowseError::Unavailable), true)
+                }
             }
         }
     }

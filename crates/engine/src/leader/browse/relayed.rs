@@ -47,7 +47,10 @@ impl Relayed {
         self.letters.push(Letter {
             vhost: queue.identity().vhost,
             message,
-            address: Address::Queue { name: name.clone(), is_dry_run: slot.is_none() },
+            address: Address::Queue {
+                name: name.clone(),
+                is_dry_run: slot.is_none(),
+            },
         });
         self.held.push((slot, name, payload_bytes));
     }
@@ -66,23 +69,29 @@ impl Relayed {
         fates: impl Iterator<Item = Fate>,
     ) -> Vec<(String, Outcome)> {
         let (queue, mut gone) = (engine.state.queues.at_mut(from), Vec::new());
-        let outcomes = self.held.drain(..).zip(fates).map(|((slot, name, bytes), fate)| {
-            if let Some(slot) = slot {
-                queue.pending_dead_letters.relayed -= 1;
-                match fate {
-                    Fate::Stored => gone.push(slot),
-                    Fate::Failed(_) | Fate::Unknown => queue.requeue(slot, queue.due(slot).filter(|at| *at > cx.now)),
+        let outcomes = self
+            .held
+            .drain(..)
+            .zip(fates)
+            .map(|((slot, name, bytes), fate)| {
+                if let Some(slot) = slot {
+                    queue.pending_dead_letters.relayed -= 1;
+                    match fate {
+                        Fate::Stored => gone.push(slot),
+                        Fate::Failed(_) | Fate::Unknown => {
+                            queue.requeue(slot, queue.due(slot).filter(|at| *at > cx.now))
+                        }
+                    }
                 }
-            }
-            let outcome = match fate {
-                Fate::Stored => Ok(Load { messages: 1, bytes }),
-                Fate::Failed(DeadLetterProblem::NoRoute) => Err(Some(Skip::Missing)),
-                Fate::Failed(DeadLetterProblem::Refused) => Err(Some(Skip::Full)),
-                Fate::Failed(_) => Err(Some(Skip::Refused)),
-                Fate::Unknown => Err(None),
-            };
-            (name, outcome)
-        });
+                let outcome = match fate {
+                    Fate::Stored => Ok(Load { messages: 1, bytes }),
+                    Fate::Failed(DeadLetterProblem::NoRoute) => Err(Some(Skip::Missing)),
+                    Fate::Failed(DeadLetterProblem::Refused) => Err(Some(Skip::Full)),
+                    Fate::Failed(_) => Err(Some(Skip::Refused)),
+                    Fate::Unknown => Err(None),
+                };
+                (name, outcome)
+            });
         let outcomes = outcomes.collect();
         engine.remove_all(cx, from, &gone);
         engine.touch(from);

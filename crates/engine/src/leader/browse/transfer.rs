@@ -1,7 +1,6 @@
 //! Moves a message to any other queue, by storing a copy and removing the original in one record.
 
 use crate::api::call::Message;
-use crate::{MessageId, QueueId};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::origin::Origins;
@@ -12,6 +11,7 @@ use crate::leader::queue::found::Found;
 use crate::manage::browse::Skip;
 use crate::state::queue::entries::Slot;
 use crate::{Content, Engine, Form, Millis};
+use crate::{MessageId, QueueId};
 
 /// A message as its destination will store it.
 #[derive(Debug)]
@@ -49,7 +49,8 @@ impl Transfer {
             ),
         };
         let (due, expiry) = (found.due, found.expires);
-        Self { form: content.form(),
+        Self {
+            form: content.form(),
             content: Origins::of(content).restore(content, name),
             key,
             weight: found.message.weight,
@@ -84,7 +85,8 @@ impl Transfer {
     }
 
     /// Checks that the destination accepts the message, apart from its length limits.
-    pub(super) fn check(&self, engine: &Engine, to: QueueIndex) -> Result<(), Skip> { self.prepare(engine, to).map(drop)
+    pub(super) fn check(&self, engine: &Engine, to: QueueIndex) -> Result<(), Skip> {
+        self.prepare(engine, to).map(drop)
     }
 
     /// Call after [`Self::check`], with the message out of its lane or list.
@@ -92,7 +94,10 @@ impl Transfer {
         &self,
         engine: &mut Engine,
         cx: &mut Cx<'_>,
-        (from, to): (QueueIndex, QueueIndex), slot: Slot, ) { let Ok((new, keys)) = self.prepare(engine, to) else {
+        (from, to): (QueueIndex, QueueIndex),
+        slot: Slot,
+    ) {
+        let Ok((new, keys)) = self.prepare(engine, to) else {
             unreachable!("the destination accepted the message earlier in this step");
         };
         engine.atomically(cx, |engine, cx| {
@@ -104,7 +109,11 @@ impl Transfer {
 
     /// The message gets no deduplication key: the destination may remember it from the original
     /// publish, and would drop it.
-    fn prepare(&self, engine: &Engine, to: QueueIndex) -> Result<(Incoming<'_>, MessageKeys), Skip> {
+    fn prepare(
+        &self,
+        engine: &Engine,
+        to: QueueIndex,
+    ) -> Result<(Incoming<'_>, MessageKeys), Skip> {
         let mut new = Incoming {
             content: &self.content,
             buffer: None,

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::api::call::{Address, Letter, Message};
 use super::copies::{Copies, Hop};
 use super::death::Reason;
 use super::pending::WORK_STEPS;
 use super::{DeadLetter, Death};
+use crate::api::call::{Address, Letter, Message};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
@@ -146,18 +146,45 @@ impl Engine {
 
     /// Routes a dead letter of any group. Returns the message as its targets store it, each target
     /// with whether the message has been there, and why some or all targets do not get it.
-    pub(crate) fn route_letter(&mut self, cx: &mut Cx<'_>, letter: Letter) -> (Message, Vec<(QueueIndex, bool)>, Option<DeadLetterProblem>) {
-        let Letter { vhost, message, address } = letter;
-        let Address::Exchange { reason, source, exchange, routing_key, at_least_once } = &address else {
+    pub(crate) fn route_letter(
+        &mut self,
+        cx: &mut Cx<'_>,
+        letter: Letter,
+    ) -> (Message, Vec<(QueueIndex, bool)>, Option<DeadLetterProblem>) {
+        let Letter {
+            vhost,
+            message,
+            address,
+        } = letter;
+        let Address::Exchange {
+            reason,
+            source,
+            exchange,
+            routing_key,
+            at_least_once,
+        } = &address
+        else {
             return (message, Vec::new(), Some(DeadLetterProblem::NoRoute));
         };
         let reason = Reason::of_public(*reason);
-        let death = Death { reason, at: cx.now, queue: source, exchange, routing_key: routing_key.as_deref() };
-        let mut letter = DeadLetter::new(Content::new(message.form, &message.content), message.id, &death);
+        let death = Death {
+            reason,
+            at: cx.now,
+            queue: source,
+            exchange,
+            routing_key: routing_key.as_deref(),
+        };
+        let mut letter = DeadLetter::new(
+            Content::new(message.form, &message.content),
+            message.id,
+            &death,
+        );
         let (keys, mut found) = (core::mem::take(&mut letter.keys), Vec::new());
         let keys: Vec<_> = keys.iter().map(String::as_str).collect();
         let content = Content::new(letter.form, &letter.content);
-        let routed = self.router().route(vhost, exchange, &keys, content, &mut found);
+        let routed = self
+            .router()
+            .route(vhost, exchange, &keys, content, &mut found);
         let seen = core::mem::take(&mut self.routes.watches);
         let problem = match letter.exclude(&self.state.queues, reason, &mut found) {
             _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
@@ -168,9 +195,14 @@ impl Engine {
         };
         if !seen.is_empty() && (problem.is_none() || !at_least_once) {
             let content = Content::new(letter.form, &letter.content);
-            self.watches.notify(cx, &mut self.consumers, content, &keys, &seen);
+            self.watches
+                .notify(cx, &mut self.consumers, content, &keys, &seen);
         }
-        let is_return = |it| letter.history.has(&self.state.queues.at(it).identity().name);
+        let is_return = |it| {
+            letter
+                .history
+                .has(&self.state.queues.at(it).identity().name)
+        };
         let queues = found.into_iter().map(|it| (it, is_return(it))).collect();
         let message = Message {
             form: letter.form,

@@ -23,7 +23,8 @@ impl Reason {
     /// The inverse of [`Self::public`].
     pub(crate) fn of_public(reason: DeadLetterReason) -> Self {
         let mut all = [Self::Expired, Self::MaxLength, Self::DeliveryLimit].into_iter();
-        all.find(|it| it.public() == reason).unwrap_or(Self::Rejected)
+        all.find(|it| it.public() == reason)
+            .unwrap_or(Self::Rejected)
     }
 
     /// The value used in headers.

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::api::call::Message;
 use super::address::{Addressed, Source};
 use super::death::Reason;
 use super::waiting::{Waiter, Waiting};
+use crate::api::call::Message;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
@@ -233,7 +233,11 @@ impl Engine {
                 .send_next(cx, index, &mut self.atomic_budget())
                 .is_some()
         {}
-        let sent = if self.config.has_groups { self.depart_last(cx, index) } else { 0 };
+        let sent = if self.config.has_groups {
+            self.depart_last(cx, index)
+        } else {
+            0
+        };
         let left = (self.state.queues.at(index).pending_dead_letters.len() - sent) as u64;
         if left > 0 {
             self.report(
@@ -396,7 +400,8 @@ impl Engine {
         }
     }
 
-    pub(crate) fn report( &mut self,
+    pub(crate) fn report(
+        &mut self,
         index: QueueIndex,
         problem: DeadLetterProblem,
         fate: DeadLetterFate,

@@ -82,11 +82,17 @@ impl Waiting {
 
     /// The positions from `from` on, in order.
     pub(crate) fn positions(&self, from: u64) -> impl Iterator<Item = u64> {
-        self.by_position.range(from..).map(|(position, _)| *position)
+        self.by_position
+            .range(from..)
+            .map(|(position, _)| *position)
     }
 
     /// Takes the result of a batch that went to other groups, and returns the previous problem.
-    pub(crate) const fn set_problem(&mut self, problem: Option<DeadLetterProblem>, has_progress: bool) -> Option<DeadLetterProblem> {
+    pub(crate) const fn set_problem(
+        &mut self,
+        problem: Option<DeadLetterProblem>,
+        has_progress: bool,
+    ) -> Option<DeadLetterProblem> {
         if has_progress {
             self.pause_ms = RETRY_MS_MIN;
         }

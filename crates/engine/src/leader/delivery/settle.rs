@@ -112,7 +112,8 @@ impl Engine {
                 | Settlement::Oversized { .. }
                 | Settlement::Reject
                 | Settlement::Nack { .. }
-                | Settlement::Extend { .. } => Err(missing), }));
+                | Settlement::Extend { .. } => Err(missing),
+            }));
             return self.catalog_lsn;
         };
         let mut scratch = core::mem::take(&mut self.pass.settle);

@@ -210,11 +210,17 @@ impl Engine {
     /// Ends every subscription of a deleted queue.
     pub(crate) fn end_subscriptions(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let consumers = self.remove_consumers(cx.now, index);
-        for it in consumers.iter().filter(|it| it.state == ConsumerState::Live) {
+        for it in consumers
+            .iter()
+            .filter(|it| it.state == ConsumerState::Live)
+        {
             let event = if it.options.once.is_some() {
                 queue_deleted_event(it.sub.token)
             } else {
-                Event::Queue(it.sub.token, QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted))
+                Event::Queue(
+                    it.sub.token,
+                    QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+                )
             };
             cx.emit(it.sub.conn, self.catalog_lsn, event);
         }

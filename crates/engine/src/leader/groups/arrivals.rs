@@ -15,7 +15,12 @@ impl Engine {
     pub(super) fn arrive(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) -> Fate {
         let message = &arrival.message;
         // The first byte is not UTF-8, so no client can choose this key.
-        let key = [&[0xff][..], &message.id.to_bytes(), &message.source.0.to_be_bytes()].concat();
+        let key = [
+            &[0xff][..],
+            &message.id.to_bytes(),
+            &message.source.0.to_be_bytes(),
+        ]
+        .concat();
         let new = Incoming {
             content: &message.content,
             buffer: None,
@@ -35,10 +40,19 @@ impl Engine {
         };
         let (mut fate, mut targets, mut planned) = (Fate::Stored, Vec::new(), Planned::default());
         for (index, is_return) in queues {
-            if self.remembered(cx, index, Some(idempotency_hash(&key))).is_some() {
+            if self
+                .remembered(cx, index, Some(idempotency_hash(&key)))
+                .is_some()
+            {
                 continue;
             }
-            match self.receive(cx, index, &new, (arrival.is_redrive, is_return), &mut planned) {
+            match self.receive(
+                cx,
+                index,
+                &new,
+                (arrival.is_redrive, is_return),
+                &mut planned,
+            ) {
                 Ok(target) => targets.push(target),
                 Err(error) => {
                     if !arrival.is_redrive {
@@ -68,7 +82,9 @@ impl Engine {
         // Moving a message to one queue may let a consumer end a shortage of memory.
         let has_space = !self.space.is_full || self.space.lacks_only_memory && found.len() == 1;
         let mut room = self.atomic_budget();
-        let fits = room.take_message(new, queues, found.iter().map(|it| it.0)).is_ok();
+        let fits = room
+            .take_message(new, queues, found.iter().map(|it| it.0))
+            .is_ok();
         (has_space && fits && cx.journal.has_room_for(new.content.len())).then_some(found)
     }
 

@@ -98,7 +98,12 @@ impl Engine {
             && let Some(id) = self.groups.departures.due.pop_front()
         {
             self.groups.departures.listed.remove(&id);
-            match self.state.queues.index_of(id).filter(|it| self.home(*it).is_here()) {
+            match self
+                .state
+                .queues
+                .index_of(id)
+                .filter(|it| self.home(*it).is_here())
+            {
                 Some(index) => self.send_batch(cx, index, id),
                 None => _ = self.groups.departures.queues.remove(&id),
             }
@@ -123,7 +128,10 @@ impl Engine {
             batch(cx, queue, &mut core::iter::from_fn(|| it.fresh.pop_front()))
         } else if core::mem::take(&mut it.is_retrying) {
             let taken = batch(cx, queue, &mut waiting.positions(it.cursor));
-            let next = taken.0.last().and_then(|last| waiting.positions(last + 1).next());
+            let next = taken
+                .0
+                .last()
+                .and_then(|last| waiting.positions(last + 1).next());
             it.cursor = next.unwrap_or(0);
             taken
         } else {
@@ -139,10 +147,20 @@ impl Engine {
         }
         it.is_in_flight = true;
         departures.in_flight_bytes += departure.bytes;
-        self.call(cx, GroupId::META, CallKind::Relay(letters), Purpose::Depart(departure));
+        self.call(
+            cx,
+            GroupId::META,
+            CallKind::Relay(letters),
+            Purpose::Depart(departure),
+        );
     }
 
-    pub(super) fn on_departed(&mut self, cx: &mut Cx<'_>, sent: &Departure, result: Option<ReturnKind>) {
+    pub(super) fn on_departed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        sent: &Departure,
+        result: Option<ReturnKind>,
+    ) {
         let departures = &mut self.groups.departures;
         departures.in_flight_bytes -= sent.bytes;
         let index = self.state.queues.index_of(sent.queue);
@@ -175,7 +193,8 @@ impl Engine {
         let was_stuck = waiting.set_problem(problem, !slots.is_empty()).is_some();
         let progress = self.groups.departures.queues.entry(sent.queue).or_default();
         progress.is_in_flight = false;
-        progress.is_retrying |= !slots.is_empty() && (was_stuck || progress.fresh.is_empty()) && problem.is_none();
+        progress.is_retrying |=
+            !slots.is_empty() && (was_stuck || progress.fresh.is_empty()) && problem.is_none();
         self.groups.departures.list(sent.queue);
         if let Some(cause) = problem.filter(|it| !was_stuck && *it != DeadLetterProblem::Storage) {
             let count = (sent.positions.len() - slots.len()) as u64;
@@ -201,8 +220,16 @@ impl Engine {
         self.call(cx, GroupId::META, CallKind::Relay(letters), purpose);
     }
 
-    pub(super) fn on_redrive_relayed(&mut self, cx: &mut Cx<'_>, mut job: Job, result: Option<ReturnKind>) {
-        let exists = job.queue.and_then(|id| self.state.queues.index_of(id)).is_some();
+    pub(super) fn on_redrive_relayed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        mut job: Job,
+        result: Option<ReturnKind>,
+    ) {
+        let exists = job
+            .queue
+            .and_then(|id| self.state.queues.index_of(id))
+            .is_some();
         if let Work::RedriveStep(step) = &mut job.work
             && exists
         {
@@ -214,7 +241,11 @@ impl Engine {
 
 /// The fate of each letter, however many were sent.
 pub(super) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
-    let known = if let Some(ReturnKind::Relayed(fates)) = result { fates } else { Vec::new() };
+    let known = if let Some(ReturnKind::Relayed(fates)) = result {
+        fates
+    } else {
+        Vec::new()
+    };
     known.into_iter().chain(core::iter::repeat(Fate::Unknown))
 }
 
@@ -260,7 +291,6 @@ fn letter(queue: &Queue, message: Message, reason: Reason) -> Option<Letter> {
         exchange: rules.exchange.to_string(),
         routing_key: rules.routing_key.as_deref().map(str::to_owned),
         at_least_once: rules.at_least_once,
-        
     };
     Some(Letter {
         vhost: queue.identity().vhost,

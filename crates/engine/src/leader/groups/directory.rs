@@ -298,7 +298,12 @@ impl Engine {
         let queues = self.state.queues.iter().map(|(_, queue)| queue);
         let own = queues.filter(|it| it.identity().vhost == vhost);
         let mut homes: Vec<_> = own
-            .map(|it| (Arc::clone(&it.identity().name), it.home().group(GroupId::META)))
+            .map(|it| {
+                (
+                    Arc::clone(&it.identity().name),
+                    it.home().group(GroupId::META),
+                )
+            })
             .collect();
         homes.sort_unstable();
         homes

@@ -12,9 +12,7 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::{messages::MessageChange, queues::QueueRole};
-use crate::{
-    ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, ReplayError,
-};
+use crate::{ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, ReplayError};
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;
@@ -52,7 +50,10 @@ impl Engine {
     }
 
     fn check_freeze(&self, index: QueueIndex, messages_max: u64) -> Option<ReturnKind> {
-        let both = || self.with_dead_letters(index).map(|it| self.state.queues.at(it));
+        let both = || {
+            self.with_dead_letters(index)
+                .map(|it| self.state.queues.at(it))
+        };
         let size = |it: &Queue| it.messages() + it.dedup.len() as u64 / KEYS_PER_MESSAGE;
         if both().map(size).sum::<u64>() > messages_max
             || both().map(|it| it.bytes()).sum::<u64>() > messages_max * BYTES_PER_MESSAGE
@@ -66,8 +67,14 @@ impl Engine {
             holds && !self.is_data_group()
                 || !queue.deciding.is_empty()
                 || queue.returning > 0
-                || queue.held_for_redrive > 0 || queue.pending_dead_letters.relayed > 0
-                || self.agenda.jobs.iter().chain(self.groups.suspended_jobs()).any(|job| job.queue == id)
+                || queue.held_for_redrive > 0
+                || queue.pending_dead_letters.relayed > 0
+                || self
+                    .agenda
+                    .jobs
+                    .iter()
+                    .chain(self.groups.suspended_jobs())
+                    .any(|job| job.queue == id)
         };
         both().any(is_busy).then_some(ReturnKind::Busy)
     }
@@ -118,7 +125,12 @@ impl Engine {
     }
 
     /// `None` if a page or a content is unreadable.
-    fn read_part(&mut self, cx: &mut Cx<'_>, index: QueueIndex, from: ExportCursor) -> Option<Part> {
+    fn read_part(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        from: ExportCursor,
+    ) -> Option<Part> {
         let mut part = Part {
             queue: self.state.queues.at(index).identity().id,
             records: Vec::new(),
@@ -174,7 +186,9 @@ impl Engine {
         if header.kind == Kind::Queue {
             let record = QueueRecord::decode(header.queue, reader)?;
             let added = self.add_queue(cx, record, Home::Frozen);
-            return added.map(drop).ok_or_else(|| reader.problem("no virtual host"));
+            return added
+                .map(drop)
+                .ok_or_else(|| reader.problem("no virtual host"));
         }
         let index = self.state.queues.index_of(header.queue);
         let index = index.filter(|it| self.home(*it) == Home::Frozen);
@@ -209,7 +223,11 @@ impl Engine {
     ) {
         let mut offsets = Vec::with_capacity(images.len());
         for image in &mut images {
-            if let Some(due) = image.due.as_mut().filter(|it| **it > DEAD_LETTER_MARKER_MAX) {
+            if let Some(due) = image
+                .due
+                .as_mut()
+                .filter(|it| **it > DEAD_LETTER_MARKER_MAX)
+            {
                 *due = due.after_ms(ahead_ms);
             }
             image.encode(&mut record);
@@ -251,7 +269,10 @@ impl Engine {
                 }
             }
             // The deduplication keys have left with the messages.
-            self.state.queues.at_mut(index).expire_dedup_keys(Millis::NEVER, usize::MAX);
+            self.state
+                .queues
+                .at_mut(index)
+                .expire_dedup_keys(Millis::NEVER, usize::MAX);
             self.touch(index);
         }
     }
@@ -269,7 +290,10 @@ fn images(cx: &mut Cx<'_>, queue: &Queue, from: u32) -> Option<Read> {
         && let Some(slot) = slots.next()
     {
         content.clear();
-        queue.read_whole(cx, slot, &mut content).is_read().then_some(())?;
+        queue
+            .read_whole(cx, slot, &mut content)
+            .is_read()
+            .then_some(())?;
         let content = ImageContent::Here {
             offset: 0,
             bytes: &content,
@@ -288,5 +312,8 @@ fn images(cx: &mut Cx<'_>, queue: &Queue, from: u32) -> Option<Read> {
 fn keys(queue: &Queue, from: u32) -> Read {
     let record = queue.dedup_record(from as usize, PART_KEYS as usize);
     let next = from.saturating_add(PART_KEYS);
-    (record, ((next as usize) < queue.dedup.slots()).then_some(next))
+    (
+        record,
+        ((next as usize) < queue.dedup.slots()).then_some(next),
+    )
 }

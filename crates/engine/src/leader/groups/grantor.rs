@@ -68,7 +68,9 @@ impl Engine {
         }
         let mut left = TOKENS_MAX;
         let asks = request.asks.iter();
-        let grants = asks.map(|ask| self.grant(cx, group, ask, &mut left)).collect();
+        let grants = asks
+            .map(|ask| self.grant(cx, group, ask, &mut left))
+            .collect();
         ReturnKind::Granted(grants, !self.groups.grantor.declared.contains_key(&group))
     }
 
@@ -77,7 +79,9 @@ impl Engine {
             self.throttles.declare_remote(spec, now);
         }
         let names = |all: &[ThrottleSpec]| -> Vec<_> {
-            all.iter().map(|it| (it.name.clone(), it.key.clone())).collect()
+            all.iter()
+                .map(|it| (it.name.clone(), it.key.clone()))
+                .collect()
         };
         let new = names(&declared);
         let old = self.groups.grantor.declared.insert(group, declared);
@@ -91,7 +95,12 @@ impl Engine {
 
     /// The names and keys that other data groups declare.
     pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
-        let others = self.groups.grantor.declared.iter().filter(|it| *it.0 != group);
+        let others = self
+            .groups
+            .grantor
+            .declared
+            .iter()
+            .filter(|it| *it.0 != group);
         let specs = others.flat_map(|(_, specs)| specs);
         specs.map(|it| (it.name.clone(), it.key.clone())).collect()
     }
@@ -132,7 +141,10 @@ impl Engine {
             self.throttles.permits.grant([bucket].into_iter())
         };
         let permits: Vec<_> = (0..count).map(&mut take).collect();
-        let (log, charged) = (&mut cx.writer(&mut self.record), &mut vec![bucket; permits.len()]);
+        let (log, charged) = (
+            &mut cx.writer(&mut self.record),
+            &mut vec![bucket; permits.len()],
+        );
         self.throttles.write_charges(log, charged, count);
         self.throttles.follow(bucket, cx.now);
         // A report that was meant for an earlier leader must match no grant.

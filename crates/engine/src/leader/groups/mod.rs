@@ -85,7 +85,9 @@ enum Purpose {
 impl Groups {
     fn suspended_jobs(&self) -> impl Iterator<Item = &Job> {
         self.calls.values().filter_map(|(_, purpose)| {
-            let Purpose::Redrive(job) = purpose else { return None; };
+            let Purpose::Redrive(job) = purpose else {
+                return None;
+            };
             Some(&**job)
         })
     }
@@ -142,7 +144,11 @@ impl Engine {
         let is_elsewhere = self.is_elsewhere(self.find_by_key(&key));
         if is_elsewhere {
             let outcome = Outcome::Elsewhere;
-            cx.emit(conn, cx.journal.end(), Event::Unavailable { token, outcome });
+            cx.emit(
+                conn,
+                cx.journal.end(),
+                Event::Unavailable { token, outcome },
+            );
         }
         is_elsewhere
     }
@@ -236,7 +242,9 @@ impl Engine {
         self.groups.epoch = cx.journal.order().0;
         for (bucket, count) in granted {
             self.open_grant(cx, bucket, u32::try_from(count).unwrap_or(u32::MAX));
-            self.throttles.buckets.change(bucket, crate::throttle::history::History::refund);
+            self.throttles
+                .buckets
+                .change(bucket, crate::throttle::history::History::refund);
         }
         if self.is_data_group() {
             self.throttles.tokens = Some(Box::default());
@@ -269,7 +277,10 @@ impl Engine {
         reply: AdminReply,
     ) -> Option<AdminReply> {
         if let AdminReply::Created(Ok(id)) = &reply {
-            let id = id.strip_prefix('q').and_then(|it| it.parse().ok()).map(QueueId);
+            let id = id
+                .strip_prefix('q')
+                .and_then(|it| it.parse().ok())
+                .map(QueueId);
             let index = id.and_then(|id| self.state.queues.index_of(id));
             return self.hold_until_created(now, (to, reply), index);
         }
@@ -313,5 +324,9 @@ impl Engine {
 
 /// Answers a request that has waited too long for another group.
 fn give_up(cx: &mut Cx<'_>, ReplyTo { conn, token }: ReplyTo, outcome: Outcome) {
-    cx.emit(conn, cx.journal.end(), Event::Unavailable { token, outcome });
+    cx.emit(
+        conn,
+        cx.journal.end(),
+        Event::Unavailable { token, outcome },
+    );
 }

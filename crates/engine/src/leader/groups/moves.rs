@@ -87,11 +87,15 @@ impl Engine {
         };
         self.groups.moves.pinned_until = cx.now.after_ms(PINNED_MS);
         let (hints, from) = (&self.groups.hints, self.home(index).group(GroupId::META));
-        let is_there = hints.iter().any(|it| (it.group, it.leader) == (from, Some(node)));
+        let is_there = hints
+            .iter()
+            .any(|it| (it.group, it.leader) == (from, Some(node)));
         let to = self.groups.directory.emptiest(hints, Some(node));
         let answer = match to.filter(|_| !self.state.queues.at(index).is_transient()) {
             _ if !self.is_settled(index) || self.groups.moves.running.len() >= MOVES_MAX => {
-                refused(format!("queue '{name}' or too many others are moving; try again"))
+                refused(format!(
+                    "queue '{name}' or too many others are moving; try again"
+                ))
             }
             _ if is_there => AdminReply::ClusterChanged(Ok(())),
             Some(_) if cx.now < self.groups.held_until => {
@@ -196,7 +200,12 @@ impl Engine {
         let Some(it) = self.groups.moves.running.remove(&id) else {
             return;
         };
-        if let Some(index) = self.state.queues.index_of(id).filter(|it| !self.home(*it).is_here()) {
+        if let Some(index) = self
+            .state
+            .queues
+            .index_of(id)
+            .filter(|it| !self.home(*it).is_here())
+        {
             self.decide_move(cx, index, (it.from, it.to));
         }
         if let Some((reply, _)) = it.requester {
@@ -211,7 +220,12 @@ impl Engine {
         index: QueueIndex,
         (from, to): (GroupId, GroupId),
     ) {
-        if !self.groups.moves.running.contains_key(&self.source_id(index)) {
+        if !self
+            .groups
+            .moves
+            .running
+            .contains_key(&self.source_id(index))
+        {
             self.decide_move(cx, index, (from, to));
         }
     }
@@ -257,7 +271,11 @@ impl Engine {
             }
         }
         if self.groups.moves.balance_at.is_some_and(|at| at <= cx.now) {
-            let pause_ms = if self.balance(cx) { BALANCE_EVERY_MS } else { IDLE_MS };
+            let pause_ms = if self.balance(cx) {
+                BALANCE_EVERY_MS
+            } else {
+                IDLE_MS
+            };
             self.groups.moves.balance_at = Some(cx.now.after_ms(pause_ms));
         }
     }
@@ -285,7 +303,11 @@ impl Engine {
                 ),
             })
         };
-        let crowded: Vec<_> = hints.iter().map(|it| it.group).filter(|it| is_crowded(*it)).collect();
+        let crowded: Vec<_> = hints
+            .iter()
+            .map(|it| it.group)
+            .filter(|it| is_crowded(*it))
+            .collect();
         let (queues, start) = (&self.state.queues, groups.moves.cursor);
         let end = queues.end().min(start.saturating_add(SEARCH_QUEUES));
         let found = (start..end).find(|index| {
@@ -321,7 +343,11 @@ impl Engine {
 
     pub(super) fn describe_moves(&self) -> Vec<QueueMove> {
         let describe = |(id, it): (&QueueId, &Move)| {
-            let identity = self.state.queues.at(self.state.queues.index_of(*id)?).identity();
+            let identity = self
+                .state
+                .queues
+                .at(self.state.queues.index_of(*id)?)
+                .identity();
             Some(QueueMove {
                 vhost: self.vhost_text(identity.vhost),
                 queue: Arc::clone(&identity.name),
@@ -329,7 +355,12 @@ impl Engine {
                 to: it.to,
             })
         };
-        self.groups.moves.running.iter().filter_map(describe).collect()
+        self.groups
+            .moves
+            .running
+            .iter()
+            .filter_map(describe)
+            .collect()
     }
 }
 

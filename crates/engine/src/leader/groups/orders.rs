@@ -107,7 +107,10 @@ impl Engine {
         home: Home,
     ) -> Option<QueueIndex> {
         self.state.topology.vhost_name(record.vhost)?;
-        for identity in [Some(record.identity()), record.partner()].into_iter().flatten() {
+        for identity in [Some(record.identity()), record.partner()]
+            .into_iter()
+            .flatten()
+        {
             let queues = &self.state.queues;
             if let Some(old) = queues.find_in(identity.vhost, &identity.name) {
                 self.delete_queue(cx, queues.dedup_owner(old));
@@ -142,7 +145,9 @@ impl Engine {
         self.adopt_vhosts(cx, &shared.vhosts);
         let wanted: BTreeSet<_> = shared.parameters.iter().map(|(key, _)| key).collect();
         let own = self.state.parameters.of_vhosts().map(|(key, _)| key);
-        let gone = own.filter(|key| !wanted.contains(key)).map(|key| (key.clone(), None));
+        let gone = own
+            .filter(|key| !wanted.contains(key))
+            .map(|key| (key.clone(), None));
         let mut changes: Vec<_> = gone.collect();
         let differs = |it: &(ParameterKey, Bytes)| self.state.parameters.get(&it.0) != Some(&it.1);
         let changed = shared.parameters.into_iter().filter(differs);
@@ -164,7 +169,10 @@ impl Engine {
     }
 
     fn adopt_vhosts(&mut self, cx: &mut Cx<'_>, vhosts: &[(VhostId, String)]) {
-        let wanted: BTreeSet<_> = vhosts.iter().map(|(id, name)| (*id, name.as_str())).collect();
+        let wanted: BTreeSet<_> = vhosts
+            .iter()
+            .map(|(id, name)| (*id, name.as_str()))
+            .collect();
         for (id, name) in self.state.topology.vhosts().clone() {
             if !wanted.contains(&(id, &*name)) {
                 drop(self.delete_vhost(cx, &name));

@@ -36,7 +36,8 @@ impl Engine {
             for (index, is_return) in queues {
                 let group = self.home(index).group(GroupId::META);
                 let it = arrivals.entry(group).or_insert_with(|| arrival.clone());
-                it.queues.push((self.state.queues.at(index).identity().id, is_return));
+                it.queues
+                    .push((self.state.queues.at(index).identity().id, is_return));
             }
             for (group, arrival) in arrivals {
                 if group.is_meta() {
@@ -61,7 +62,12 @@ impl Engine {
         };
         self.groups.relays.open.insert(number, relay);
         for (group, (letters, arrivals)) in by_group {
-            self.call(cx, group, CallKind::Arrive(arrivals), Purpose::Arrive(number, letters));
+            self.call(
+                cx,
+                group,
+                CallKind::Arrive(arrivals),
+                Purpose::Arrive(number, letters),
+            );
         }
     }
 

@@ -46,7 +46,10 @@ struct Copy {
 impl Sharing {
     pub(super) fn on_hints(&mut self, old: &[GroupHint], new: &[GroupHint]) {
         // A new leader has lost what is not logged.
-        let is_new = |it: &&GroupHint| !old.iter().any(|old| (old.group, old.leader) == (it.group, it.leader));
+        let is_new = |it: &&GroupHint| {
+            !old.iter()
+                .any(|old| (old.group, old.leader) == (it.group, it.leader))
+        };
         for hint in new.iter().filter(is_new) {
             let copy = self.copies.entry(hint.group).or_default();
             *copy = Copy {
@@ -63,18 +66,27 @@ impl Sharing {
     }
 
     pub(super) fn hold(&mut self, now: Millis, to: ReplyTo, reply: AdminReply) {
-        self.held.push_back((now.after_ms(WAIT_MS), self.version, to, reply));
+        self.held
+            .push_back((now.after_ms(WAIT_MS), self.version, to, reply));
     }
 
     pub(super) fn next_time(&self) -> Option<Millis> {
-        let timers = self.copies.values().flat_map(|it| [it.retry_at, it.survey_at]);
-        timers.flatten().chain(self.held.front().map(|it| it.0)).min()
+        let timers = self
+            .copies
+            .values()
+            .flat_map(|it| [it.retry_at, it.survey_at]);
+        timers
+            .flatten()
+            .chain(self.held.front().map(|it| it.0))
+            .min()
     }
 
     /// The stored bytes of a subject in all data groups but one.
     fn stored_bytes(&self, subject: &Subject, except: GroupId) -> u64 {
         let others = self.copies.iter().filter(|(group, _)| **group != except);
-        others.filter_map(|(_, it)| it.stored_bytes.get(subject)).sum()
+        others
+            .filter_map(|(_, it)| it.stored_bytes.get(subject))
+            .sum()
     }
 }
 
@@ -88,7 +100,10 @@ pub(super) fn is_shared_change(reply: &AdminReply) -> bool {
                 | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
         );
     }
-    matches!(reply, AdminReply::ConfigSet(Ok(())) | AdminReply::VhostDeleted(Ok(_)))
+    matches!(
+        reply,
+        AdminReply::ConfigSet(Ok(())) | AdminReply::VhostDeleted(Ok(_))
+    )
 }
 
 impl Engine {
@@ -97,7 +112,10 @@ impl Engine {
         use TopologyRecord::{VhostCreated, VhostDeleted};
         let sharing = &mut self.groups.sharing;
         if let CatalogRecord::Config { key, .. } = record {
-            let changed = sharing.copies.values_mut().filter_map(|it| it.config.as_mut());
+            let changed = sharing
+                .copies
+                .values_mut()
+                .filter_map(|it| it.config.as_mut());
             changed.for_each(|keys| _ = keys.insert(key.clone()));
             sharing.on_change();
         } else if let CatalogRecord::Parameter(_)
@@ -122,7 +140,9 @@ impl Engine {
         let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
         let shared = Shared {
             vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
-            parameters: parameters.map(|(key, it)| (key.clone(), it.clone())).collect(),
+            parameters: parameters
+                .map(|(key, it)| (key.clone(), it.clone()))
+                .collect(),
             config: match changed {
                 Some(keys) => keys.iter().filter_map(entry).collect(),
                 None => runtime.keys().filter_map(entry).collect(),
@@ -130,7 +150,12 @@ impl Engine {
             limits: self.byte_limits(group),
             throttles: self.throttles_outside(group),
         };
-        self.order(cx, group, Order::Share(Box::new(shared)), Purpose::Share(version));
+        self.order(
+            cx,
+            group,
+            Order::Share(Box::new(shared)),
+            Purpose::Share(version),
+        );
     }
 
     fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
@@ -191,22 +216,37 @@ impl Engine {
             }
         }
         let now = cx.now;
-let is_due = |it: &mut (Millis, u64, _, _)| it.0 <= now || Some(it.1) <= confirmed;
+        let is_due = |it: &mut (Millis, u64, _, _)| it.0 <= now || Some(it.1) <= confirmed;
         while let Some((.., to, reply)) = self.groups.sharing.held.pop_front_if(is_due) {
             self.answer_now(cx, to, reply);
         }
     }
 
-    pub(super) fn on_surveyed(&mut self, cx: &mut Cx<'_>, group: GroupId, result: Option<ReturnKind>) {
+    pub(super) fn on_surveyed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        group: GroupId,
+        result: Option<ReturnKind>,
+    ) {
         let copy = self.groups.sharing.copies.entry(group).or_default();
         let Some(ReturnKind::Surveyed(survey)) = result else {
             copy.survey_at = Some(cx.now.after_ms(QUOTA_MS));
             return;
         };
-        let pause_ms = if self.quotas.limits_bytes() { QUOTA_MS } else { COMPARE_MS };
+        let pause_ms = if self.quotas.limits_bytes() {
+            QUOTA_MS
+        } else {
+            COMPARE_MS
+        };
         copy.survey_at = Some(cx.now.after_ms(pause_ms));
-        let before = core::mem::replace(&mut copy.stored_bytes, survey.stored_bytes.into_iter().collect());
-        let subjects: Vec<_> = before.into_keys().chain(copy.stored_bytes.keys().cloned()).collect();
+        let before = core::mem::replace(
+            &mut copy.stored_bytes,
+            survey.stored_bytes.into_iter().collect(),
+        );
+        let subjects: Vec<_> = before
+            .into_keys()
+            .chain(copy.stored_bytes.keys().cloned())
+            .collect();
         if survey.queues.is_some() {
             copy.compare_at = cx.now.after_ms(COMPARE_MS);
         }

@@ -8,7 +8,12 @@ use crate::{GroupId, Millis};
 impl Engine {
     pub(super) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
         if let Some(request) = self.throttles.take_token_request(cx.now, self.config.group) {
-            self.call(cx, GroupId::META, CallKind::Tokens(request), Purpose::Tokens);
+            self.call(
+                cx,
+                GroupId::META,
+                CallKind::Tokens(request),
+                Purpose::Tokens,
+            );
         }
     }
 

@@ -35,7 +35,9 @@ impl Inspector<'_> {
         let stop = walk.next.saturating_add(SLICE_QUEUES).min(end);
         for index in walk.next..stop {
             let queue = self.queues.get(index);
-            if let Some(queue) = queue.filter(|it| it.identity().vhost == walk.vhost && it.is_listed()) {
+            if let Some(queue) =
+                queue.filter(|it| it.identity().vhost == walk.vhost && it.is_listed())
+            {
                 walk.queues.push(info(queue));
             }
         }

@@ -67,7 +67,8 @@ impl Inspector<'_> {
         Some(AdminReply::Stats(Ok(QueueStats {
             counts: queue.counts(),
             keys: core::mem::take(&mut walk.keys),
-            quantum: self.config.quantum, group: self.config.group,
+            quantum: self.config.quantum,
+            group: self.config.group,
             throttles: self.queue_throttles(index),
         })))
     }
@@ -102,10 +103,13 @@ impl Inspector<'_> {
             .min(self.queues.end());
         for index in walk.next..end {
             let found = self.queues.get(index);
-            let Some(queue) = found.filter(|it| it.identity().vhost == walk.vhost && it.is_listed()) else {
+            let Some(queue) =
+                found.filter(|it| it.identity().vhost == walk.vhost && it.is_listed())
+            else {
                 continue;
             };
-            walk.queues.push(QueueSummary { group: self.config.group,
+            walk.queues.push(QueueSummary {
+                group: self.config.group,
                 name: queue.identity().name.to_string(),
                 counts: queue.counts(),
             });

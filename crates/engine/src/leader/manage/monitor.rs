@@ -8,7 +8,8 @@ use crate::{Engine, Event, Lsn, ReplyTo};
 pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
     let mut sampler = Sampler {
         queues: &engine.state.queues,
-        monitor: &engine.monitor, group: engine.config.group,
+        monitor: &engine.monitor,
+        group: engine.config.group,
         storage: &mut engine.storage,
         journal: cx.journal,
         spent: 0,

@@ -7,11 +7,11 @@ mod trend;
 
 use ahash::RandomState;
 
-use crate::leader::publish::diverted::DIVERTED;
 use self::activity::{Activity, Meters};
 use super::queue::Queue;
 use super::script::replies::UNDECIDED;
 use crate::api::ids::QueueIndex;
+use crate::leader::publish::diverted::DIVERTED;
 use crate::manage::monitor::{BrokerReadings, Counter};
 use crate::{DeadLetterReason, DeliveryBatch, Engine, Meter, Millis, PublishBatch, PublishResult};
 
@@ -88,7 +88,9 @@ impl Monitor {
     /// Counts a batch of publishes. One that waits for its script counts as accepted.
     pub(crate) fn on_publish(&mut self, batch: &PublishBatch, results: &[PublishResult]) {
         // The group that stores a message counts it.
-        let counted = results.iter().zip(&batch.items).filter(|(result, item)| **result != DIVERTED || item.target == crate::PublishTarget::Topic);
+        let counted = results.iter().zip(&batch.items).filter(|(result, item)| {
+            **result != DIVERTED || item.target == crate::PublishTarget::Topic
+        });
         let counted = counted.count() as u64;
         let mut accepted = counted;
         for (item, result) in batch.items.iter().zip(results) {

@@ -21,7 +21,8 @@ const LEASES_MAX: usize = 256;
 
 pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
-    pub(crate) monitor: &'a Monitor, pub(crate) group: crate::GroupId,
+    pub(crate) monitor: &'a Monitor,
+    pub(crate) group: crate::GroupId,
     pub(crate) storage: &'a mut Storage,
     pub(crate) journal: &'a mut dyn Journal,
     /// Work done so far.
@@ -69,7 +70,9 @@ impl<'a> Sampler<'a> {
         let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
-        QueueSample { group: self.group, id: identity.id,
+        QueueSample {
+            group: self.group,
+            id: identity.id,
             vhost: identity.vhost,
             name: identity.name.clone(),
             durable: declared.is_none_or(|it| it.durable),

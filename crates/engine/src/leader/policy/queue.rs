@@ -180,7 +180,9 @@ impl Engine {
                 self.reset_ack_timeouts(cx.now, index);
             }
         }
-        if self.home(index).is_here() { self.set_throttles(cx.now, index); }
+        if self.home(index).is_here() {
+            self.set_throttles(cx.now, index);
+        }
     }
 
     /// Call before a queue is deleted.

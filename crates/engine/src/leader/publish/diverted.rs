@@ -33,7 +33,8 @@ impl Engine {
 
     /// A target of a batch with [`crate::PublishBatch::as_of`].
     pub(super) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
-        let serves = |it: &QueueIndex| matches!(self.home(*it), Home::Here { since } if since <= as_of);
+        let serves =
+            |it: &QueueIndex| matches!(self.home(*it), Home::Here { since } if since <= as_of);
         let index = self.state.queues.index_of(id).filter(serves);
         let index = index.ok_or(PublishError::QueueNotFound)?;
         match self.state.queues.at(index).is_dead_letter() {

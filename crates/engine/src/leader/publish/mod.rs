@@ -119,7 +119,9 @@ impl Engine {
             results.push(result);
         }
         self.finish_store(cx);
-        self.monitor.on_publish(batch, &results); self.emit_diverted(cx, reply); if results.iter().any(is_taken) {
+        self.monitor.on_publish(batch, &results);
+        self.emit_diverted(cx, reply);
+        if results.iter().any(is_taken) {
             // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };

@@ -1,7 +1,7 @@
 //! Publishes through exchanges.
 
-use super::diverted::DIVERTED;
 use super::BatchItem;
+use super::diverted::DIVERTED;
 use super::incoming::Incoming;
 use super::store::SharedBody;
 use crate::api::ids::{ExchangeId, QueueIndex};
@@ -39,8 +39,14 @@ impl Engine {
             queues = own;
         }
         let stored = match self.store_routed(cx, queues, new, answer)? {
-            PublishResult::Unroutable if !route.queues()?.is_empty() && queues.is_empty() => DIVERTED,
-            stored @ (PublishResult::Unroutable | PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } | PublishResult::Refused(_)) => stored,
+            PublishResult::Unroutable if !route.queues()?.is_empty() && queues.is_empty() => {
+                DIVERTED
+            }
+            stored @ (PublishResult::Unroutable
+            | PublishResult::Stored(_)
+            | PublishResult::Duplicate(_)
+            | PublishResult::Sent { .. }
+            | PublishResult::Refused(_)) => stored,
         };
         if route.watches.is_empty() && !is_topic {
             return Ok(stored);
@@ -49,7 +55,8 @@ impl Engine {
         if !is_topic {
             return Ok(watched(stored, notified));
         }
-        let queues = match (queues, stored) { (_, PublishResult::Unroutable | PublishResult::Duplicate(_) | DIVERTED) => 0,
+        let queues = match (queues, stored) {
+            (_, PublishResult::Unroutable | PublishResult::Duplicate(_) | DIVERTED) => 0,
             ([_], _) => 1,
             _ => answer.stored_in,
         };
@@ -61,7 +68,13 @@ impl Engine {
         Ok(PublishResult::Sent { receivers })
     }
 
-    pub(super) fn store_routed(&mut self, cx: &mut Cx<'_>, queues: &[QueueIndex], new: BatchItem<'_>, answer: &mut ReplyBuilder) -> Result<PublishResult, PublishError> {
+    pub(super) fn store_routed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &[QueueIndex],
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
         for index in queues {
             let queue = self.state.queues.at(*index);

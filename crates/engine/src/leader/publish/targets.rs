@@ -16,7 +16,8 @@ use crate::{Engine, MessageId, PublishError};
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) index: QueueIndex,
-    pub(crate) keys: MessageKeys, parked: Option<NewParked>,
+    pub(crate) keys: MessageKeys,
+    parked: Option<NewParked>,
 }
 
 /// What the messages of a step add that were checked but are not stored yet.

@@ -41,8 +41,9 @@ struct Receivers {
     watches: Vec<WatchMatch>,
     /// The exchange that counts the message.
     exchange: Option<ExchangeId>,
- /// The number of targets in other groups.
- diverted: usize, }
+    /// The number of targets in other groups.
+    diverted: usize,
+}
 
 /// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
@@ -52,8 +53,8 @@ fn is_refusal(result: &SettleResult) -> bool {
 /// What the check of one message leaves for the next.
 #[derive(Default)]
 struct CheckProgress {
- /// The index of the next message.
- at: usize,
+    /// The index of the next message.
+    at: usize,
     last: LastTarget,
     route: LastRoute,
     /// The messages that each queue is about to get.
@@ -77,7 +78,8 @@ impl Engine {
         };
         let settled = self.check_settlements(settle);
         let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
-        let (published, settled, after): (Vec<_>, _, _) = if is_refused { self.routes.diverted.clear();
+        let (published, settled, after): (Vec<_>, _, _) = if is_refused {
+            self.routes.diverted.clear();
             let published = checked.into_iter().map(|result| match result {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
@@ -101,7 +103,8 @@ impl Engine {
         for result in &published {
             self.add_reason(&mut reasons, *result);
         }
-        self.emit_diverted(cx, reply); emit_reasons(cx, reply, after, reasons);
+        self.emit_diverted(cx, reply);
+        emit_reasons(cx, reply, after, reasons);
         let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
     }
@@ -125,7 +128,7 @@ impl Engine {
                 _ => self.check_publish(cx, item, batch, &mut progress, room),
             });
             progress.at += 1;
-let stored = checked.last().and_then(|it| it.as_ref().ok());
+            let stored = checked.last().and_then(|it| it.as_ref().ok());
             let copies = stored.map_or(0, |it| it.targets.len());
             steps_limit += ROUTING_STEPS_PER_MESSAGE + (COPY_STEPS * copies) as u64;
         }
@@ -137,7 +140,13 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
         cx: &mut Cx<'_>,
         item: &PublishItem,
         batch: &PublishBatch,
-        CheckProgress { at, last, route, coming, planned, }: &mut CheckProgress,
+        CheckProgress {
+            at,
+            last,
+            route,
+            coming,
+            planned,
+        }: &mut CheckProgress,
         room: &mut AtomicBudget,
     ) -> Checked {
         let mut indexes = self.transaction_targets(item, batch, last, route)?;
@@ -166,7 +175,8 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
         });
         Ok(Receivers {
             targets: targets.collect::<Result<_, _>>()?,
-            watches: watches.to_vec(), diverted,
+            watches: watches.to_vec(),
+            diverted,
             exchange: route.exchange.filter(|_| is_routed),
         })
     }
@@ -195,7 +205,10 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
             PublishTarget::Name(name) => vec![self.publish_target(last, name, batch)?],
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
-                let found = ids.map(|id| { if let Some(as_of) = batch.as_of { return self.placed(*id, as_of); }
+                let found = ids.map(|id| {
+                    if let Some(as_of) = batch.as_of {
+                        return self.placed(*id, as_of);
+                    }
                     let index = self.state.queues.index_of(*id);
                     let index = index.ok_or(PublishError::QueueNotFound)?;
                     if self.state.queues.at(index).is_dead_letter() {
@@ -219,7 +232,8 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
     ) -> Vec<PublishResult> {
         let checked = batch.items.iter().zip(checked).enumerate();
         let results = checked.map(|(at, (item, checked))| {
-            let (targets, seen, exchange, diverted) = match checked { Ok(it) => (it.targets, it.watches, it.exchange, it.diverted),
+            let (targets, seen, exchange, diverted) = match checked {
+                Ok(it) => (it.targets, it.watches, it.exchange, it.diverted),
                 Err(error) => return PublishResult::Refused(error),
             };
             if let Some(exchange) = exchange {
@@ -229,7 +243,11 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
             let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
             let stored = placed.stored.map(PublishResult::Stored);
             let duplicate = placed.duplicate.map(PublishResult::Duplicate);
-            let result = stored.or(duplicate).unwrap_or(if diverted > 0 { DIVERTED } else { PublishResult::Unroutable });
+            let result = stored.or(duplicate).unwrap_or(if diverted > 0 {
+                DIVERTED
+            } else {
+                PublishResult::Unroutable
+            });
             if seen.is_empty() {
                 return result;
             }
@@ -263,7 +281,10 @@ let stored = checked.last().and_then(|it| it.as_ref().ok());
             }
             let index = self.settle_queue(item, batch);
             let missing = self.missing_lease(index);
- let index = index.filter(|_| missing != SettleError::Elsewhere).ok_or(missing)?; let lease = self.state.queues.at(index).lease_for(item);
+            let index = index
+                .filter(|_| missing != SettleError::Elsewhere)
+                .ok_or(missing)?;
+            let lease = self.state.queues.at(index).lease_for(item);
             let is_new = seen.insert((index, item.id));
             let found = lease.filter(|_| is_new);
             found

@@ -190,7 +190,10 @@ impl Engine {
         let (on_enqueue, on_failure) = (&queue.config().on_enqueue, &queue.config().on_failure);
         let needed = on_enqueue.is_some() || on_failure.is_some();
         let parked = queue.parking.unclassified() + queue.parking.stopped() > 0;
-        if queue.is_dead_letter() || !queue.home().is_here() || (queue.hooks.is_none() && !needed && !parked) {
+        if queue.is_dead_letter()
+            || !queue.home().is_here()
+            || (queue.hooks.is_none() && !needed && !parked)
+        {
             return;
         }
         let scripts = QueueScripts {

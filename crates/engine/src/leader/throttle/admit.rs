@@ -171,7 +171,8 @@ impl ThrottleGate<'_> {
 
     /// Checks unkeyed throttles. Returns true if the queue is now blocked.
     fn close_queue(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> bool {
-        self.finder(index).want_queue(scratch); self.add_first_missing(now, 0, scratch);
+        self.finder(index).want_queue(scratch);
+        self.add_first_missing(now, 0, scratch);
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
@@ -219,7 +220,7 @@ impl ThrottleGate<'_> {
             return true;
         }
         self.add_first_missing(now, first, scratch);
-let wanted = scratch.wanted.get(first..).unwrap_or_default();
+        let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let Some(hold) = self.full(wanted, now) else {
             return false;
         };
@@ -316,7 +317,7 @@ let wanted = scratch.wanted.get(first..).unwrap_or_default();
             return Admission::Again;
         }
         self.add_first_missing(cx.now, first, scratch);
-let queue = self.queues.at(index);
+        let queue = self.queues.at(index);
         let priority = queue.keys.priority(lane);
         let woken = queue.throttled.is_woken(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();

@@ -1,10 +1,10 @@
 //! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
 //! withdrawn.
 
-use crate::throttle::tokens::SEND_MS;
 use crate::leader::Cx;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::permits::Outcome;
+use crate::throttle::tokens::SEND_MS;
 use crate::{DeliveryBatch, Engine, Millis};
 
 /// Maximum messages woken per pass.

@@ -17,8 +17,6 @@ use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
 
-use crate::api::group::Home;
-use crate::api::ids::NIL;
 use self::column::Column;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
@@ -29,6 +27,8 @@ use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
+use crate::api::group::Home;
+use crate::api::ids::NIL;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, Role};
 use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, QueueConfig, ReplayError};
@@ -130,7 +130,9 @@ impl QueueState {
     }
 
     pub(crate) fn home(&self) -> Home {
-        self.clients.as_ref().map_or_else(Home::default, |it| it.home)
+        self.clients
+            .as_ref()
+            .map_or_else(Home::default, |it| it.home)
     }
 
     /// Whether lists show the queue. During a move, two groups may.
@@ -144,7 +146,11 @@ impl QueueState {
         if let Some(dedup) = self.dedup.allocated_mut() {
             dedup.sort_left();
         }
-        for slot in self.entries.live_slots(0, self.entries.slots()).collect::<Vec<_>>() {
+        for slot in self
+            .entries
+            .live_slots(0, self.entries.slots())
+            .collect::<Vec<_>>()
+        {
             self.entries.set_location(slot, entries::Location::New);
             self.entries.set_group(slot, NIL);
             self.entries.set_next(slot, NIL);

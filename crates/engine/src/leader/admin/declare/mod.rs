@@ -35,7 +35,7 @@ impl Engine {
     ) {
         let declared = self.declare_queue(cx, to.conn, declare);
         let index = declared.as_ref().ok().copied();
-let (after, result) = match declared {
+        let (after, result) = match declared {
             Ok(index) => {
                 self.monitor.on_declared();
                 let queue = self.state.queues.at(index);
@@ -49,7 +49,11 @@ let (after, result) = match declared {
             }
             Err(error) => (self.catalog_lsn, Err(error)),
         };
-        if let Some(reply) = self.hold_until_created(cx.now, (to, AdminReply::QueueDeclared(result)), index) { reply_after(cx, to, after, reply); }
+        if let Some(reply) =
+            self.hold_until_created(cx.now, (to, AdminReply::QueueDeclared(result)), index)
+        {
+            reply_after(cx, to, after, reply);
+        }
     }
 
     fn declare_queue(
@@ -199,7 +203,12 @@ let (after, result) = match declared {
         }
         let id = self.state.queues.next_id();
         let clients = QueueClients {
-            owner: self.origin_of(conn).filter(|_| declare.exclusive), home: if declared.policy.durable { self.choose_home() } else { Home::default() },
+            owner: self.origin_of(conn).filter(|_| declare.exclusive),
+            home: if declared.policy.durable {
+                self.choose_home()
+            } else {
+                Home::default()
+            },
             ..QueueClients::default()
         };
         let record = QueueRecord {
@@ -220,9 +229,12 @@ let (after, result) = match declared {
                 conn.owned.push(id);
             }
         }
-        self.note_use(index, cx.now); self.catch_up(cx, index); Ok(index) }
+        self.note_use(index, cx.now);
+        self.catch_up(cx, index);
+        Ok(index)
+    }
 
-fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
+    fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
         if self.space.is_full {
             let text = format!("cannot declare {text}: {}", self.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));

@@ -110,7 +110,8 @@ impl Engine {
             self.disown(index);
             self.quotas.remove_queue(self.state.queues.at_mut(index));
         }
-        self.key_limits.on_queue_deleted(id); self.on_queue_removed(cx, index);
+        self.key_limits.on_queue_deleted(id);
+        self.on_queue_removed(cx, index);
         self.apply_catalog(record);
         for (index, queue) in self.state.queues.take_deleted() {
             if let Some(armed) = queue.armed {
