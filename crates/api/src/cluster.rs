@@ -25,9 +25,32 @@ pub struct Cluster {
     pub has_quorum: bool,
     pub commit_index: u64,
     pub nodes: Vec<Member>,
+    /// The data groups, which hold the durable queues. The fields above describe the meta group.
+    pub groups: Vec<Group>,
 }
 
 impl Cluster {
+    /// The group with this ID, including the meta group, 0.
+    #[must_use]
+    pub fn group(&self, id: u8) -> Option<Group> {
+        if id != 0 {
+            return self.groups.iter().find(|it| it.id == id).cloned();
+        }
+        let replica = |it: &Member| Replica {
+            node: it.id,
+            membership: it.membership.clone(),
+            up: it.reachable,
+            lag_entries: it.lag_entries,
+        };
+        Some(Group {
+            id,
+            leader: self.leader,
+            replicas: self.nodes.iter().map(replica).collect(),
+            planned_leader: self.leader.unwrap_or(0),
+            planned_replicas: self.nodes.iter().map(|it| it.id).collect(),
+        })
+    }
+
     /// The version to which finalizing would raise the cluster.
     #[must_use]
     pub fn newest_version(&self) -> u16 {
@@ -53,6 +76,8 @@ pub struct Member {
     pub listeners: BTreeMap<String, String>,
     /// The node's `cluster.zone`.
     pub zone: String,
+    /// The node's `shards`: the number of data groups that it should lead.
+    pub shards: u8,
     pub release: String,
     /// The newest cluster version that the node's release supports.
     pub version: u16,
@@ -82,6 +107,50 @@ string_enum! {
     Role { Leader, Follower, CatchingUp }
 }
 
+/// A Raft group that holds queues.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Group {
+    pub id: u8,
+    /// Null if the answering node hears no leader.
+    pub leader: Option<u64>,
+    /// As the last leader reported them, by node.
+    pub replicas: Vec<Replica>,
+    /// Differs from `leader` while the leadership moves.
+    pub planned_leader: u64,
+    /// Differs from `replicas` while a replica moves.
+    pub planned_replicas: Vec<u64>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Replica {
+    pub node: u64,
+    pub membership: Membership,
+    /// Whether the leader hears the replica, and the replica has a complete copy.
+    pub up: bool,
+    /// Committed entries that the replica had not applied at its last report.
+    pub lag_entries: u64,
+}
+
+/// `GET /api/tanda/cluster/queues`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Placement {
+    pub queues: Vec<PlacedQueue>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PlacedQueue {
+    pub vhost: String,
+    pub name: String,
+    /// 0 is the meta group.
+    pub group: u8,
+    /// The group to which the queue is being copied.
+    pub moving_to: Option<u8>,
+}
+
 /// `GET /api/tanda/cluster/rebalancing`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -102,6 +171,6 @@ pub struct SetRebalancing {
 }
 
 string_enum! {
-    /// Whether votes move between nodes automatically.
+    /// Whether queues, replicas and leaders move between nodes automatically.
     RebalancingMode { Enabled, Paused, Disabled }
 }

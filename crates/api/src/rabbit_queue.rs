@@ -28,7 +28,17 @@ pub struct Queue {
     pub effective_policy_definition: Value,
     /// Keys of the definition that cannot take effect yet.
     pub pending_policy_keys: Vec<String>,
+    /// The node that leads the queue.
     pub node: String,
+    /// In a cluster, the same as `node`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader: Option<String>,
+    /// In a cluster, the nodes that have a replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub members: Option<Vec<String>>,
+    /// In a cluster, the members that are up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub online: Option<Vec<String>>,
     /// Always `running`.
     pub state: String,
     /// Estimated bytes of memory.

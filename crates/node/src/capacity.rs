@@ -117,6 +117,11 @@ impl<D: Disk> Node<D> {
         self.update_restrictions(used);
     }
 
+    /// Reports the memory of the other groups in this process, which counts toward the limit.
+    pub const fn note_other_memory(&mut self, bytes: u64) {
+        self.memory.other_bytes = bytes;
+    }
+
     /// Reports the memory used by the script host, which counts toward the node's limit.
     pub const fn note_script_memory(&mut self, bytes: u64) {
         self.memory.script_bytes = bytes;

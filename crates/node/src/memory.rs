@@ -30,6 +30,8 @@ pub(crate) struct MemoryWatch {
     pub(crate) script_bytes: u64,
     /// See [`crate::Node::reserve_memory`].
     pub(crate) reserved_bytes: u64,
+    /// The memory of the other groups on this node.
+    pub(crate) other_bytes: u64,
     /// When memory was last measured.
     at: Option<Millis>,
 }
@@ -42,6 +44,7 @@ impl MemoryWatch {
             is_short: false,
             script_bytes: 0,
             reserved_bytes: 0,
+            other_bytes: 0,
             at: None,
         }
     }
@@ -55,6 +58,7 @@ impl MemoryWatch {
     /// Records a measurement.
     pub(crate) const fn note(&mut self, now: Millis, used_bytes: u64) {
         self.at = Some(now);
+        let used_bytes = used_bytes + self.other_bytes;
         let short_percent = if self.is_short {
             EASED_PERCENT
         } else {
@@ -75,6 +79,7 @@ impl MemoryWatch {
         cache_bytes_max.min(self.share(CACHES_PERCENT_MAX))
             + buffer_bytes.min(self.share(BUFFERS_PERCENT_MAX))
             + self.reserved_bytes
+            + self.other_bytes
     }
 
     const fn share(&self, percent: u64) -> u64 {

@@ -120,6 +120,57 @@ impl<D: Disk> Node<D> {
 }
 
 impl NodeStats {
+    /// Adds the amounts and errors of another group on the same node. Positions stay as they are.
+    pub fn add(&mut self, other: Self) {
+        macro_rules! sum { ($($($field:ident).+),*) => { $(self.$($field).+ += other.$($field).+;)* }; }
+        macro_rules! first { ($($field:ident),*) => { $(self.$field = self.$field.take().or(other.$field);)* }; }
+        // Every engine counts the buffers of the node's connections.
+        self.memory_bytes = (self.memory_bytes + other.memory_bytes)
+            .saturating_sub(self.connection_bytes.min(other.connection_bytes));
+        self.connection_bytes = self.connection_bytes.max(other.connection_bytes);
+        sum!(
+            log.segments,
+            log.bytes_on_disk,
+            log.spare,
+            log.cached_bytes,
+            log.undurable_bytes
+        );
+        sum!(
+            waiting_effects,
+            waiting_bytes,
+            released_events,
+            released_messages,
+            returned_messages
+        );
+        sum!(
+            read_errors,
+            unreadable_messages,
+            snapshot_failures,
+            page_errors,
+            note_errors,
+            copy_failures
+        );
+        sum!(pages, page_file_bytes, script_bytes, outbound_bytes);
+        sum!(
+            pinned.file_bytes,
+            pinned.live_bytes,
+            copied.messages,
+            copied.bytes
+        );
+        first!(
+            last_read_error,
+            last_snapshot_error,
+            last_page_error,
+            last_note_error,
+            last_copy_error
+        );
+        first!(storage_problem, failed);
+        self.taking_snapshot |= other.taking_snapshot;
+        self.memory_full |= other.memory_full;
+        self.storage_full |= other.storage_full;
+        self.restrictions.extend(other.restrictions);
+    }
+
     /// The statistics of a store, without those of an engine.
     pub(crate) fn of<D: Disk>(store: &Store<D>) -> Self {
         let owned = |(count, error): (u64, Option<&str>)| (count, error.map(str::to_owned));

@@ -67,7 +67,7 @@ pub use repair::{ForceRefused, Inspection, RepairError, Verdict, force_recover};
 pub use restore::{RestoreFailure, Restored, check_backup, restore};
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
-pub use tanda_cluster::Survivor;
+pub use tanda_cluster::{RETIRING, Survivor};
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
 // Names from earlier releases.

@@ -109,6 +109,8 @@ impl Server {
         let setup = server.listen(startup).map_err(StartError::DataDir)?;
         match server.shard.cluster() {
             None => setup.run().await?,
+            // With no other node to wait for, a failed setup is a failed start.
+            Some(view) if config.cluster_listen.is_none() => setup.run_in_cluster(view).await?,
             Some(view) => drop(server.setup.spawn(setup.run_in_cluster(view))),
         }
         Ok(server)
@@ -139,13 +141,13 @@ impl Server {
             segment_bytes: host.layout.segment_bytes,
             notifier,
         };
-        let (running, cluster) = match sockets.cluster.take().zip(cluster_secret) {
-            None => (start_single_node(&recovery)?, None),
-            Some((socket, secret)) => {
-                let (running, cluster) =
-                    Cluster::start(&recovery, socket, secret, &addresses, belonging.as_ref())?;
-                (running, Some(cluster))
-            }
+        let listener = sockets.cluster.take().zip(cluster_secret);
+        let (running, cluster) = if listener.is_some() || config.shards > 1 {
+            let (running, cluster) =
+                Cluster::start(&recovery, listener, &addresses, belonging.as_ref())?;
+            (running, Some(cluster))
+        } else {
+            (start_single_node(&recovery)?, None)
         };
         let server = Self {
             shard: running.shard,
@@ -338,6 +340,7 @@ fn start_single_node(recovery: &Recovery<'_>) -> Result<RunningShard, StartError
 fn open_data_dir(config: &Config) -> Result<(DataDir, Option<Belonging>), DataDirError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     if config.cluster_listen.is_none() {
+        cluster::check_alone(config)?;
         return Ok((data_dir, None));
     }
     Ok((

@@ -2,6 +2,7 @@
 //! upgrade.
 
 mod force_recover;
+mod placement;
 mod status;
 
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tanda_api::cluster::{Cluster, RebalancingMode, SetRebalancing};
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_client::{decode, queue_path},
+    http_client::{decode, segment},
     output::done,
     target::TargetArgs,
 };
@@ -22,13 +23,13 @@ const PATH: &str = "/api/tanda/cluster";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show the nodes as one of them sees them; this needs no quorum.
-    Status(TargetArgs),
+    /// Show the nodes, groups and queues as one node sees them; this needs no quorum.
+    Status(StatusArgs),
     /// Move the leadership off a node and keep it away, before you stop the node.
     Drain(DrainArgs),
-    /// Move the leadership of a queue, and with it that of all others, to a node.
+    /// Move the leadership of a queue to a node.
     Move(MoveArgs),
-    /// Allow or stop the automatic moves of votes between nodes.
+    /// Allow or stop the automatic moves of queues, replicas and leaders between nodes.
     #[command(subcommand)]
     Rebalance(RebalanceCommand),
     /// Remove a node for good; it can rejoin only with an empty data directory.
@@ -37,6 +38,15 @@ pub(crate) enum ClusterCommand {
     Finalize(FinalizeArgs),
     /// Continue from one stopped node after a majority has lost its data; this may lose messages.
     ForceRecover(force_recover::ForceRecoverArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct StatusArgs {
+    /// List all queues, however many there are
+    #[arg(long)]
+    queues: bool,
+    #[command(flatten)]
+    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -96,7 +106,7 @@ pub(crate) struct FinalizeArgs {
 
 pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        ClusterCommand::Status(args) => status::run(&args.or(before)).await,
+        ClusterCommand::Status(args) => status::run(&args.target.or(before), args.queues).await,
         ClusterCommand::Drain(args) => drain(args, before).await,
         ClusterCommand::Move(args) => move_leader(args, before).await,
         ClusterCommand::Rebalance(command) => rebalance(command, before).await,
@@ -128,12 +138,18 @@ async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
     let (mut target, node) = (args.target.or(before), args.node);
-    let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
+    let vhost = target.take_vhost();
     let api = target.http_of_same_broker()?;
-    api.read(&queue).await?;
-    api.put(&format!("{PATH}/leader/{node}"), &json!({}))
-        .await?;
-    let sentence = format!("node {node} leads {} and all other queues", args.queue);
+    let (vhost, queue) = (
+        segment(vhost.as_deref().unwrap_or("/")),
+        segment(&args.queue),
+    );
+    api.put(
+        &format!("{PATH}/queues/{vhost}/{queue}/leader/{node}"),
+        &json!({}),
+    )
+    .await?;
+    let sentence = format!("node {node} leads {}", args.queue);
     let document = json!({"queue": args.queue, "leader": node});
     done(target.json, &document, &sentence)
 }
@@ -162,7 +178,16 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
         &format!("remove node {node}"),
         &format!("Permanently remove node {node} from the cluster?"),
     )?;
-    api.delete(&format!("{PATH}/nodes/{node}")).await?;
+    // Each request waits some seconds for the node's replicas to move.
+    let mut is_announced = false;
+    while let Err(failure) = api.delete(&format!("{PATH}/nodes/{node}")).await {
+        if !failure.to_string().contains(tanda_server::RETIRING) {
+            return Err(failure);
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            eprintln!("waiting until the replicas of node {node} are copied to other nodes");
+        }
+    }
     let document = json!({"node": node, "removed": true});
     done(target.json, &document, &format!("removed node {node}"))
 }

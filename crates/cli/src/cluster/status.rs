@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tanda_api::cluster::{Cluster, Member, Rebalancing, RebalancingMode};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tanda_api::cluster::{Cluster, Member, Placement, Rebalancing, RebalancingMode};
 use tanda_text::escape_controls;
 use tokio::time::timeout;
 
@@ -14,12 +16,16 @@ use crate::{
     target::Target,
 };
 
-pub(super) async fn run(target: &Target) -> Result<(), Failure> {
+pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure> {
     let api = target.http_of_same_broker()?;
-    let response = api.read(super::PATH).await?;
+    let mut response = api.read(super::PATH).await?;
     let cluster: Cluster = decode(&response)?;
+    let placement: Option<Placement> = from_leader(&api, &cluster, "queues").await;
     let mut out = Output::new();
     if target.json {
+        if let Some((fields, placement)) = response.as_object_mut().zip(placement) {
+            fields.insert("queues".to_owned(), json!(placement.queues));
+        }
         out.document(&response)?;
     } else if cluster.clustered {
         out.line(summary(&cluster))?;
@@ -40,9 +46,14 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
         );
         cluster.nodes.iter().for_each(|it| table.row(row(it)));
         out.table(&table)?;
-        if let Some(mode) = suspended_rebalancing(&api, &cluster).await {
+        super::placement::print(&mut out, &cluster, placement.as_ref(), all_queues)?;
+        let rebalancing: Option<Rebalancing> = from_leader(&api, &cluster, "rebalancing").await;
+        if let Some(mode) = rebalancing
+            .map(|it| it.mode)
+            .filter(|it| *it != RebalancingMode::Enabled)
+        {
             out.line(format!(
-                "rebalancing is {mode}, so no vote moves; `tanda cluster rebalance on` resumes it"
+                "rebalancing is {mode}, so nothing moves; `tanda cluster rebalance on` resumes it"
             ))?;
         }
         if cluster.newest_version() > cluster.version {
@@ -54,13 +65,16 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     out.flush()
 }
 
-/// Only the leader knows the mode, and the status must not wait for one.
-async fn suspended_rebalancing(api: &HttpClient, cluster: &Cluster) -> Option<RebalancingMode> {
+/// What only the leader knows. The status must not wait for one.
+async fn from_leader<T: DeserializeOwned>(
+    api: &HttpClient,
+    cluster: &Cluster,
+    name: &str,
+) -> Option<T> {
     cluster.leader.filter(|_| cluster.problem.is_none())?;
-    let path = format!("{}/rebalancing", super::PATH);
-    let response = timeout(Duration::from_secs(1), api.read(&path)).await;
-    let rebalancing: Rebalancing = decode(&response.ok()?.ok()?).ok()?;
-    Some(rebalancing.mode).filter(|it| *it != RebalancingMode::Enabled)
+    let path = format!("{}/{name}", super::PATH);
+    let response = timeout(Duration::from_secs(2), api.read(&path)).await;
+    decode(&response.ok()?.ok()?).ok()
 }
 
 fn summary(cluster: &Cluster) -> String {

@@ -3,22 +3,32 @@
 
 mod belonging;
 mod changes;
+pub(crate) mod group_dirs;
 pub(crate) mod link;
 pub(crate) mod rebuild;
 
-use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    future::pending,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
-use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig};
-use tanda_engine::{ClusterView, Millis, NodeInfo, OwnState};
+use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
+use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tokio::{sync::watch, time::timeout};
 
-use self::link::{LinkSettings, Links, Receiver};
 pub(crate) use self::{belonging::Belonging, changes::log_changes};
+use self::{
+    group_dirs::GroupDirs,
+    link::{LinkSettings, Links, Receiver},
+};
 use crate::{
     clock::Clock,
     config::{Config, ConfiguredSecret},
+    data_dir::DataDirError,
     random, secret_file,
     server::{
         RunningShard, StartError,
@@ -35,39 +45,49 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     shard: Shard,
-    links: Links,
+    /// `None` on a single node with several shards, which is the only member of its cluster.
+    links: Option<Links>,
 }
 
 impl Cluster {
     /// Recovers the member and starts its shard. `addresses` are those of all listeners.
     pub(crate) fn start(
         recovery: &Recovery<'_>,
-        socket: Socket,
-        secret: ConfiguredSecret,
+        listener: Option<(Socket, ConfiguredSecret)>,
         addresses: &[(&'static str, SocketAddr)],
         belonging: Option<&Belonging>,
     ) -> Result<(RunningShard, Self), StartError> {
         let config = recovery.config;
-        let info = node_info(config, socket.addr, addresses);
+        let info = node_info(config, listener.as_ref().map(|it| it.0.addr), addresses);
         let clock = Clock::start(Millis(0));
-        let member = recovery.run(|disk, node, progress| {
-            Member::open(
-                disk,
-                member_config(config, node, info, belonging),
-                clock.now(),
-                progress,
-            )
+        group_dirs::sweep(&config.data_dir).map_err(StartError::DataDir)?;
+        let stored_groups = group_dirs::stored(&config.data_dir).map_err(StartError::DataDir)?;
+        let (member, groups) = recovery.run(|disk, node, progress| {
+            let settings = MemberConfig {
+                stored_groups,
+                ..member_config(config, node, info, belonging)
+            };
+            let groups = GroupDirs::new(&config.data_dir, settings.clone());
+            Ok((Member::open(disk, settings, clock.now(), progress)?, groups))
         })?;
-        let links = Links::start(LinkSettings::new(secret)).map_err(StartError::Thread)?;
+        let (socket, secret) = listener.unzip();
+        let links = secret.map(|it| Links::start(LinkSettings::new(it)));
+        let links = links.transpose().map_err(StartError::Thread)?;
+        let send: Arc<dyn Fn(Packet) + Send + Sync> = match &links {
+            Some(it) => Arc::new(it.sender()),
+            None => Arc::new(drop),
+        };
         let (limits, scripts) = (settings::inbox(config), settings::scripts(config));
-        let started = Shard::start_member(member, Box::new(links.sender()), clock, limits, scripts);
+        let started = Shard::start_member(member, groups, send, clock, limits, scripts);
         let (shard, threads) = started.map_err(StartError::Thread)?;
-        let listening = links.listen(socket.listener, shard.clone());
-        listening.map_err(|source| StartError::Bind {
-            door: sockets::CLUSTER,
-            addr: socket.addr,
-            source,
-        })?;
+        if let Some((links, socket)) = links.as_ref().zip(socket) {
+            let listening = links.listen(socket.listener, shard.clone());
+            listening.map_err(|source| StartError::Bind {
+                door: sockets::CLUSTER,
+                addr: socket.addr,
+                source,
+            })?;
+        }
         let running = RunningShard {
             shard: shard.clone(),
             threads,
@@ -94,15 +114,33 @@ impl Cluster {
         view.damage.clone().filter(|_| has_stopped)
     }
 
-    /// Stops campaigning. A leader also hands over, if another voter can take its place.
+    /// Stops campaigning. The node also hands over each group that another voter can lead.
     pub(crate) async fn leave(&self) {
         let view = self.wait_for(|_| true).await;
         self.shard.leave();
-        let has_successor = view.voters().count() > 1 && view.has_quorum();
-        if !view.is_leader() || !has_successor || view.own_state != OwnState::Current {
+        if view.own_state != OwnState::Current || !view.has_quorum() {
             return;
         }
-        let succeeded = self.wait_for(|view| view.leader.is_some() && !view.is_leader());
+        let own_id = view.own_id;
+        let has_successor = |group: &&GroupView| {
+            let others = group
+                .replicas
+                .iter()
+                .filter(|it| it.is_up && Some(it.node) != own_id);
+            others.count() > 0
+        };
+        let meta = Some(GroupId::META).filter(|_| view.voters().count() > 1);
+        let groups = view
+            .groups
+            .iter()
+            .filter(has_successor)
+            .map(|it| it.id)
+            .chain(meta);
+        let led: Vec<_> = groups.filter(|it| view.leader_of(*it) == own_id).collect();
+        let succeeded = self.wait_for(|view| {
+            led.iter()
+                .all(|it| view.leader_of(*it).is_some_and(|id| Some(id) != own_id))
+        });
         if timeout(HANDOVER_TIMEOUT, succeeded).await.is_err() {
             tracing::warn!("no other node took over the leadership in time; stopping anyway");
         }
@@ -110,7 +148,9 @@ impl Cluster {
 
     /// Closes the links. Call it once the shard has ended.
     pub(crate) async fn close(self) {
-        self.links.close().await;
+        if let Some(links) = self.links {
+            links.close().await;
+        }
     }
 
     async fn wait_for(&self, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
@@ -159,9 +199,11 @@ fn member_config(
         join.clone_from(&belonging.peers);
     }
     let [seed, ..] = random::seed();
+    let is_alone = config.cluster_listen.is_none();
+    let node = share_caches(node, &info);
     MemberConfig {
-        init: config.cluster_init,
-        has_belonged: belonging.is_some(),
+        init: config.cluster_init || is_alone,
+        has_belonged: belonging.is_some() && !is_alone,
         join,
         seed,
         replace_after_ms: settings::ms(config.cluster_replace_after),
@@ -173,8 +215,23 @@ fn member_config(
     }
 }
 
-fn node_info(config: &Config, bound: SocketAddr, addresses: &[(&str, SocketAddr)]) -> NodeInfo {
-    let own = config.cluster_address(bound);
+/// Divides the caches among the members that a node usually has.
+fn share_caches(mut node: NodeConfig, info: &NodeInfo) -> NodeConfig {
+    let members = 1 + u32::from(info.shards) * info.replication;
+    let count = members as usize;
+    node.log.cache_bytes /= count;
+    node.log.read_cache_bytes /= count;
+    // Only leaders keep contents for their consumers.
+    node.engine.hot_bytes /= usize::from(info.shards).max(1);
+    node
+}
+
+fn node_info(
+    config: &Config,
+    bound: Option<SocketAddr>,
+    addresses: &[(&str, SocketAddr)],
+) -> NodeInfo {
+    let own = config.cluster_address(bound.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()));
     let for_clients = |&(name, addr): &(&str, SocketAddr)| {
         let address = if name.starts_with("fila") && !config.advertised_addr.is_empty() {
             config.advertised_addr.clone()
@@ -190,7 +247,9 @@ fn node_info(config: &Config, bound: SocketAddr, addresses: &[(&str, SocketAddr)
         address: format!("{}:{}", own.host, own.port),
         listeners: listeners.map(for_clients).collect(),
         zone: config.cluster_zone.clone(),
-        replication: config.cluster_replication,
+        replication: bound.map_or(1, |_| config.cluster_replication),
+        shards: u8::try_from(config.shards).unwrap_or(u8::MAX),
+        host: NodeId::default(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         version: CLUSTER_VERSION,
     }
@@ -242,4 +301,28 @@ mod tests {
             "{error}"
         );
     }
+}
+
+/// Checks that a broker without a cluster listener can use its data directory.
+pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
+    let groups = group_dirs::stored(&config.data_dir)?.len();
+    let has_peers =
+        || Ok(Belonging::read(&config.data_dir)?.is_some_and(|it| !it.peers.is_empty()));
+    let problem = if config.shards == 1 && groups <= 1 {
+        // Recovery refuses the log of a cluster.
+        return Ok(());
+    } else if has_peers()? {
+        "it belongs to a cluster of several nodes; set cluster.listen".to_owned()
+    } else if groups > config.shards as usize {
+        format!(
+            "it has {groups} shards, and shards = {}; set shards to at least {groups}, or restore a backup into a new directory",
+            config.shards
+        )
+    } else {
+        return Ok(());
+    };
+    Err(DataDirError::Identity {
+        path: config.data_dir.clone(),
+        problem,
+    })
 }

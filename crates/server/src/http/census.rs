@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_engine::{
-    VhostId, VhostInfo,
+    ClusterView, VhostId, VhostInfo,
     manage::monitor::{Depths, QueueSample, SampleQueues, SumQueues},
 };
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
@@ -34,11 +34,12 @@ impl Default for Census {
     }
 }
 
-/// A queue with the names of its virtual host and its leader.
+/// A queue with the name of its virtual host.
 #[derive(Clone, Copy)]
 pub(super) struct QueueRow<'a> {
     pub(super) vhost: &'a str,
-    pub(super) node: &'a str,
+    /// `None` on a single node.
+    pub(super) cluster: Option<&'a ClusterView>,
     pub(super) sample: &'a QueueSample,
 }
 
@@ -63,7 +64,7 @@ pub(super) async fn with_queues<T: Send + 'static>(
         _ => sample(&state.admin, None).await?,
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
-    let node = cluster::leader_name(state);
+    let view = cluster::view(state);
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);
@@ -72,7 +73,7 @@ pub(super) async fn with_queues<T: Send + 'static>(
             let may = sees_all || principal.has_any_permission(vhost, &sample.name);
             may.then_some(QueueRow {
                 vhost,
-                node: &node,
+                cluster: view.as_deref(),
                 sample,
             })
         });

@@ -108,7 +108,7 @@ impl Problem {
 
     pub(super) fn unavailable(outcome: Outcome) -> Self {
         let (code, hint) = match outcome {
-            Outcome::NotExecuted => (
+            Outcome::NotExecuted | Outcome::Elsewhere => (
                 "no_leader",
                 "try again; GET /api/tanda/cluster shows which nodes are missing",
             ),

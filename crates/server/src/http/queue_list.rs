@@ -24,6 +24,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     census::{self, QueueRow},
+    cluster,
     pagination::{LIST_OPTIONS, Pages, Row, SortKey},
     problem::Problem,
     routes::Routes,
@@ -99,6 +100,25 @@ impl QueueRow<'_> {
         Some(self.sample.active_at).filter(|it| it.until(self.sample.at) >= IDLE_MS)
     }
 
+    /// The names of the nodes that have a replica; `None` on a single node.
+    fn replicas(&self, only_up: bool) -> Option<Vec<String>> {
+        let view = self.cluster?;
+        let all: Vec<_> = match view.groups.iter().find(|it| it.id == self.sample.group) {
+            Some(group) => group
+                .replicas
+                .iter()
+                .map(|it| (it.node, it.is_up))
+                .collect(),
+            None => view
+                .nodes
+                .iter()
+                .map(|it| (it.id, it.is_reachable))
+                .collect(),
+        };
+        let listed = all.into_iter().filter(|it| it.1 || !only_up);
+        Some(listed.map(|it| cluster::name(Some(it.0))).collect())
+    }
+
     const fn kind(&self) -> &'static str {
         match self.sample.kind {
             QueueKind::Classic => "classic",
@@ -132,6 +152,7 @@ impl Row for QueueRow<'_> {
 
     fn json(&self) -> Queue {
         let (it, depths) = (self.sample, &self.sample.depths);
+        let node = cluster::name(self.cluster.and_then(|view| view.leader_of(it.group)));
         let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
         Queue {
             name: it.name.to_string(),
@@ -145,7 +166,10 @@ impl Row for QueueRow<'_> {
             operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
             effective_policy_definition: arguments_json(&it.policy.definition),
             pending_policy_keys: it.policy.pending.clone(),
-            node: self.node.to_owned(),
+            leader: self.cluster.map(|_| node.clone()),
+            node,
+            members: self.replicas(false),
+            online: self.replicas(true),
             state: "running".to_owned(),
             memory: it.memory_bytes,
             idle_since: self.idle_since().map(timestamp),

@@ -318,7 +318,7 @@ async fn one(
         consumer_details: Some(consumers.consumers),
         ..QueueRow {
             vhost,
-            node: &super::cluster::leader_name(&state),
+            cluster: super::cluster::view(&state).as_deref(),
             sample,
         }
         .json()

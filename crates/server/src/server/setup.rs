@@ -100,7 +100,10 @@ impl Setup {
         loop {
             let is_seeded = principals.borrow_and_update().users.is_seeded();
             let now = Arc::clone(&view.borrow_and_update());
-            if now.own_state == OwnState::Current && (is_seeded || now.is_leader()) {
+            if now.own_state == OwnState::Current
+                && has_groups(&now, is_seeded)
+                && (is_seeded || now.is_leader())
+            {
                 return;
             }
             tokio::select! {
@@ -163,5 +166,21 @@ impl Setup {
             self.deps.shard.note_serving();
             self.deps.gate.open(fila_vhost);
         }
+    }
+}
+
+/// Whether the setup and the first clients find their queues. A node of a running cluster does not
+/// wait, because a group without a quorum must block no other.
+fn has_groups(view: &ClusterView, is_seeded: bool) -> bool {
+    let shards = view
+        .nodes
+        .iter()
+        .map(|it| usize::from(it.info.shards))
+        .sum::<usize>();
+    let led = view.groups.iter().filter(|it| it.leader.is_some()).count();
+    if view.nodes.len() == 1 {
+        led >= shards
+    } else {
+        is_seeded || led >= shards.min(1)
     }
 }

@@ -112,8 +112,11 @@ impl<D: Disk> Driver<D> {
     }
 
     fn work(&mut self, now: Millis, began: Instant) {
-        self.watches
-            .note_memory(&mut self.node, &self.helpers.scripts);
+        super::watches::note_memory(
+            &mut self.node,
+            &self.helpers.scripts,
+            &self.watches.connection_bytes,
+        );
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);
@@ -156,8 +159,8 @@ impl<D: Disk> Driver<D> {
                     // Run another pass to write any records that the outcome produced.
                     self.busy = true;
                 }
-                // Only a cluster's node has links.
-                Finished::Packet(..) => {}
+                // Only a cluster's node has links and groups.
+                Finished::Packet(..) | Finished::Handoffs(_) | Finished::ReplicaFailed(..) => {}
             }
             self.report_changes();
         }
@@ -267,7 +270,8 @@ impl<D: Disk> Driver<D> {
     fn report_changes(&mut self) {
         self.store_report
             .follow(self.node.store(), &self.watches.alarms);
-        self.memory_report.follow(&self.node, &self.watches.alarms);
+        self.memory_report
+            .follow(&self.node, false, &self.watches.alarms);
     }
 
     fn answer(&mut self) {

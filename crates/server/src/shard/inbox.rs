@@ -454,6 +454,7 @@ const fn admission(request: &Request) -> Admission {
             | ConnRequest::Disconnect
             | ConnRequest::GotUndelivered(_)
             | ConnRequest::Attach(_)
+            | ConnRequest::Adopt(_)
             | ConnRequest::Detach,
         )
         | Request::Kv(_, KvInput::Undelivered(..))

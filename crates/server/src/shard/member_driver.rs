@@ -1,72 +1,118 @@
-//! The shard thread of a cluster's node: owns the member, and feeds it requests and packets.
+//! The thread of one group on a cluster's node: owns the member, and feeds it requests and packets.
 //!
 //! It differs from [`super::driver`] in three ways. Requests reach the engine through the member,
 //! from all nodes. It never waits for the disk, since it also sends the heartbeats. And the engine
 //! may end, with everything that the thread has deferred for it.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
-use tanda_cluster::{Member, Packet};
+use tanda_cluster::{Handoff, Member, Packet};
 use tanda_engine::{
-    ClusterView, ConnId, ConnRequest, Event, Millis, PublishBatch, PublishItem, QueueRequest,
-    Request, ScriptJob, VhostId,
+    ClusterView, ConnId, ConnRequest, Event, GroupId, Millis, PublishBatch, PublishItem,
+    QueueRequest, Request, ScriptJob, VhostId,
 };
 use tanda_node::{Node, Tables};
-use tanda_wal::Disk;
 use tokio::sync::watch;
 
 use super::{
-    BackupReply, Control, DeletedVhosts, ShardInbox, ShardStatus, ShardTaken,
+    BackupReply, Control, DeletedVhosts, InboxLimits, ShardInbox, ShardStatus, ShardTaken,
     dead_letter_log::DeadLetterLog,
     deferred::{Deferred, Handler},
     dispatch::{SLICE_TIME, handle_slice},
     driver::Helpers,
     inbox::{Wait, Want},
+    members::{Members, Seat},
     memory_report::MemoryReport,
     outboxes::Outboxes,
     pace::Pace,
+    replicas::Replicas,
     script_done,
     store_report::StoreReport,
     sync::Finished,
-    watches::Watches,
+    watches::{Watches, note_memory},
 };
-use crate::{clock::Clock, script::ScriptHost};
+use crate::disk::RealDisk;
+use crate::{alarms::Alarms, clock::Clock, script::ScriptHost};
 
 /// How long a stopping node waits for the leader to take its connections' last requests.
 const STOP_GRACE: Duration = Duration::from_secs(1);
 
-/// What only the shard of a cluster's node has.
-pub(super) struct ClusterParts {
-    pub(super) send: Box<dyn Fn(Packet) + Send>,
-    pub(super) view: watch::Sender<Arc<ClusterView>>,
-    pub(super) deleted_vhosts: watch::Sender<DeletedVhosts>,
+/// How often a member tells the others its memory use.
+const MEMORY_EVERY_MS: u64 = 20;
+
+/// What all members of a node share.
+#[derive(Clone)]
+pub(super) struct NodeParts {
+    /// Queues a packet without blocking.
+    pub(super) send: Arc<dyn Fn(Packet) + Send + Sync>,
+    pub(super) members: Arc<Members>,
+    pub(super) alarms: watch::Sender<Alarms>,
+    pub(super) connection_bytes: Arc<AtomicUsize>,
+    pub(super) clock: Clock,
+    pub(super) limits: InboxLimits,
     pub(super) script_limits: tanda_script::Limits,
 }
 
-pub(super) struct MemberDriver<D: Disk> {
-    member: Member<D>,
-    cluster: ClusterParts,
-    watches: Watches,
-    clock: Clock,
-    inbox: Arc<ShardInbox<D>>,
-    helpers: Helpers<D>,
-    taken: ShardTaken<D>,
+pub(super) enum Part {
+    Meta(Box<MetaParts>),
+    Replica(GroupId),
+}
+
+/// What only the member of the meta group has, which serves the node's connections.
+pub(super) struct MetaParts {
+    pub(super) watches: Watches,
+    pub(super) view: watch::Sender<Arc<ClusterView>>,
+    pub(super) deleted_vhosts: watch::Sender<DeletedVhosts>,
+    pub(super) replicas: Replicas,
+}
+
+impl MetaParts {
+    fn publish(&mut self, member: &mut Member<RealDisk>) {
+        self.watches.publish(tables_of(member));
+        if !Arc::ptr_eq(&self.view.borrow(), member.view()) {
+            self.view.send_replace(Arc::clone(member.view()));
+        }
+        let deleted = member.take_deleted_vhosts();
+        if !deleted.is_empty() {
+            (self.deleted_vhosts).send_modify(|gone| Arc::make_mut(gone).extend(deleted));
+        }
+        for command in member.take_replica_commands() {
+            self.replicas.apply(command);
+        }
+    }
+}
+
+pub(super) struct MemberDriver {
+    member: Member<RealDisk>,
+    node: NodeParts,
+    part: Part,
+    seat: Arc<Seat>,
+    /// The node's alarms for the meta group. A replica has its own, and reports them to that group.
+    alarms: watch::Sender<Alarms>,
+    helpers: Helpers<RealDisk>,
+    taken: ShardTaken<RealDisk>,
     outboxes: Outboxes,
     engine: EngineWork,
     /// Reused buffers.
     released: Vec<(ConnId, Event)>,
     packets: Vec<Packet>,
+    handoffs: Vec<Handoff>,
     script_jobs: Vec<ScriptJob>,
     flushing: bool,
     pace: Pace,
     /// The requester of the backup in progress.
-    backup: Option<BackupReply<D>>,
+    backup: Option<BackupReply<RealDisk>>,
     /// The member has more work to do immediately.
     busy: bool,
     stops_at: Option<Instant>,
+    /// When the member next tells the others its memory use.
+    memory_at: Millis,
     store_report: StoreReport,
     memory_report: MemoryReport,
     dead_letter_log: DeadLetterLog,
@@ -79,22 +125,26 @@ struct EngineWork {
     has_run_scripts: bool,
 }
 
-impl<D: Disk> MemberDriver<D> {
+impl MemberDriver {
     pub(super) fn new(
-        member: Member<D>,
-        cluster: ClusterParts,
-        watches: Watches,
-        clock: Clock,
-        inbox: Arc<ShardInbox<D>>,
-        helpers: Helpers<D>,
+        member: Member<RealDisk>,
+        node: NodeParts,
+        part: Part,
+        seat: Arc<Seat>,
+        helpers: Helpers<RealDisk>,
     ) -> Self {
         Self {
-            engine: EngineWork::new(&member, &inbox),
+            engine: EngineWork::new(&member, &seat.inbox),
+            alarms: match part {
+                Part::Meta(_) => node.alarms.clone(),
+                Part::Replica(_) => watch::Sender::default(),
+            },
             member,
-            cluster,
-            watches,
-            clock,
-            inbox,
+            node,
+            part,
+            seat,
+            handoffs: Vec::new(),
+            memory_at: Millis(0),
             helpers,
             taken: ShardTaken::default(),
             outboxes: Outboxes::default(),
@@ -117,7 +167,7 @@ impl<D: Disk> MemberDriver<D> {
         while !self.is_finished() {
             self.collect();
             let began = Instant::now();
-            let now = self.clock.at(began);
+            let now = self.node.clock.at(began);
             self.take_finished(now);
             self.route_requests(now);
             self.work(now, began);
@@ -125,6 +175,16 @@ impl<D: Disk> MemberDriver<D> {
             self.begin_jobs();
             self.release();
             self.report(now);
+        }
+        if let Part::Meta(it) = self.part {
+            it.replicas.stop();
+        }
+    }
+
+    const fn group(&self) -> GroupId {
+        match self.part {
+            Part::Meta(_) => GroupId::META,
+            Part::Replica(group) => group,
         }
     }
 
@@ -155,7 +215,7 @@ impl<D: Disk> MemberDriver<D> {
             let deadline = self
                 .member
                 .next_deadline()
-                .map(|at| self.clock.instant_of(at));
+                .map(|at| self.node.clock.instant_of(at));
             Wait::Until(
                 deadline
                     .into_iter()
@@ -163,7 +223,8 @@ impl<D: Disk> MemberDriver<D> {
                     .min(),
             )
         };
-        self.inbox
+        self.seat
+            .inbox
             .take_with_deferred(&mut self.taken, &self.engine.deferred, want, wait);
         for (conn, mailbox) in self.taken.opened.drain(..) {
             self.outboxes.open(conn, mailbox);
@@ -180,6 +241,13 @@ impl<D: Disk> MemberDriver<D> {
                 }
                 Finished::Background(outcome) => self.member.on_background(now, outcome),
                 Finished::Packet(bytes, _memory) => self.member.on_packet(now, bytes),
+                Finished::Handoffs(all) => all
+                    .into_iter()
+                    .for_each(|it| self.member.on_handoff(now, it)),
+                Finished::ReplicaFailed(group, it) => {
+                    self.member
+                        .on_replica_failed(group, it.problem, it.is_damage)
+                }
             }
         }
         self.follow_engine();
@@ -204,16 +272,17 @@ impl<D: Disk> MemberDriver<D> {
 
     fn work(&mut self, now: Millis, began: Instant) {
         if let Some(store) = self.member.store_mut() {
-            store.note_disk_low(self.watches.alarms.borrow().disk_low);
+            store.note_disk_low(self.node.alarms.borrow().disk_low);
         }
+        self.share_memory(now);
         if let Some(node) = self.member.node_mut() {
-            self.watches.note_memory(node, &self.helpers.scripts);
+            note_memory(node, &self.helpers.scripts, &self.node.connection_bytes);
             let mut dispatch = Dispatch {
                 member: &mut self.member,
                 now,
                 began,
             };
-            let overloaded = self.engine.deferred.overloaded(self.inbox.limits);
+            let overloaded = self.engine.deferred.overloaded(self.seat.inbox.limits);
             handle_slice(&mut dispatch, &mut self.engine.deferred, |it| {
                 it.next_request(&overloaded)
             });
@@ -228,6 +297,21 @@ impl<D: Disk> MemberDriver<D> {
         self.helpers.scripts.submit(&mut self.script_jobs);
     }
 
+    /// All members of a node count toward one limit.
+    fn share_memory(&mut self, now: Millis) {
+        if now < self.memory_at {
+            return;
+        }
+        self.memory_at = now.after_ms(MEMORY_EVERY_MS);
+        let stats = self.member.stats();
+        let own = stats.memory_bytes.saturating_sub(stats.connection_bytes);
+        self.seat.memory_bytes.store(own, Ordering::Relaxed);
+        let others = self.node.members.memory_beside(self.group());
+        if let Some(node) = self.member.node_mut() {
+            node.note_other_memory(others);
+        }
+    }
+
     /// Drops what belongs to an engine that has ended.
     fn follow_engine(&mut self) {
         if self.engine.epoch == self.member.engine_epoch() {
@@ -235,12 +319,12 @@ impl<D: Disk> MemberDriver<D> {
         }
         // The host keeps scripts by queue and version, which uncommitted records may have used up.
         if self.engine.has_run_scripts {
-            match ScriptHost::start(self.cluster.script_limits, &script_done(&self.inbox)) {
+            match ScriptHost::start(self.node.script_limits, &script_done(&self.seat.inbox)) {
                 Ok((scripts, _threads)) => self.helpers.scripts = scripts,
                 Err(error) => tracing::error!(%error, "cannot restart the script threads"),
             }
         }
-        self.engine = EngineWork::new(&self.member, &self.inbox);
+        self.engine = EngineWork::new(&self.member, &self.seat.inbox);
     }
 
     fn begin_jobs(&mut self) {
@@ -258,23 +342,20 @@ impl<D: Disk> MemberDriver<D> {
         let deferred = &mut self.engine.deferred;
         self.member
             .drain_released_with(&mut self.released, |events| deferred.join(events));
-        self.watches.publish(tables_of(&self.member));
-        if !Arc::ptr_eq(&self.cluster.view.borrow(), self.member.view()) {
-            self.cluster
-                .view
-                .send_replace(Arc::clone(self.member.view()));
-        }
-        let deleted = self.member.take_deleted_vhosts();
-        if !deleted.is_empty() {
-            (self.cluster.deleted_vhosts).send_modify(|gone| Arc::make_mut(gone).extend(deleted));
+        if let Part::Meta(it) = &mut self.part {
+            it.publish(&mut self.member);
         }
         self.member.drain_packets(&mut self.packets);
-        self.packets.drain(..).for_each(&self.cluster.send);
+        self.packets.drain(..).for_each(&*self.node.send);
+        self.member.drain_handoffs(&mut self.handoffs);
+        self.node
+            .members
+            .hand_over((self.group(), &self.seat), &mut self.handoffs);
         self.outboxes.deliver(&mut self.released);
     }
 
     fn report(&mut self, now: Millis) {
-        let (alarms, of_peers) = (&self.watches.alarms, self.member.peer_alarms());
+        let (alarms, of_peers) = (&self.alarms, self.member.peer_alarms());
         if let Some(store) = self.member.store() {
             self.store_report.follow(store, alarms);
         }
@@ -282,12 +363,15 @@ impl<D: Disk> MemberDriver<D> {
             alarms.send_modify(|alarms| alarms.peer_disk = of_peers.disk);
         }
         for notice in self.member.take_notices() {
-            tracing::warn!("{notice}");
+            match self.part {
+                Part::Meta(_) => tracing::warn!("{notice}"),
+                Part::Replica(group) => tracing::warn!(%group, "{notice}"),
+            }
         }
         let Some(node) = self.member.node_mut() else {
             return self.memory_report.follow_leader(of_peers.memory, alarms);
         };
-        self.memory_report.follow(node, alarms);
+        self.memory_report.follow(node, of_peers.memory, alarms);
         self.store_report.follow_reads(node);
         if node.has_dead_letter_reports() && self.dead_letter_log.next_at() <= now {
             self.dead_letter_log
@@ -302,7 +386,7 @@ impl<D: Disk> MemberDriver<D> {
                 Control::Status(reply) => drop(reply.send(ShardStatus {
                     node: self.member.stats(),
                     failed: self.member.failed().map(str::to_owned),
-                    alarms: *self.watches.alarms.borrow(),
+                    alarms: *self.alarms.borrow(),
                     commits: self.pace.histogram.clone(),
                 })),
                 Control::Backup(reply) => match self.member.begin_backup() {
@@ -328,7 +412,7 @@ impl<D: Disk> MemberDriver<D> {
     }
 }
 
-pub(super) const fn tables_of<D: Disk>(member: &Member<D>) -> Tables<'_> {
+pub(super) const fn tables_of(member: &Member<RealDisk>) -> Tables<'_> {
     Tables {
         keys: member.keys(),
         users: member.users(),
@@ -337,7 +421,7 @@ pub(super) const fn tables_of<D: Disk>(member: &Member<D>) -> Tables<'_> {
 }
 
 impl EngineWork {
-    fn new<D: Disk>(member: &Member<D>, inbox: &ShardInbox<D>) -> Self {
+    fn new(member: &Member<RealDisk>, inbox: &ShardInbox<RealDisk>) -> Self {
         Self {
             epoch: member.engine_epoch(),
             deferred: Deferred::new(inbox.paused_max()),
@@ -347,13 +431,13 @@ impl EngineWork {
 }
 
 /// Passes one slice of requests to a member that leads.
-struct Dispatch<'a, D: Disk> {
-    member: &'a mut Member<D>,
+struct Dispatch<'a> {
+    member: &'a mut Member<RealDisk>,
     now: Millis,
     began: Instant,
 }
 
-impl<D: Disk> Dispatch<'_, D> {
+impl Dispatch<'_> {
     /// Other nodes' inboxes do not count what is deferred here, so the leader refuses the excess.
     fn next_request(&mut self, overloaded: &[VhostId]) -> Option<Request> {
         loop {
@@ -369,7 +453,7 @@ impl<D: Disk> Dispatch<'_, D> {
     }
 }
 
-impl<D: Disk> Handler for Dispatch<'_, D> {
+impl Handler for Dispatch<'_> {
     fn items_within(&mut self, batch: &PublishBatch, items: &[PublishItem], steps: usize) -> usize {
         let node = self.member.node_mut();
         node.map_or(items.len(), |node| node.items_within(batch, items, steps))

@@ -17,11 +17,18 @@ pub(super) struct MemoryReport {
 }
 
 impl MemoryReport {
-    pub(super) fn follow<D: Disk>(&mut self, node: &Node<D>, alarms: &watch::Sender<Alarms>) {
+    /// `is_short_elsewhere` is the alarm of the engines of other groups.
+    pub(super) fn follow<D: Disk>(
+        &mut self,
+        node: &Node<D>,
+        is_short_elsewhere: bool,
+        alarms: &watch::Sender<Alarms>,
+    ) {
+        set_alarm(node.memory_short() || is_short_elsewhere, alarms);
         self.follow_restrictions(node);
         if node.memory_short() != self.is_short {
             self.is_short = !self.is_short;
-            alarms.send_modify(|alarms| alarms.memory = self.is_short);
+
             if self.is_short {
                 tracing::warn!(
                     "memory use is close to memory.limit: AMQP and FireMQ publishers are \
@@ -45,13 +52,8 @@ impl MemoryReport {
 
     /// Forgets an engine that has ended, and shows the alarm of the node that leads instead.
     pub(super) fn follow_leader(&mut self, is_short: bool, alarms: &watch::Sender<Alarms>) {
-        if self.is_short != is_short {
-            alarms.send_modify(|alarms| alarms.memory = is_short);
-        }
-        *self = Self {
-            is_short,
-            ..Self::default()
-        };
+        set_alarm(is_short, alarms);
+        *self = Self::default();
     }
 
     fn follow_restrictions<D: Disk>(&mut self, node: &Node<D>) {
@@ -76,6 +78,12 @@ impl MemoryReport {
                  refused, all other clients keep running"
             );
         }
+    }
+}
+
+fn set_alarm(is_short: bool, alarms: &watch::Sender<Alarms>) {
+    if alarms.borrow().memory != is_short {
+        alarms.send_modify(|alarms| alarms.memory = is_short);
     }
 }
 

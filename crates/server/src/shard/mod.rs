@@ -18,10 +18,12 @@ mod guard;
 mod inbox;
 mod mailbox;
 mod member_driver;
+mod members;
 mod memory_report;
 mod outboxes;
 mod pace;
 mod pieces;
+mod replicas;
 mod store_report;
 mod sync;
 #[cfg(test)]
@@ -42,7 +44,7 @@ use std::{
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_cluster::{Member, Packet};
-use tanda_engine::{ClusterView, ConnId, Request, VhostId};
+use tanda_engine::{ClusterView, ConnId, GroupId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
@@ -60,13 +62,16 @@ use self::{
     driver::{Driver, Helpers},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
-    member_driver::{ClusterParts, MemberDriver, tables_of},
+    member_driver::{MemberDriver, MetaParts, NodeParts, Part, tables_of},
+    members::Members,
+    replicas::Replicas,
     sync::{Finished, Worker},
     watches::Watches,
 };
 use crate::{
     alarms::Alarms,
     clock::Clock,
+    cluster::group_dirs::GroupDirs,
     disk::RealDisk,
     random,
     script::{Done, ScriptHost},
@@ -124,6 +129,8 @@ pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
+    /// Empty on a single node with one shard.
+    members: Arc<Members>,
     /// For small packets and for large ones.
     packet_memory: [Arc<Semaphore>; 2],
     quotas: Arc<Ledger>,
@@ -135,12 +142,7 @@ pub(crate) struct Shard {
 }
 
 #[derive(Debug)]
-pub(crate) struct Threads {
-    shard: JoinHandle<()>,
-    sync: JoinHandle<()>,
-    background: JoinHandle<()>,
-    scripts: [JoinHandle<()>; 2],
-}
+pub(crate) struct Threads(Vec<JoinHandle<()>>);
 
 impl Shard {
     /// The counter of all connections' buffers, which count toward `memory.limit`.
@@ -169,7 +171,8 @@ impl Shard {
     /// Like [`Self::start`], for a cluster's node. `send` takes its packets, and must not block.
     pub(crate) fn start_member(
         member: Member<RealDisk>,
-        send: Box<dyn Fn(Packet) + Send>,
+        groups: GroupDirs,
+        send: Arc<dyn Fn(Packet) + Send + Sync>,
         clock: Clock,
         limits: InboxLimits,
         script_limits: tanda_script::Limits,
@@ -179,15 +182,24 @@ impl Shard {
         let (mut shard, watches) = Self::new(limits, tables_of(&member), prefix + 1);
         let (view, cluster) = watch::channel(Arc::clone(member.view()));
         shard.cluster = Some(cluster);
-        let deleted_vhosts = shard.deleted_vhosts.clone();
-        let cluster = ClusterParts {
+        let node = NodeParts {
             send,
-            view,
-            deleted_vhosts,
+            members: Arc::clone(&shard.members),
+            alarms: shard.alarms.clone(),
+            connection_bytes: shard.connection_bytes(),
+            clock,
+            limits,
             script_limits,
         };
-        let threads = Threads::spawn(&shard.inbox, script_limits, move |inbox, helpers| {
-            MemberDriver::new(member, cluster, watches, clock, inbox, helpers).run();
+        let part = Part::Meta(Box::new(MetaParts {
+            watches,
+            view,
+            deleted_vhosts: shard.deleted_vhosts.clone(),
+            replicas: Replicas::new(node.clone(), groups),
+        }));
+        let seat = shard.members.add(GroupId::META, Arc::clone(&shard.inbox));
+        let threads = Threads::spawn(&shard.inbox, script_limits, move |_, helpers| {
+            MemberDriver::new(member, node, part, seat, helpers).run();
         })?;
         Ok((shard, threads))
     }
@@ -207,6 +219,7 @@ impl Shard {
             next_conn: Arc::new(AtomicU64::new(first_conn)),
             connection_bytes: Arc::default(),
             cluster: None,
+            members: Arc::default(),
             packet_memory: [(); 2].map(|()| Arc::new(Semaphore::new(PACKET_BYTES_MAX as usize))),
         };
         shard.quotas.set_table(Arc::clone(tables.quotas));
@@ -222,6 +235,9 @@ impl Shard {
 
     /// Passes on a packet from another node. Waits while the shard is behind.
     pub(crate) async fn on_packet(&self, packet: Bytes) {
+        let Some(inbox) = self.members.inbox(Packet::group_of(&packet)) else {
+            return;
+        };
         let bytes = u32::try_from(packet.len()).unwrap_or(u32::MAX);
         let [small, large] = &self.packet_memory;
         let memory = Arc::clone(if bytes <= SMALL_PACKET_BYTES {
@@ -231,13 +247,17 @@ impl Shard {
         });
         let bytes = bytes.clamp(SMALL_PACKET_BYTES / 8, PACKET_BYTES_MAX);
         if let Ok(permit) = memory.acquire_many_owned(bytes).await {
-            self.inbox.finished(Finished::Packet(packet, permit));
+            inbox.finished(Finished::Packet(packet, permit));
         }
     }
 
     /// Hands the leadership to another node, if possible, and starts no more elections.
     pub(crate) fn leave(&self) {
         self.inbox.ask(Control::Leave);
+        self.members
+            .replicas()
+            .iter()
+            .for_each(|it| it.ask(Control::Leave));
     }
 
     /// The virtual host with this name in the node's own state, which needs no quorum.
@@ -309,11 +329,26 @@ impl Shard {
         gather::run(&self.inbox).await;
     }
 
-    /// The shard's status; `None` if it does not reply within [`STATUS_TIMEOUT`].
+    /// The status of all groups on this node; `None` if one does not reply within [`STATUS_TIMEOUT`].
     pub(crate) async fn snapshot(&self) -> Option<ShardStatus> {
-        let (reply, answer) = oneshot::channel();
-        self.inbox.ask(Control::Status(reply));
-        timeout(STATUS_TIMEOUT, answer).await.ok()?.ok()
+        let ask = |inbox: &Arc<ShardInbox<RealDisk>>| {
+            let (reply, answer) = oneshot::channel();
+            inbox.ask(Control::Status(reply));
+            timeout(STATUS_TIMEOUT, answer)
+        };
+        let (own, replicas): (_, Vec<_>) = (
+            ask(&self.inbox),
+            self.members.replicas().iter().map(ask).collect(),
+        );
+        let mut status = own.await.ok()?.ok()?;
+        for answer in replicas {
+            // A replica that was discarded meanwhile does not answer.
+            if let Ok(it) = answer.await.ok()? {
+                status.node.add(it.node);
+                status.failed = status.failed.or(it.failed);
+            }
+        }
+        Some(status)
     }
 
     /// A backup of everything confirmed so far, to be read on a thread that may block. `None` if
@@ -342,35 +377,37 @@ impl Threads {
         script_limits: tanda_script::Limits,
         drive: impl FnOnce(Arc<ShardInbox<RealDisk>>, Helpers<RealDisk>) + Send + 'static,
     ) -> io::Result<Self> {
-        let (flusher, sync) = Worker::sync(Arc::clone(inbox))?;
-        let (jobs, background) = Worker::background(Arc::clone(inbox))?;
-        let (script_host, scripts) = ScriptHost::start(script_limits, &script_done(inbox))?;
-        let helpers = Helpers {
-            flusher,
-            background: jobs,
-            scripts: script_host,
-        };
+        let (helpers, mut threads) = Self::helpers(inbox, script_limits)?;
         let inbox = Arc::clone(inbox);
         let shard = std::thread::Builder::new()
             .name("tanda-shard".to_owned())
             .spawn(move || abort_on_panic("shard", || drive(inbox, helpers)))?;
-        Ok(Self {
-            shard,
-            sync,
-            background,
-            scripts,
-        })
+        threads.0.push(shard);
+        Ok(threads)
+    }
+
+    fn helpers(
+        inbox: &Arc<ShardInbox<RealDisk>>,
+        script_limits: tanda_script::Limits,
+    ) -> io::Result<(Helpers<RealDisk>, Self)> {
+        let (flusher, sync) = Worker::sync(Arc::clone(inbox))?;
+        let (background, jobs) = Worker::background(Arc::clone(inbox))?;
+        let (scripts, script_threads) = ScriptHost::start(script_limits, &script_done(inbox))?;
+        let threads = [sync, jobs].into_iter().chain(script_threads);
+        Ok((
+            Helpers {
+                flusher,
+                background,
+                scripts,
+            },
+            Self(threads.collect()),
+        ))
     }
 
     /// Waits for all threads, which end after [`Shard::stop`].
     pub(crate) fn join(self) {
         // A panic in these threads has already aborted the process.
-        drop(self.shard.join());
-        drop(self.sync.join());
-        drop(self.background.join());
-        for scripts in self.scripts {
-            drop(scripts.join());
-        }
+        self.0.into_iter().for_each(|it| drop(it.join()));
     }
 }
 

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use tanda_engine::{
-    ConnId, Event, Outcome, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest,
-    Reasons, ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
+    ConnId, Event, Outcome, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueId,
+    QueueRequest, Reasons, ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
 };
 
 /// The connection ID for pieces, which no real connection has.
@@ -43,6 +43,10 @@ struct PendingReply {
     parts: Vec<Option<Part>>,
     answered: usize,
     reasons: Reasons,
+    /// The items that other groups must get, by their index in the whole batch.
+    routed: Vec<(u32, QueueId)>,
+    /// The index of each piece's first item, and then the number of items so far.
+    starts: Vec<u32>,
     /// Whether the last piece has been cut.
     is_complete: bool,
 }
@@ -80,6 +84,8 @@ impl Pieces {
             parts: Vec::new(),
             answered: 0,
             reasons: Reasons::default(),
+            routed: Vec::new(),
+            starts: vec![0],
             is_complete: false,
         };
         self.owed.insert(owed, answer);
@@ -98,6 +104,9 @@ impl Pieces {
         if let Some(owed) = self.owed.get_mut(&split.owed) {
             self.out.insert(token, (split.owed, owed.parts.len()));
             owed.parts.push(None);
+            let start = owed.starts.last().copied().unwrap_or(0);
+            owed.starts
+                .push(start.saturating_add(u32::try_from(count).unwrap_or(u32::MAX)));
             owed.is_complete = split.is_empty();
         }
         piece
@@ -136,6 +145,14 @@ impl Pieces {
                 owed.reasons.add_limits_of(reasons);
                 return None;
             }
+            Event::Queue(token, QueueEvent::Routed(routed)) => {
+                let (id, index) = self.out.get(&token)?;
+                let owed = self.owed.get_mut(id)?;
+                let start = *owed.starts.get(*index)?;
+                owed.routed
+                    .extend(routed.into_iter().map(|(at, id)| (start + at, id)));
+                return None;
+            }
             Event::Queue(
                 _,
                 QueueEvent::Subscribed(_)
@@ -143,7 +160,9 @@ impl Pieces {
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_)
                 | QueueEvent::Committed(..)
-                | QueueEvent::Got(_),
+                | QueueEvent::Got(_)
+                | QueueEvent::Placed(_)
+                | QueueEvent::Left(_),
             )
             | Event::Kv { .. }
             | Event::Watch(..)
@@ -213,7 +232,9 @@ impl PendingReply {
         let ReplyTo { conn, token } = self.reply;
         let reasons = Some(std::mem::take(&mut self.reasons)).filter(|it| !it.is_empty());
         let reasons = reasons.map(|it| Event::Queue(token, QueueEvent::Reasons(it)));
-        let events = reasons.into_iter().chain([self.answer()]);
+        let routed = Some(std::mem::take(&mut self.routed)).filter(|it| !it.is_empty());
+        let routed = routed.map(|it| Event::Queue(token, QueueEvent::Routed(it)));
+        let events = routed.into_iter().chain(reasons).chain([self.answer()]);
         events.map(move |event| (conn, event))
     }
 

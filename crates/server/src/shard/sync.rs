@@ -16,6 +16,9 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{ShardInbox, guard::abort_on_panic};
+use crate::cluster::group_dirs::ReplicaFailure;
+use tanda_cluster::Handoff;
+use tanda_engine::GroupId;
 
 /// After a job, the background thread rests this many times as long as the job took, which leaves
 /// most of the disk's time to the log.
@@ -33,6 +36,9 @@ pub(crate) enum Finished<D: Disk> {
     Background(BackgroundOutcome<D>),
     /// A packet from another node, with its share of the memory for such packets.
     Packet(Bytes, OwnedSemaphorePermit),
+    /// Messages from another member of this node.
+    Handoffs(Vec<Handoff>),
+    ReplicaFailed(GroupId, ReplicaFailure),
 }
 
 /// A handle to a worker thread. Dropping it stops the thread.

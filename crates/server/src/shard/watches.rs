@@ -46,10 +46,14 @@ impl Watches {
             });
         }
     }
+}
 
-    /// Tells the node about the memory that it does not measure itself.
-    pub(super) fn note_memory<D: Disk>(&self, node: &mut Node<D>, scripts: &ScriptHost) {
-        node.note_script_memory(scripts.memory_bytes() as u64);
-        node.note_connection_memory(self.connection_bytes.load(atomic::Ordering::Relaxed) as u64);
-    }
+/// Tells the node about the memory that it does not measure itself.
+pub(super) fn note_memory<D: Disk>(
+    node: &mut Node<D>,
+    scripts: &ScriptHost,
+    connection_bytes: &atomic::AtomicUsize,
+) {
+    node.note_script_memory(scripts.memory_bytes() as u64);
+    node.note_connection_memory(connection_bytes.load(atomic::Ordering::Relaxed) as u64);
 }

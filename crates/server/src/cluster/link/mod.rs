@@ -72,7 +72,7 @@ impl Links {
     }
 
     /// A function that queues a packet without blocking, from any thread.
-    pub(crate) fn sender(&self) -> impl Fn(Packet) + Send + use<> {
+    pub(crate) fn sender(&self) -> impl Fn(Packet) + Send + Sync + use<> {
         let (dialer, handle) = (Arc::clone(&self.dialer), self.handle.clone());
         move |packet| {
             if let Some((destination, filled)) = dialer.outbox.push(packet) {

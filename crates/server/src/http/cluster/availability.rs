@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::health::Alert;
-use tanda_engine::{ClusterView, NodeView, OwnState};
+use tanda_engine::{ClusterView, GroupView, Membership, NodeId, NodeView, OwnState};
 use tokio::time::timeout;
 
 use crate::http::{ApiState, auth, login, problem::Problem};
@@ -78,6 +78,15 @@ impl IntoResponse for Outage {
 pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     let (resource, cause, advice) = match Outage::of(view) {
         Some(outage) => ("cluster", outage.cause, outage.advice),
+        None if let Some(group) = view.groups.iter().find(|it| has_lost_quorum(view, it)) => (
+            "cluster",
+            format!(
+                "group {} has lost its quorum, so its queues stand still; this node does not reach {}",
+                group.id,
+                missing(view.nodes.iter()).unwrap_or_default()
+            ),
+            "start the missing nodes; `tanda cluster status --queues` lists the group's queues",
+        ),
         None if let Some(nodes) = names(
             view.nodes
                 .iter()
@@ -104,13 +113,36 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     })
 }
 
-/// Whether the cluster would lose its quorum without this node.
+fn has_lost_quorum(view: &ClusterView, group: &GroupView) -> bool {
+    group.leader.is_none() && !has_majority(view, group, None)
+}
+
+/// Whether this node reaches a majority of a group's voters, not counting `without`.
+fn has_majority(view: &ClusterView, group: &GroupView, without: Option<NodeId>) -> bool {
+    let voters = group
+        .replicas
+        .iter()
+        .filter(|it| it.membership == Membership::Voter);
+    let mut voters: Vec<_> = voters.map(|it| it.node).collect();
+    // No leader has reported since this node started.
+    if voters.is_empty() {
+        voters.clone_from(&group.planned);
+    }
+    let is_reached =
+        |id: &&NodeId| Some(**id) != without && view.node(**id).is_some_and(|it| it.is_reachable);
+    2 * voters.iter().filter(is_reached).count() > voters.len()
+}
+
+/// Whether any group would lose its quorum without this node.
 pub(in crate::http) fn is_quorum_critical(view: &ClusterView) -> bool {
     let is_other = |node: &&NodeView| Some(node.id) != view.own_id;
     let voters = view.voters().count();
     let others = view.voters().filter(is_other);
     let is_voter = view.voters().any(|node| !is_other(&node));
+    let is_needed =
+        |it: &GroupView| has_majority(view, it, None) && !has_majority(view, it, view.own_id);
     is_voter && 2 * others.filter(|node| node.is_reachable).count() <= voters
+        || view.groups.iter().any(is_needed)
 }
 
 /// Refuses requests while the node's users and keys may be outdated or it reaches no quorum. It

@@ -21,7 +21,11 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.put(&path, "Keep the leadership off a node", drain);
     routes.delete(&path, "Cancel a drain", cancel_drain);
     let path = format!("{PATH}/leader/{{id}}");
-    routes.put(&path, "Move the leadership to a node", move_leader);
+    routes.put(
+        &path,
+        "Move the meta group's leadership to a node",
+        move_leader,
+    );
     let path = format!("{PATH}/version");
     routes.put(&path, "Finalize an upgrade", finalize);
 }
@@ -57,10 +61,7 @@ async fn change(
     change: fn(NodeId) -> ClusterChange,
 ) -> Done {
     auth.require_superadmin(action)?;
-    let Ok(number) = id.parse() else {
-        return Err(bad(format!("{id:?} is not a node's ID, such as 2")));
-    };
-    submit(state, change(NodeId(number)), id).await?;
+    submit(state, change(node_id(id)?), id).await?;
     auth.audit_success(action, id);
     Ok(StatusCode::NO_CONTENT)
 }
@@ -74,17 +75,30 @@ async fn finalize(State(state): Api, auth: AuthContext) -> Done {
 
 /// `id` is the node that the change names, if any.
 async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(), Problem> {
-    let (status, code, message) = match state.admin.ask(ChangeCluster { change }).await? {
-        Ok(()) => return Ok(()),
-        Err(ClusterChangeError::NodeNotFound) => {
+    let result = state.admin.ask(ChangeCluster { change }).await?;
+    result.map_err(|error| problem(state, error, id))
+}
+
+pub(super) fn node_id(id: &str) -> Result<NodeId, Problem> {
+    id.parse()
+        .map(NodeId)
+        .map_err(|_| bad(format!("{id:?} is not a node's ID, such as 2")))
+}
+
+pub(super) fn problem(state: &ApiState, error: ClusterChangeError, id: &str) -> Problem {
+    let (status, code, message) = match error {
+        ClusterChangeError::NodeNotFound => {
             let message = match super::view(state) {
                 Some(_) => format!("the cluster has no node {id}"),
                 None => "this broker is a single node, not a cluster".to_owned(),
             };
             (StatusCode::NOT_FOUND, "node_not_found", message)
         }
-        Err(ClusterChangeError::Refused(text)) => (StatusCode::CONFLICT, "change_refused", text),
+        ClusterChangeError::Refused(text) if text == tanda_cluster::RETIRING => {
+            (StatusCode::CONFLICT, "retiring", text)
+        }
+        ClusterChangeError::Refused(text) => (StatusCode::CONFLICT, "change_refused", text),
     };
     let hint = "`tanda cluster status` lists the nodes";
-    Err(Problem::new(status, code, message, hint))
+    Problem::new(status, code, message, hint)
 }

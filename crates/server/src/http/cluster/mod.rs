@@ -2,6 +2,7 @@
 
 pub(super) mod availability;
 mod changes;
+mod placement;
 mod rebalancing;
 #[cfg(test)]
 pub(super) mod tests;
@@ -10,7 +11,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use tanda_api::cluster::{self as api, Cluster, Member};
-use tanda_engine::{ClusterView, Membership, NodeId, NodeRole, NodeView, OwnState};
+use tanda_engine::{
+    ClusterView, GroupView, Membership, NodeId, NodeRole, NodeView, OwnState, ReplicaView,
+};
 
 use self::availability::Outage;
 use super::{ApiState, auth::AuthContext, body::Json, problem::Problem, routes::Routes};
@@ -23,6 +26,7 @@ pub(super) const DEFAULT_NAME: &str = "tanda";
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(PATH, "Show the cluster's members", show);
     changes::routes(routes);
+    placement::routes(routes);
     rebalancing::routes(routes);
 }
 
@@ -34,11 +38,6 @@ pub(super) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
 /// The name of the node that answers.
 pub(super) fn own_name(state: &ApiState) -> String {
     name(view(state).and_then(|it| it.own_id))
-}
-
-/// The name of the node that leads every queue.
-pub(super) fn leader_name(state: &ApiState) -> String {
-    name(view(state).and_then(|it| it.leader))
 }
 
 pub(super) fn name(id: Option<NodeId>) -> String {
@@ -80,6 +79,34 @@ fn describe(view: &ClusterView) -> Cluster {
         has_quorum: view.has_quorum(),
         commit_index: view.commit_index,
         nodes: view.nodes.iter().map(member).collect(),
+        groups: view.groups.iter().map(group).collect(),
+    }
+}
+
+fn group(group: &GroupView) -> api::Group {
+    let replica = |it: &ReplicaView| api::Replica {
+        node: it.node.0,
+        membership: membership(it.membership),
+        up: it.is_up,
+        lag_entries: it.lag_entries,
+    };
+    let mut replicas: Vec<_> = group.replicas.iter().map(replica).collect();
+    replicas.sort_by_key(|it| it.node);
+    let mut planned_replicas: Vec<_> = group.planned.iter().map(|it| it.0).collect();
+    planned_replicas.sort_unstable();
+    api::Group {
+        id: group.id.0,
+        leader: group.leader.map(|it| it.0),
+        replicas,
+        planned_leader: group.planned_leader.0,
+        planned_replicas,
+    }
+}
+
+const fn membership(membership: Membership) -> api::Membership {
+    match membership {
+        Membership::Voter => api::Membership::Voter,
+        Membership::Learner => api::Membership::Learner,
     }
 }
 
@@ -92,10 +119,8 @@ fn member(node: &NodeView) -> Member {
         zone: node.info.zone.clone(),
         release: node.info.release.clone(),
         version: node.info.version,
-        membership: match node.membership {
-            Membership::Voter => api::Membership::Voter,
-            Membership::Learner => api::Membership::Learner,
-        },
+        membership: membership(node.membership),
+        shards: node.info.shards,
         role: match node.role {
             NodeRole::Leader => api::Role::Leader,
             NodeRole::Follower => api::Role::Follower,

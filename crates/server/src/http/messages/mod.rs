@@ -129,6 +129,7 @@ impl Source {
             BrowseError::NotFound => self.not_found(),
             BrowseError::Exclusive => self.exclusive(),
             BrowseError::Storage => Problem::storage_full(),
+            BrowseError::Unavailable => Problem::unavailable(tanda_engine::Outcome::Unknown),
             BrowseError::Unreadable => Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "unreadable",

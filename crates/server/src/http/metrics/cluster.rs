@@ -1,6 +1,6 @@
 //! Metrics of the cluster, as this node sees it.
 
-use tanda_engine::{ClusterView, Membership, NodeView, OwnState};
+use tanda_engine::{ClusterView, GroupView, Membership, NodeView, OwnState};
 
 use super::families::Families;
 
@@ -31,6 +31,35 @@ const PER_NODE: [(&str, &str, Value); 5] = [
         "tanda_cluster_node_clock_skew_seconds",
         "How far the node's clock is ahead of this node's",
         |it| it.clock_skew_ms as f64 / 1000.0,
+    ),
+];
+
+type GroupValue = fn(&GroupView) -> u64;
+
+const PER_GROUP: [(&str, &str, GroupValue); 3] = [
+    (
+        "tanda_cluster_group_leader_id",
+        "The ID of the node that leads the group; 0 if none is known",
+        |it| it.leader.unwrap_or_default().0,
+    ),
+    (
+        "tanda_cluster_group_replicas_up",
+        "Replicas that the group's leader hears; 0 without a leader",
+        |it| {
+            let up = it.replicas.iter().filter(|replica| replica.is_up);
+            it.leader.map_or(0, |_| up.count() as u64)
+        },
+    ),
+    (
+        "tanda_cluster_group_lag_entries",
+        "The largest number of committed entries that a replica had not applied",
+        |it| {
+            it.replicas
+                .iter()
+                .map(|it| it.lag_entries)
+                .max()
+                .unwrap_or(0)
+        },
     ),
 ];
 
@@ -85,6 +114,12 @@ pub(super) fn add(out: &mut Families, view: &ClusterView) {
         ),
     ] {
         out.one(name, help, value);
+    }
+    for (name, help, value) in PER_GROUP {
+        let family = out.family(name, help);
+        for group in &view.groups {
+            family.add(vec![("group", group.id.to_string())], value(group) as f64);
+        }
     }
     for (name, help, value) in PER_NODE {
         let family = out.family(name, help);

@@ -1,0 +1,140 @@
+//! The directories of a node's data groups (`docs/formats/data-directory.md`). Each is a data
+//! directory of its own, with its own log ID.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use tanda_cluster::{Member, MemberConfig, OpenError, ReplicaSpec};
+use tanda_engine::{GroupId, Millis};
+
+use crate::disk::RealDisk;
+use crate::{
+    data_dir::{DataDir, DataDirError},
+    random,
+};
+
+const NAME: &str = "groups";
+/// The extension of a directory that is being deleted.
+const DELETED: &str = "deleted";
+
+/// Why a replica cannot start.
+#[derive(Debug)]
+pub(crate) struct ReplicaFailure {
+    pub(crate) problem: String,
+    /// The replica's data is of no further use.
+    pub(crate) is_damage: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct GroupDirs {
+    data_dir: PathBuf,
+    /// The settings of the meta group's member.
+    config: MemberConfig,
+}
+
+impl GroupDirs {
+    pub(super) fn new(data_dir: &Path, config: MemberConfig) -> Self {
+        Self {
+            data_dir: data_dir.to_owned(),
+            config,
+        }
+    }
+
+    /// Recovers or creates a replica. Its directory stays locked until the first value is dropped.
+    pub(crate) fn open(
+        &self,
+        spec: &ReplicaSpec,
+        now: Millis,
+    ) -> Result<(DataDir, Member<RealDisk>), ReplicaFailure> {
+        let dir = DataDir::open(&path_of(&self.data_dir, spec.group))?.renew_if_empty()?;
+        let mut config = spec.configure(&self.config);
+        config.node.log.log_id = dir.log_id();
+        config
+            .node
+            .log
+            .set_segment_bytes(dir.layout()?.segment_bytes);
+        [config.seed, ..] = random::seed();
+        config.node.engine.seed = random::seed();
+        let member = Member::open(Arc::new(dir.shard()?), config, now, &mut |_| ())?;
+        Ok((dir, member))
+    }
+
+    /// Renames the directory first, so that a crash leaves no part of a replica.
+    pub(crate) fn delete(&self, group: GroupId) -> io::Result<()> {
+        let path = path_of(&self.data_dir, group);
+        let deleted = path.with_extension(DELETED);
+        if deleted.exists() {
+            fs::remove_dir_all(&deleted)?;
+        }
+        fs::rename(path, &deleted)?;
+        fs::File::open(self.data_dir.join(NAME))?.sync_all()?;
+        fs::remove_dir_all(deleted)
+    }
+}
+
+pub(crate) fn path_of(data_dir: &Path, group: GroupId) -> PathBuf {
+    data_dir.join(NAME).join(group.to_string())
+}
+
+/// The groups that have a directory, in order.
+pub(crate) fn stored(data_dir: &Path) -> Result<Vec<GroupId>, DataDirError> {
+    let names = entries(data_dir).map_err(|source| failed(data_dir, source))?;
+    let number = |it: &PathBuf| it.file_name()?.to_str()?.parse().ok().map(GroupId);
+    let mut groups: Vec<_> = names
+        .iter()
+        .filter_map(number)
+        .filter(|it| !it.is_meta())
+        .collect();
+    groups.sort();
+    Ok(groups)
+}
+
+/// Completes the deletions that a crash has interrupted.
+pub(crate) fn sweep(data_dir: &Path) -> Result<(), DataDirError> {
+    let is_deleted = |it: &&PathBuf| it.extension().is_some_and(|it| it == DELETED);
+    entries(data_dir)
+        .and_then(|all| {
+            all.iter()
+                .filter(is_deleted)
+                .try_for_each(fs::remove_dir_all)
+        })
+        .map_err(|source| failed(data_dir, source))
+}
+
+fn entries(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(data_dir.join(NAME)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed?.map(|it| Ok(it?.path())).collect(),
+    }
+}
+
+fn failed(data_dir: &Path, source: io::Error) -> DataDirError {
+    DataDirError::Io {
+        path: data_dir.to_owned(),
+        action: "read the groups in",
+        source,
+    }
+}
+
+impl From<DataDirError> for ReplicaFailure {
+    fn from(error: DataDirError) -> Self {
+        let is_damage = matches!(error, DataDirError::Identity { .. });
+        Self {
+            problem: error.to_string(),
+            is_damage,
+        }
+    }
+}
+
+impl From<OpenError> for ReplicaFailure {
+    fn from(error: OpenError) -> Self {
+        let is_damage = matches!(&error, OpenError::Node(it) if it.is_damage());
+        Self {
+            problem: error.to_string(),
+            is_damage,
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The members that run on this node, one for each group, and the routes between their threads.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, PoisonError, RwLock, RwLockReadGuard,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+};
+
+use tanda_cluster::Handoff;
+use tanda_engine::GroupId;
+
+use super::{ShardInbox, sync::Finished};
+use crate::disk::RealDisk;
+
+/// One member, as the other threads see it.
+#[derive(Debug)]
+pub(super) struct Seat {
+    pub(super) inbox: Arc<ShardInbox<RealDisk>>,
+    /// False during recovery. Packets are dropped then, since they would hold up their link.
+    pub(super) is_open: AtomicBool,
+    /// The member's memory use, without the buffers of connections.
+    pub(super) memory_bytes: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Members(RwLock<BTreeMap<GroupId, Arc<Seat>>>);
+
+impl Members {
+    /// Creates the seat of a group. Handoffs wait in `inbox` until its member runs.
+    pub(super) fn add(&self, group: GroupId, inbox: Arc<ShardInbox<RealDisk>>) -> Arc<Seat> {
+        let seat = Arc::new(Seat {
+            inbox,
+            is_open: AtomicBool::new(group.is_meta()),
+            memory_bytes: AtomicU64::new(0),
+        });
+        let mut seats = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        seats.insert(group, Arc::clone(&seat));
+        seat
+    }
+
+    /// Stops a member. Nothing that it sends afterwards reaches the others.
+    pub(super) fn remove(&self, group: GroupId) {
+        let mut seats = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(seat) = seats.remove(&group) {
+            seat.inbox.stop();
+        }
+    }
+
+    /// The inbox of a group's member, if that runs.
+    pub(super) fn inbox(&self, group: GroupId) -> Option<Arc<ShardInbox<RealDisk>>> {
+        let seats = self.seats();
+        let seat = seats
+            .get(&group)
+            .filter(|it| it.is_open.load(Ordering::Acquire))?;
+        Some(Arc::clone(&seat.inbox))
+    }
+
+    /// The inboxes of the data groups' members that run.
+    pub(super) fn replicas(&self) -> Vec<Arc<ShardInbox<RealDisk>>> {
+        let groups: Vec<_> = self.seats().keys().copied().collect();
+        let groups = groups.into_iter().filter(|it| !it.is_meta());
+        groups.filter_map(|it| self.inbox(it)).collect()
+    }
+
+    /// Delivers the handoffs of one member, with one wakeup for each recipient.
+    pub(super) fn hand_over(
+        &self,
+        (group, from): (GroupId, &Arc<Seat>),
+        handoffs: &mut Vec<Handoff>,
+    ) {
+        if handoffs.is_empty() {
+            return;
+        }
+        let seats = self.seats();
+        if seats.get(&group).is_some_and(|it| Arc::ptr_eq(it, from)) {
+            for (id, seat) in seats.iter() {
+                let own: Vec<_> = handoffs.extract_if(.., |it| it.to == *id).collect();
+                if !own.is_empty() {
+                    seat.inbox.finished(Finished::Handoffs(own));
+                }
+            }
+        }
+        handoffs.clear();
+    }
+
+    /// The memory use of all members but that of `group`.
+    pub(super) fn memory_beside(&self, group: GroupId) -> u64 {
+        let seats = self.seats();
+        let others = seats.iter().filter(|it| *it.0 != group);
+        others
+            .map(|it| it.1.memory_bytes.load(Ordering::Relaxed))
+            .sum()
+    }
+
+    fn seats(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<Seat>>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
