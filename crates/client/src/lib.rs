@@ -51,9 +51,10 @@
 //! ([`resend_after_loss`](Producer::resend_after_loss)).
 //!
 //! # Clusters
-//! [`ClientBuilder::address`] takes several nodes. The client moves its connection to the leader
-//! when a node names it, with the same API key and TLS verification, and restores its
-//! subscriptions there. It retries a request that the cluster has not executed for
+//! [`ClientBuilder::address`] takes several nodes. The client moves its connection to a queue's
+//! leader when a node names it, with the same API key and TLS verification. A subscription that
+//! would take others away from their leader gets a connection of its own. The client retries
+//! a request that the cluster has not executed for
 //! [`failover_wait`](ClientBuilder::failover_wait). A request that may have taken effect fails with
 //! [`RequestError::OutcomeUnknown`], unless it would be resent after a disconnect.
 //!

@@ -9,6 +9,7 @@ import { Table } from "../components/Table";
 import { Badge, Count, Stat } from "../components/values";
 import * as format from "../format";
 import { account } from "../state/session";
+import { Placement } from "./ClusterPlacement";
 
 type Member = Schemas["Member"];
 
@@ -40,7 +41,7 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
   return (
     <>
       <div class="card stats">
-        <Stat label="Leader" value={cluster.leader == null ? "none" : `Node ${cluster.leader}`} />
+        <Stat label="Meta leader" value={cluster.leader == null ? "none" : `Node ${cluster.leader}`} />
         <Stat label="Reachable voters" value={`${reachable.length} of ${voters.length}`} />
         <Stat label="This node" value={format.words(cluster.state)} />
         <Stat label="Term" value={format.count(cluster.term)} />
@@ -95,6 +96,7 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
           empty={<Empty icon="cluster" title="This node has not joined a cluster yet" />}
         />
       </Card>
+      {cluster.groups.length > 0 && <Placement cluster={cluster} />}
     </>
   );
 }
@@ -116,7 +118,7 @@ function Drain({ node: { id, draining } }: { node: Member }) {
   return (
     <Action label={draining ? "End drain" : "Drain"} title={title} run={run}>
       <p>
-        A drained node hands the leadership over, and leads only if no other node can. It still
+        A drained node hands its groups over, and leads only if no other node can. It still
         stores messages and serves clients.
       </p>
     </Action>
@@ -131,7 +133,7 @@ function Remove({ id }: { id: string }) {
   };
   return (
     <Action label="Remove" title={`Remove node ${id}?`} run={run} danger>
-      <p>A removed node stops serving clients. It can rejoin only with an empty data directory.</p>
+      <p>The node's replicas are first copied to other nodes. It then stops serving clients, and can rejoin only with an empty data directory.</p>
       <Input name="id" label="Type its number to confirm" required />
     </Action>
   );

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use super::budget::Budget;
 use super::job::{CallJob, Job};
 use super::retry::Retry;
-use super::subscriptions::SlotId;
+use super::subscriptions::{Slot, SlotId};
 use crate::error::RequestError;
 use crate::policy::OverloadRetry;
 
@@ -19,6 +19,8 @@ pub(crate) enum Command {
     /// Grants due credit to a subscription.
     Credit(SlotId),
     Cancel(SlotId),
+/// Gives a task that has not connected yet a subscription of another task.
+Adopt(Box<Slot>),
     /// Closes the client after earlier commands. The sender is dropped when it is closed.
     Close(oneshot::Sender<()>),
 }

@@ -26,6 +26,7 @@ pub(crate) mod nodes;
 pub(crate) mod pipe;
 mod results;
 pub(crate) mod retry;
+pub(crate) mod siblings;
 pub(crate) mod subscriptions;
 mod task;
 
@@ -33,4 +34,4 @@ mod task;
 mod tests;
 
 pub(crate) use handle::Handle;
-pub(crate) use task::{TaskConfig, start};
+pub(crate) use task::{TaskConfig, start, start_in_background};

@@ -67,7 +67,7 @@ impl NewSubscription {
 }
 
 #[derive(Debug)]
-struct Slot {
+pub(crate) struct Slot {
     subscription: NewSubscription,
     /// `None` while disconnected or waiting for the response to `Consume`.
     request_id: Option<u32>,
@@ -123,7 +123,12 @@ impl Subscriptions {
         self.slots.keys().copied()
     }
 
-    pub(crate) fn contains(&self, slot: SlotId) -> bool {
+    /// Removes a subscription that is not open, for another task.
+pub(crate) fn take(&mut self, slot: SlotId) -> Option<Slot> { self.slots.remove(&slot) }
+
+pub(crate) fn adopt(&mut self, entry: Slot) -> SlotId { let slot = entry.subscription.slot; self.slots.insert(slot, entry); slot }
+
+pub(crate) fn contains(&self, slot: SlotId) -> bool {
         self.slots.contains_key(&slot)
     }
 

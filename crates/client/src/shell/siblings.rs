@@ -1,0 +1,52 @@
+//! Further connections of a client, for subscriptions whose queues have other leaders.
+//!
+//! A consumer must be connected to its queue's leader, so one connection cannot serve all queues of
+//! a cluster. Each sibling is a task like the client's own, with one subscription. Settlements
+//! still use the client's own connection, whose node forwards them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::handle::Command;
+use super::subscriptions::SlotId;
+
+/// Starts a task that tries this address first, and takes this command.
+pub(crate) type Spawn = Box<dyn Fn(&str, Command) -> UnboundedSender<Command> + Send>;
+
+pub(crate) struct Siblings {
+    spawn: Spawn,
+    /// Dropping a sender closes its task.
+    tasks: BTreeMap<SlotId, UnboundedSender<Command>>,
+}
+
+impl Siblings {
+    pub(crate) fn new(spawn: Spawn) -> Self {
+        Self { spawn, tasks: BTreeMap::new() }
+    }
+
+    pub(super) fn start(&mut self, slot: SlotId, leader: &str, first: Command) {
+        self.tasks.retain(|_, task| !task.is_closed());
+        self.tasks.insert(slot, (self.spawn)(leader, first));
+    }
+
+    pub(super) fn grant(&self, slot: SlotId) {
+        if let Some(task) = self.tasks.get(&slot) {
+            // The subscription may have ended.
+            drop(task.send(Command::Credit(slot)));
+        }
+    }
+
+    pub(super) fn cancel(&mut self, slot: SlotId) {
+        if let Some(task) = self.tasks.remove(&slot) {
+            drop(task.send(Command::Cancel(slot)));
+        }
+    }
+}
+
+impl fmt::Debug for Siblings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.tasks.keys()).finish()
+    }
+}
