@@ -7,6 +7,7 @@ mod beside;
 mod big;
 mod cluster;
 mod cluster_cost;
+mod groups;
 mod enqueue;
 mod firemq;
 mod flood;
@@ -64,6 +65,7 @@ pub(crate) const ALL: &[Workload] = &[
     isolation::WORKLOAD,
     cluster::WORKLOAD,
     cluster_cost::WORKLOAD,
+    groups::WORKLOAD,
 ];
 
 /// The case list of a single-case workload.

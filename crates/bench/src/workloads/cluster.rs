@@ -5,7 +5,7 @@ use std::time::Instant;
 use tanda_wire::fila::queue_admin::DeliveryDurability;
 
 use super::{Workload, enqueue};
-use crate::cluster::{Cluster, poll, start_node, status};
+use crate::cluster::{Cluster, check_replicas, poll, queue_leader, start_node, status};
 use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
@@ -27,6 +27,8 @@ pub(super) const WORKLOAD: Workload = Workload {
 const PAYLOAD_BYTES: usize = 100;
 /// Messages that are stored before a failover, or leased before a drain.
 const MESSAGES: u64 = 10_000;
+/// A joining node copies this many backlogs, and has the time of a step for each.
+const JOIN_STEPS: u64 = 10;
 const BATCHES: [(&str, u32); 2] = [("batches of 100", 100), ("batches of 1000", 1000)];
 
 fn cases(lab: &Lab) -> Vec<String> {
@@ -91,7 +93,7 @@ fn drain(lab: &Lab) -> Result<CaseResult, BenchError> {
     let mut result = CaseResult::new("drain");
     result.push("drain_ms", began.elapsed().as_secs_f64() * 1e3);
     let [first, second] = &cluster.followers;
-    let is_first = status(first, "node_id")? == status(leader, "leader")?;
+    let is_first = status(first, "node_id")? == poll(lab, || queue_leader(leader, &queue))?;
     let successor = if is_first { first } else { second };
     // One new message shows that the consumer works.
     preload(lab, successor, &shape(&queue, 1), 1)?;
@@ -106,21 +108,19 @@ fn drain(lab: &Lab) -> Result<CaseResult, BenchError> {
 
 /// A new node copies a backlog that is several times its memory limit.
 fn join(lab: &Lab) -> Result<CaseResult, BenchError> {
-    let options = ["--memory-limit=256MiB", "--cluster-log-retention=64MiB"];
+    let options = ["--memory-limit=256MiB", "--cluster-log-retention=64MiB", "--cluster-snapshot-rate=1GiB"];
     let founder = start_node(lab, &options, None)?;
     let queue = poll(lab, || lab.queue(&founder))?;
-    let (messages, payload_bytes) = (2 * lab.scale.backlog, 1024);
+    let (messages, payload_bytes) = (JOIN_STEPS * lab.scale.backlog, 1024);
     let backlog = Shape {
         payload_bytes,
         ..shape(&queue, 1000)
     };
-    preload(lab, &founder, &backlog, messages)?;
+    for _ in 0..JOIN_STEPS { preload(lab, &founder, &backlog, lab.scale.backlog)?; }
     let began = Instant::now();
     let node = start_node(lab, &options, Some(&founder))?;
-    poll(lab, || match status(&node, "state")? {
-        state if state == "current" => Ok(()),
-        state => Err(BenchError::Stuck(format!("the new node is still {state}"))),
-    })?;
+let copied = || poll(lab, || check_replicas(&node, 2));
+(1..JOIN_STEPS).fold(copied(), |result, _| result.or_else(|_| copied()))?;
     let mut result = CaseResult::new("join");
     result.push("backlog_mib", mib(messages * payload_bytes as u64));
     result.push("copy_s", began.elapsed().as_secs_f64());

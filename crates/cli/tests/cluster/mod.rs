@@ -5,6 +5,7 @@ mod chaos;
 mod damage;
 mod failover;
 mod forming;
+mod groups;
 pub(crate) mod harness;
 mod network;
 mod operation;

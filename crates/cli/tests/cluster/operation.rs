@@ -36,7 +36,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
     assert_eq!(nodes[0]["name"], format!("tanda@{id}"));
     assert_eq!([&nodes[0]["local"], &nodes[1]["local"]], [true, false]);
     let queue = get_json(node, "/api/queues/%2F/jobs");
-    assert_eq!(queue["node"], format!("tanda@{}", cluster.id(leader)));
+    assert_eq!(queue["node"], format!("tanda@{}", cluster.id(cluster.leader_of("jobs"))));
     for index in 0..3 {
         let metrics = get(cluster.node(index), "/metrics").unwrap();
         assert!(metrics.contains("tanda_cluster_is_current 1"), "{metrics}");
@@ -61,7 +61,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
 
     node.ok(&format!("cluster move jobs {id}"));
     wait_for("the move", || {
-        (cluster.leader() == followers[0]).then_some(())
+        (cluster.leader_of("jobs") == followers[0]).then_some(())
     });
     assert_eq!(node.run(&format!("cluster move missing {id}")).code, 3);
     assert_eq!(node.run("cluster drain 99").code, 3);
