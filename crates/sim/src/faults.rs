@@ -10,6 +10,7 @@ use tanda_wal::mem_disk::Fault;
 
 use crate::host::{Host, Pace};
 use crate::random::Random;
+use tanda_wal::mem_disk::MemDisk;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,7 +136,7 @@ impl Plan {
     /// Injects a disk fault.
     pub(crate) fn prepare(&mut self, strike: FaultKind, host: &mut Host) {
         let random = &mut self.random;
-        let disk = &host.disk;
+        let disk = host.draw_disk(random);
         match strike {
             FaultKind::PowerLossSoon => disk.crash_after(random.below(60)),
             FaultKind::DiskError => {
@@ -155,7 +156,7 @@ impl Plan {
                 }
             }
             FaultKind::Full => disk.set_capacity(Some(disk.used_bytes() + random.below(40_000))),
-            FaultKind::Room => disk.set_capacity(None),
+            FaultKind::Room => host.disks().for_each(|it| it.set_capacity(None)),
             FaultKind::Slow => {
                 host.pace = Pace {
                     flush_ms: random.below(1_500),
@@ -164,8 +165,8 @@ impl Plan {
                 };
             }
             FaultKind::Quick => host.pace = Pace::default(),
-            FaultKind::Rot => rot(random, host),
-            FaultKind::Mend => host.disk.mend(),
+            FaultKind::Rot => rot(random, disk),
+            FaultKind::Mend => host.disks().for_each(MemDisk::mend),
             FaultKind::PowerLoss
             | FaultKind::Kill
             | FaultKind::Cut
@@ -177,14 +178,14 @@ impl Plan {
 }
 
 /// Flips up to eight bits in a random file.
-fn rot(random: &mut Random, host: &Host) {
-    let names = host.disk.names();
+fn rot(random: &mut Random, disk: &MemDisk) {
+    let names = disk.names();
     let Some(name) = random.pick(&names) else {
         return;
     };
-    let len = host.disk.content(name).map_or(0, |content| content.len());
+    let len = disk.content(name).map_or(0, |content| content.len());
     for _ in 0..random.length(8) {
-        host.disk.rot(name, random.index(len));
+        disk.rot(name, random.index(len));
     }
 }
 

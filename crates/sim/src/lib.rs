@@ -46,6 +46,8 @@ pub struct Options {
     pub keeps_log: bool,
     /// Runs a cluster instead of a single node.
     pub is_cluster: bool,
+    /// The data groups per node of a cluster; `None` lets the seed choose.
+    pub shards: Option<u8>,
 }
 
 impl Default for Options {
@@ -55,6 +57,7 @@ impl Default for Options {
             canary: Canary::None,
             keeps_log: false,
             is_cluster: false,
+            shards: None,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Runs simulator seeds and reports those that fail.
 //!
-//! `tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
+//! `tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
 
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use tanda_sim::{Canary, Options, run};
 
 const USAGE: &str = "\
-usage: tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log]
+usage: tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
                  [--canary sync-lies|lost-writes|forgotten-acks|forgotten-messages|
                            repeated-delivery|unsynced-pages|unsynced-snapshots|reused-slot|
                            drained-early|no-timers|forgotten-purges|
@@ -25,6 +25,7 @@ usage: tanda-sim [--cluster] [--seeds A..B | --seed N] [--steps N] [--log]
                            emptied-disk|fast-clock|abrupt-drain]
 
   --cluster     runs clusters instead of single nodes
+  --shards N    data groups per node of a cluster (default: chosen by the seed)
   --seeds A..B  runs the seeds from A up to B, B left out (default 0..100)
   --seed N      runs one seed
   --steps N     steps of the phase with faults (default 6000, or 4000 for clusters)
@@ -103,6 +104,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             }
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
+            "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--log" => parsed.options.keeps_log = true,
             "--canary" => parsed.options.canary = canary(&arguments.next()?)?,
             _ => return None,

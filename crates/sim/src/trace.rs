@@ -1,6 +1,7 @@
 //! The event trace of a run: a digest, and optionally text.
 
 use std::collections::BTreeMap;
+use tanda_engine::GroupId;
 
 use sha2::{Digest, Sha256};
 use tanda_cluster::Lane;
@@ -12,7 +13,7 @@ pub(crate) struct Trace {
     lines: Option<Vec<String>>,
     events: u64,
     /// The line that last described each member.
-    views: BTreeMap<usize, String>,
+    views: BTreeMap<(usize, GroupId), String>,
 }
 
 impl Trace {
@@ -47,16 +48,32 @@ impl Trace {
     }
 
     /// Adds a line if a member's term, state or members have changed.
-    pub(crate) fn view(&mut self, now: Millis, host: usize, view: &ClusterView) {
+    pub(crate) fn view(
+        &mut self,
+        now: Millis,
+        (host, group): (usize, GroupId),
+        view: &ClusterView,
+    ) {
         if self.lines.is_none() {
             return;
         }
         let (id, term, state, leader) = (view.own_id, view.term, &view.own_state, view.leader);
         let nodes = view.nodes.iter();
         let nodes: Vec<_> = nodes.map(|it| (it.id.0, it.membership)).collect();
-        let text =
-            format!("  h{host} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?}");
-        if self.views.insert(host, text.clone()).as_ref() != Some(&text) {
+        let groups = view.groups.iter();
+        let groups: Vec<_> = groups
+            .map(|it| {
+                (
+                    it.leader.map(|id| id.0),
+                    it.planned_leader.0,
+                    it.planned.iter().map(|id| id.0).collect::<Vec<_>>(),
+                )
+            })
+            .collect();
+        let text = format!(
+            "  h{host}.{group} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?} {groups:?}"
+        );
+        if self.views.insert((host, group), text.clone()).as_ref() != Some(&text) {
             self.note(now, || text);
         }
     }

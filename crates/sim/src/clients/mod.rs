@@ -97,6 +97,8 @@ pub(crate) struct Client {
     pub(crate) is_resting: bool,
     /// The client must connect to this node, or to any other if it is empty.
     pub(crate) redirect: Option<String>,
+    /// The client only ever connects to this host.
+    pub(crate) host: Option<usize>,
 }
 
 impl Client {
@@ -107,6 +109,7 @@ impl Client {
             random,
             is_resting: false,
             redirect: None,
+            host: None,
         }
     }
 
@@ -216,7 +219,11 @@ impl Client {
                 self.role.on_error(peer, frame.request_id, &error, cx)?;
                 // Some clients stay, and send their settlements through a follower.
                 if let Some(address) = redirect(&error)
-                    && (self.role.is_root() || self.random.one_in(2))
+                    && self.host.is_none()
+                    && (self.role.is_root()
+                        || self
+                            .random
+                            .one_in(if cx.history.leaders.has_groups { 6 } else { 2 }))
                 {
                     self.redirect = Some(address.to_owned());
                 }

@@ -34,6 +34,8 @@ pub(crate) enum ClusterFault {
     Damage,
     /// The operator changes the number of voters, and restarts all nodes in turn.
     Resize,
+    /// The operator has another node lead a queue.
+    MoveQueue,
 }
 
 /// Each fault with the range of steps between two of its kind.
@@ -68,7 +70,7 @@ pub(crate) struct ClusterPlan {
 
 impl ClusterPlan {
     /// Picks a random subset of the faults.
-    pub(crate) fn draw(seed: u64) -> Self {
+    pub(crate) fn draw(seed: u64, has_groups: bool) -> Self {
         let mut random = Random::stream(seed, "cluster faults");
         let share = random.between(1, 9);
         let mut rates = Vec::new();
@@ -77,10 +79,19 @@ impl ClusterPlan {
                 rates.push((*fault, random.between(*low, *high)));
             }
         }
+        if has_groups && !random.one_in(4) {
+            rates.push((ClusterFault::MoveQueue, random.between(30, 400)));
+        }
+        // The other groups notice when one engine's clock makes the time of the run jump.
+        let skews: &[u64] = if has_groups {
+            &[0, 500]
+        } else {
+            &[0, 500, 20_000, SKEW_MS_MAX]
+        };
         Self {
             rates,
             transfer_crash_rate: random.one_in(2).then(|| random.between(4, 40)),
-            skew_ms_max: *random.pick(&[0, 500, 20_000, SKEW_MS_MAX]).unwrap_or(&0),
+            skew_ms_max: *random.pick(skews).unwrap_or(&0),
             random,
         }
     }

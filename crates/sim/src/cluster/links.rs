@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_cluster::Lane;
+use tanda_cluster::{Lane, Packet};
 
 use crate::random::Random;
+
+/// A host, and whether the packet is for one of its data groups.
+type Receiver = (usize, bool);
 
 /// Times are those of [`super::Cluster::elapsed_ms`].
 pub(crate) struct Links {
     /// Packets in flight by receiver, arrival time and sequence number.
-    packets: BTreeMap<(usize, u64, u64), (Lane, Bytes)>,
+    packets: BTreeMap<(Receiver, u64, u64), (Lane, Bytes)>,
     sent: u64,
     cuts: Vec<Cut>,
     noise: Noise,
@@ -63,7 +66,7 @@ impl Links {
 
     /// A process has ended, and with it the connections of its links.
     pub(crate) fn drop_packets_for(&mut self, host: usize) {
-        self.packets.retain(|(to, ..), _| *to != host);
+        self.packets.retain(|(to, ..), _| to.0 != host);
     }
 
     pub(crate) fn send(&mut self, now_ms: u64, (from, to): (usize, usize), packet: (Lane, Bytes)) {
@@ -82,8 +85,9 @@ impl Links {
             let is_delayed = random.percent(noise.delayed_percent);
             let delay_ms = u64::from(is_delayed) * random.below(noise.delay_ms_max);
             self.sent += 1;
+            let receiver = (to, !Packet::group_of(&packet.1).is_meta());
             self.packets
-                .insert((to, now_ms + delay_ms, self.sent), packet.clone());
+                .insert((receiver, now_ms + delay_ms, self.sent), packet.clone());
         }
     }
 
@@ -92,15 +96,22 @@ impl Links {
     }
 
     pub(crate) fn has_arrived(&self, now_ms: u64, to: usize) -> bool {
-        self.first_arrived(now_ms, to).is_some()
+        self.first_arrived(now_ms, (to, false)).is_some()
     }
 
-    /// The next packet that has arrived at a host.
+    /// The next packet that has arrived for a host's member of the meta group.
     pub(crate) fn receive(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
-        self.packets.remove(&self.first_arrived(now_ms, to)?)
+        self.packets
+            .remove(&self.first_arrived(now_ms, (to, false))?)
     }
 
-    fn first_arrived(&self, now_ms: u64, to: usize) -> Option<(usize, u64, u64)> {
+    /// The next packet that has arrived for one of a host's data groups.
+    pub(crate) fn receive_for_groups(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
+        self.packets
+            .remove(&self.first_arrived(now_ms, (to, true))?)
+    }
+
+    fn first_arrived(&self, now_ms: u64, to: Receiver) -> Option<(Receiver, u64, u64)> {
         let (key, _) = self.packets.range((to, 0, 0)..).next()?;
         (key.0 == to && key.1 <= now_ms).then_some(*key)
     }

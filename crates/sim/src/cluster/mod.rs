@@ -10,6 +10,8 @@ use tanda_engine::Millis;
 use crate::host::MemberSettings;
 use crate::invariants::commit_first::Commits;
 use crate::invariants::replicas_equal::Digests;
+use std::collections::BTreeMap;
+use tanda_engine::GroupId;
 
 use attachments::Attachments;
 pub(crate) use faults::{ClusterFault, ClusterPlan};
@@ -43,6 +45,10 @@ pub struct ClusterCounts {
     pub expired_connections: u64,
     /// Comparisons of two replicas.
     pub comparisons: u64,
+    /// Queues that the operator has moved to another leader.
+    pub moves: u64,
+    /// Replicas of data groups that were deleted.
+    pub discards: u64,
 }
 
 /// The leader with the highest term that has started an engine. No other can commit.
@@ -52,37 +58,52 @@ pub(crate) struct Leader {
     pub(crate) term: u64,
 }
 
+/// What the checks know about one Raft group.
+#[derive(Default)]
+pub(crate) struct Group {
+    pub(crate) leader: Option<Leader>,
+    pub(crate) attachments: Attachments,
+    pub(crate) commits: Commits,
+    pub(crate) digests: Digests,
+}
+
 pub(crate) struct Cluster {
     pub(crate) settings: MemberSettings,
     pub(crate) links: Links,
     pub(crate) plan: ClusterPlan,
     pub(crate) operator: Operator,
-    pub(crate) leader: Option<Leader>,
+    pub(crate) groups: BTreeMap<GroupId, Group>,
     /// The leader that an operator has drained after the faults.
     pub(crate) drained: Option<Leader>,
-    pub(crate) attachments: Attachments,
-    pub(crate) commits: Commits,
-    pub(crate) digests: Digests,
+
     pub(crate) counts: ClusterCounts,
     /// How far the time of the run, which is the engine's, is ahead of the time that has passed.
     pub(crate) ahead_ms: i64,
 }
 
 impl Cluster {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, shards: Option<u8>) -> Self {
+        let settings = MemberSettings::draw(seed, shards);
         Self {
-            settings: MemberSettings::draw(seed),
+            settings,
             links: Links::new(seed),
-            plan: ClusterPlan::draw(seed),
+            plan: ClusterPlan::draw(seed, settings.shards > 0),
             operator: Operator::new(seed),
-            leader: None,
+            groups: BTreeMap::new(),
             drained: None,
-            attachments: Attachments::default(),
-            commits: Commits::default(),
-            digests: Digests::default(),
+
             counts: ClusterCounts::default(),
             ahead_ms: 0,
         }
+    }
+
+    pub(crate) fn group(&mut self, id: GroupId) -> &mut Group {
+        self.groups.entry(id).or_default()
+    }
+
+    /// The leader of the meta group.
+    pub(crate) fn leader(&self) -> Option<Leader> {
+        self.groups.get(&GroupId::META)?.leader
     }
 
     /// The time that has really passed, which no change of a clock affects.

@@ -6,6 +6,8 @@ use tanda_engine::{
 
 use crate::host::{Host, Hosts, bootstrap_request};
 use crate::random::Random;
+use std::collections::BTreeSet;
+use tanda_engine::{GroupRequest, GroupView, VhostId};
 
 /// The interval at which the operator repeats a request that has had no effect.
 const REPEAT_MS: u64 = 500;
@@ -21,6 +23,10 @@ pub(crate) struct Operator {
     /// The hosts that are to be stopped, with the time and whether to wipe them.
     stops: Vec<Stop>,
     repeat_at_ms: u64,
+    /// The tokens of the unanswered requests to move a queue.
+    moves: BTreeSet<u32>,
+    /// The moves that have succeeded.
+    pub(crate) moved: u64,
     tokens: u32,
     random: Random,
 }
@@ -40,6 +46,8 @@ impl Operator {
             removing: None,
             stops: Vec::new(),
             repeat_at_ms: 0,
+            moves: BTreeSet::new(),
+            moved: 0,
             tokens: 0,
             random: Random::stream(seed, "operator"),
         }
@@ -73,6 +81,15 @@ impl Operator {
         self.send(hosts, AdminRequest::ChangeCluster(change));
     }
 
+    /// Has a node lead one of the queues.
+    pub(crate) fn move_queue(&mut self, hosts: &mut Hosts, names: &[&String], to: NodeId) {
+        if let Some(name) = self.random.pick(names) {
+            let (vhost, name) = (VhostId::DEFAULT, (*name).clone());
+            self.send(hosts, GroupRequest::Move { vhost, name, to }.into());
+            self.moves.insert(self.tokens);
+        }
+    }
+
     fn send(&mut self, hosts: &mut Hosts, request: AdminRequest) {
         self.tokens += 1;
         let host = self.random.index(hosts.len());
@@ -97,8 +114,11 @@ impl Operator {
     /// Reads the replies and repeats requests. Returns a stop that is due.
     pub(crate) fn run(&mut self, hosts: &mut Hosts, now_ms: u64) -> Option<Stop> {
         for event in hosts.iter_mut().flat_map(|it| it.operator_mail.drain(..)) {
-            self.has_root_key |= matches!(event, Event::Admin { reply, .. }
-                if matches!(*reply, AdminReply::Bootstrapped(Ok(_))));
+            if let Event::Admin { token, reply } = event {
+                self.has_root_key |= matches!(*reply, AdminReply::Bootstrapped(Ok(_)));
+                let is_done = matches!(*reply, AdminReply::ClusterChanged(Ok(())));
+                self.moved += u64::from(self.moves.remove(&token) && is_done);
+            }
         }
         if let Some((host, id)) = self.removing {
             let leaders = hosts.iter().filter(|it| it.node().is_some());
@@ -133,7 +153,8 @@ impl Operator {
         };
         let first = view_of(&hosts[0]).and_then(voters);
         let agrees = |it: &ClusterView| it.nodes.len() == hosts.len() && voters(it) == first;
-        let is_right = |it: &ClusterView| is_current(it) && agrees(it) && is_placed(it);
+        let is_right =
+            |it: &ClusterView| is_current(it) && agrees(it) && is_placed(it) && has_groups(it);
         first.is_some() && hosts.iter().all(|it| view_of(it).is_some_and(is_right))
     }
 }
@@ -146,6 +167,22 @@ fn is_placed(view: &ClusterView) -> bool {
     let mut learners = (view.nodes.iter()).filter(|it| it.membership == Membership::Learner);
     Some(view.voters().count()) == replication.max().map(|it| it.min(view.nodes.len()))
         && learners.all(|it| most <= Some(votes_in(&it.info.zone) + 1))
+}
+
+/// Whether all data groups exist, and each has the configured number of replicas and its leader.
+fn has_groups(view: &ClusterView) -> bool {
+    let wanted: usize = view
+        .nodes
+        .iter()
+        .map(|it| usize::from(it.info.shards))
+        .sum();
+    let is_whole = |it: &GroupView| {
+        let is_member = |id: &NodeId| view.node(*id).is_some();
+        it.is_settled()
+            && it.planned.len() == view.voters().count()
+            && it.planned.iter().all(is_member)
+    };
+    view.groups.len() == wanted && view.groups.iter().all(is_whole)
 }
 
 fn view_of(host: &Host) -> Option<&ClusterView> {

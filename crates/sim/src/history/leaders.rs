@@ -8,6 +8,8 @@ use tanda_engine::Millis;
 pub(crate) struct Leaders {
     /// The broker is a cluster.
     pub(crate) exist: bool,
+    /// The cluster has data groups.
+    pub(crate) has_groups: bool,
     /// The times from which the engine's clock jumped ahead, and how far.
     pub(crate) jumps: Vec<(Millis, u64)>,
 }

@@ -6,6 +6,7 @@
 use tanda_engine::Millis;
 
 use super::Host;
+use super::Replica;
 
 impl Host {
     /// The alarm reason reported to peers.
@@ -27,6 +28,11 @@ impl Host {
         let bytes = u64::from(is_squeezed) * self.config.memory_limit_bytes;
         if let Some(node) = self.node_mut() {
             node.reserve_memory(bytes);
+        }
+        for member in self.replicas.values_mut().filter_map(Replica::member_mut) {
+            if let Some(node) = member.node_mut() {
+                node.reserve_memory(bytes);
+            }
         }
     }
 

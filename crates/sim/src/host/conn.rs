@@ -142,6 +142,7 @@ impl Conn {
                 | ConnRequest::CancelWait(_)
                 | ConnRequest::GotUndelivered(_)
                 | ConnRequest::Attach(_)
+                | ConnRequest::Adopt(_)
                 | ConnRequest::Detach,
             )
             | Request::Sub(..)

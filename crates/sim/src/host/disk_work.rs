@@ -2,9 +2,10 @@
 
 use tanda_engine::Millis;
 use tanda_node::{BackgroundJob, BackgroundOutcome};
+use tanda_wal::mem_disk::MemDisk;
 use tanda_wal::{DiskCall, FlushJob, FlushOutcome};
 
-use super::{Host, Process};
+use super::{Host, Process, Replica};
 use crate::disk::SimDisk;
 
 /// Disk latencies. With zero, only the order of steps matters.
@@ -16,6 +17,28 @@ pub(crate) struct Pace {
     pub(crate) read_ms: u64,
     /// Minimum duration of a background job.
     pub(crate) background_ms: u64,
+}
+
+/// A step of the sync thread or the background thread, or the return of its result.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DiskStage {
+    TakeFlush,
+    RunFlush,
+    FinishFlush,
+    TakeBackground,
+    RunBackground,
+    FinishBackground,
+}
+
+impl DiskStage {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::TakeFlush,
+        Self::RunFlush,
+        Self::FinishFlush,
+        Self::TakeBackground,
+        Self::RunBackground,
+        Self::FinishBackground,
+    ];
 }
 
 /// Maximum total read time per step.
@@ -47,81 +70,74 @@ impl DiskWork {
     pub(super) const fn is_flushing(&self) -> bool {
         self.flush.is_some()
     }
+
+    /// Runs one stage. Returns `false` if it had nothing to do.
+    pub(super) fn run(
+        &mut self,
+        stage: DiskStage,
+        process: &mut Process,
+        now: Millis,
+        pace: Pace,
+    ) -> bool {
+        match stage {
+            DiskStage::TakeFlush if self.flush.is_none() && self.flushed.is_none() => {
+                self.flush = process.take_flush();
+                self.flush_until = now.after_ms(pace.flush_ms);
+                self.flush.is_some()
+            }
+            DiskStage::RunFlush if self.flush_until <= now && self.flush.is_some() => {
+                self.flushed = self.flush.take().map(FlushJob::run);
+                true
+            }
+            DiskStage::FinishFlush => {
+                let outcome = self.flushed.take();
+                outcome.map(|it| process.on_flushed(now, it)).is_some()
+            }
+            DiskStage::TakeBackground if self.background.is_none() && self.done.is_none() => {
+                self.background = process.take_background();
+                self.background_until = now.after_ms(pace.background_ms);
+                self.background.is_some()
+            }
+            DiskStage::RunBackground
+                if self.background_until <= now && self.background.is_some() =>
+            {
+                self.done = self.background.take().map(BackgroundJob::run);
+                true
+            }
+            DiskStage::FinishBackground => {
+                let outcome = self.done.take();
+                outcome.map(|it| process.on_background(now, it)).is_some()
+            }
+            DiskStage::TakeFlush
+            | DiskStage::RunFlush
+            | DiskStage::TakeBackground
+            | DiskStage::RunBackground => false,
+        }
+    }
+
+    /// How long the reads since the last call have taken.
+    pub(super) fn reads_took_ms(&mut self, disk: &MemDisk, pace: Pace) -> u64 {
+        let reads = disk.calls(DiskCall::Read);
+        let new = reads - self.reads.min(reads);
+        self.reads = reads;
+        new.saturating_mul(pace.read_ms).min(READS_MS_MAX)
+    }
+
+    pub(super) const fn hurry(&mut self) {
+        (self.flush_until, self.background_until) = (Millis(0), Millis(0));
+    }
 }
 
 impl Host {
-    pub(crate) fn take_flush(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        if self.work.flush.is_some() || self.work.flushed.is_some() {
-            return false;
-        }
-        self.work.flush = self.process.as_mut().and_then(Process::take_flush);
-        self.work.flush_until = now.after_ms(self.pace.flush_ms);
-        self.work.flush.is_some()
-    }
-
-    /// Runs the flush job, as the sync thread would.
-    pub(crate) fn run_flush(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        if now < self.work.flush_until {
-            return false;
-        }
-        let Some(job) = self.work.flush.take() else {
-            return false;
-        };
-        self.work.flushed = Some(job.run());
-        true
-    }
-
-    /// Passes the flush outcome to the node.
-    pub(crate) fn finish_flush(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        let (Some(process), Some(outcome)) = (&mut self.process, self.work.flushed.take()) else {
-            return false;
-        };
-        process.on_flushed(now, outcome);
-        true
-    }
-
-    pub(crate) fn take_background(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        if self.work.background.is_some() || self.work.done.is_some() {
-            return false;
-        }
-        self.work.background = self.process.as_mut().and_then(Process::take_background);
-        self.work.background_until = now.after_ms(self.pace.background_ms);
-        self.work.background.is_some()
-    }
-
-    /// Runs the job, as the background thread would.
-    pub(crate) fn run_background(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        if now < self.work.background_until {
-            return false;
-        }
-        let Some(job) = self.work.background.take() else {
-            return false;
-        };
-        self.work.done = Some(job.run());
-        true
-    }
-
-    /// Passes the job's outcome to the node.
-    pub(crate) fn finish_background(&mut self, now: Millis) -> bool {
-        let now = self.clock.local(now);
-        let (Some(process), Some(outcome)) = (&mut self.process, self.work.done.take()) else {
-            return false;
-        };
-        process.on_background(now, outcome);
-        true
+    /// Runs one stage of the disk threads. Returns `false` if it had nothing to do.
+    pub(crate) fn run_disk(&mut self, stage: DiskStage, now: Millis) -> bool {
+        let (now, process) = (self.clock.local(now), self.process.as_mut());
+        process.is_some_and(|it| self.work.run(stage, it, now, self.pace))
     }
 
     /// How long the reads since the last call have taken.
     pub(crate) fn reads_took_ms(&mut self) -> u64 {
-        let reads = self.disk.calls(DiskCall::Read);
-        let new = reads - self.work.reads.min(reads);
-        self.work.reads = reads;
-        new.saturating_mul(self.pace.read_ms).min(READS_MS_MAX)
+        self.work.reads_took_ms(&self.disk, self.pace)
     }
 
     /// Removes the network's buffer limits.
@@ -135,7 +151,7 @@ impl Host {
     pub(crate) fn hurry(&mut self) {
         self.scripts.disable_faults();
         self.pace = Pace::default();
-        self.work.flush_until = Millis(0);
-        self.work.background_until = Millis(0);
+        self.work.hurry();
+        self.replicas.values_mut().for_each(Replica::hurry);
     }
 }

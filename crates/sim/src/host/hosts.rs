@@ -50,7 +50,7 @@ impl Hosts {
     }
 
     pub(crate) fn conn(&self, number: u64) -> Option<&Conn> {
-        self[index_of(number)].conns.get(&number)
+        self.all.get(index_of(number))?.conns.get(&number)
     }
 
     pub(crate) fn conn_mut(&mut self, number: u64) -> Option<&mut Conn> {

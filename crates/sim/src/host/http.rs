@@ -3,6 +3,7 @@
 use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
 
 use super::{CHANNEL_MAX, Host};
+use tanda_engine::{ConnLimits, ConnRequest};
 
 /// The connection ID of the HTTP API. It is the same on all hosts, so the IDs of a cluster collide.
 pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);
@@ -24,6 +25,16 @@ pub(crate) enum Answer {
 }
 
 impl Host {
+    /// Opens the connections of the HTTP API and the operator, so that they reach every group.
+    pub(super) fn connect_http(&mut self) {
+        let limits = ConnLimits {
+            outbound_bytes_max: 0,
+            subscriptions_max: 0,
+        };
+        let connect = |conn| Request::Conn(conn, ConnRequest::Connect(limits));
+        self.channel.extend([HTTP_CONN, OPERATOR_CONN].map(connect));
+    }
+
     /// Sends a request. Returns `false` if one is pending or the channel is full.
     pub(crate) fn send_http(&mut self, request: AdminRequest) -> bool {
         if !self.is_http_idle() || self.process.is_none() || self.channel.len() >= CHANNEL_MAX {

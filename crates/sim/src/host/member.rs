@@ -13,6 +13,8 @@ const WHOLE_LOG_BYTES: u64 = 64 << 20;
 pub(crate) struct MemberSettings {
     pub(crate) hosts: usize,
     pub(crate) replication: u32,
+    /// Data groups per node.
+    pub(crate) shards: u8,
     zones: usize,
     replace_after_ms: u64,
     /// The host has lost its data to damage.
@@ -35,7 +37,7 @@ pub(crate) fn host_of(address: &str) -> Option<usize> {
 }
 
 impl MemberSettings {
-    pub(crate) fn draw(seed: u64) -> Self {
+    pub(crate) fn draw(seed: u64, shards: Option<u8>) -> Self {
         let mut random = Random::stream(seed, "members");
         let (hosts, replication) = match random.below(16) {
             0 => (7, 5),
@@ -44,9 +46,15 @@ impl MemberSettings {
             5 | 6 => (4, 3),
             _ => (3, 3),
         };
+        let drawn = match Random::stream(seed, "shards").below(8) {
+            0 | 1 => 0,
+            2 | 3 if hosts == 3 => 2,
+            _ => 1,
+        };
         Self {
             hosts,
             replication,
+            shards: shards.unwrap_or(drawn),
             zones: 1 + random.index(3),
             replace_after_ms: *random.pick(&[3_000, 30_000]).unwrap_or(&0),
             has_belonged: false,
@@ -70,6 +78,7 @@ impl MemberSettings {
         config.info.listeners = vec![("fila".to_owned(), address_of(host))];
         config.info.zone = (host % self.zones).to_string();
         config.info.replication = self.replication;
+        config.info.shards = self.shards;
         config.has_belonged = self.has_belonged;
         config.init = self.is_founder;
         if !self.is_founder || self.founder_asks || self.has_belonged {

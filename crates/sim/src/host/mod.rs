@@ -10,6 +10,7 @@ mod canary;
 mod clock;
 mod conn;
 mod disk_work;
+mod groups;
 mod hosts;
 mod http;
 mod keys;
@@ -17,6 +18,7 @@ mod member;
 mod process;
 pub(crate) mod quotas;
 mod read_cache;
+mod replica;
 mod scripts;
 mod settings;
 mod shard;
@@ -24,8 +26,8 @@ mod shard;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tanda_cluster::{Member, Probe};
-use tanda_engine::{ConnId, ConnRequest, Event, Millis, Request};
+use tanda_cluster::{Handoff, Member};
+use tanda_engine::{ConnId, ConnRequest, Event, GroupId, Millis, Request};
 use tanda_node::{Node, NodeConfig, OpenError};
 use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;
@@ -46,7 +48,7 @@ use canary::CanaryCounters;
 pub(crate) use clock::Clock;
 pub(crate) use conn::{Conn, FarEnd, Load, SOCKET_TIMEOUT_MS};
 use disk_work::DiskWork;
-pub(crate) use disk_work::Pace;
+pub(crate) use disk_work::{DiskStage, Pace};
 pub(crate) use hosts::Hosts;
 pub(crate) use http::Answer;
 use http::{HTTP_CONN, HttpApi, OPERATOR_CONN};
@@ -54,6 +56,7 @@ pub(crate) use keys::{ROOT_SECRET, StartError, bootstrap_request};
 pub(crate) use member::{MemberSettings, host_of};
 pub(crate) use process::Process;
 use read_cache::ReadCache;
+pub(crate) use replica::{Input, Replica};
 use scripts::Scripts;
 use settings::Settings;
 
@@ -71,11 +74,25 @@ pub(crate) enum Death {
     Kill,
 }
 
+impl Death {
+    /// The disk as the next process finds it.
+    fn of(self, disk: &MemDisk) -> MemDisk {
+        match self {
+            Self::PowerLoss => disk.crash(),
+            Self::Kill => disk.kill(),
+        }
+    }
+}
+
 pub(crate) struct Host {
     index: usize,
     /// `None` while the host runs a single node.
     pub(crate) member_settings: Option<MemberSettings>,
+    /// The disk of the single node, or of the meta group.
     pub(crate) disk: MemDisk,
+    pub(crate) replicas: BTreeMap<GroupId, Replica>,
+    /// The handoffs for the meta group's member.
+    handoffs: VecDeque<Handoff>,
     /// Bits of the disk have flipped for good.
     pub(crate) is_damaged: bool,
     pub(crate) clock: Clock,
@@ -84,7 +101,7 @@ pub(crate) struct Host {
     /// The process is stopped, and continues at this time of its clock.
     pub(crate) paused_until: Option<Millis>,
     /// The newest term in which this process has followed a leader or led.
-    pub(crate) served_term: u64,
+    served_term: u64,
     /// When a member's shard thread runs without input, by its clock.
     wakes_at: Millis,
     canary: Canary,
@@ -131,6 +148,8 @@ impl Host {
         config.log.log_id += (index as u128) << 64;
         Self {
             disk: MemDisk::new(Random::stream(seed, "disk").draw() ^ index as u64),
+            replicas: BTreeMap::new(),
+            handoffs: VecDeque::new(),
             is_damaged: false,
             clock: Clock::default(),
             down_until: Millis(0),
@@ -172,10 +191,14 @@ impl Host {
         let disk = SimDisk::new(self.disk.clone(), self.canary);
         let disk = Arc::new(disk.counting(Arc::clone(&self.pages_written)));
         if let Some(settings) = self.member_settings {
-            let config = settings.config(self.index, self.config.clone(), random.draw());
+            let mut config = settings.config(self.index, self.config.clone(), random.draw());
+            config.stored_groups = self.replicas.keys().copied().collect();
             let member = Member::open(disk, config, self.clock.local(wall), &mut |_| ());
             let member = member.map_err(StartError::Member)?;
             self.process = Some(Process::Member(Box::new(member)));
+            if settings.shards > 0 {
+                self.connect_http();
+            }
             return Ok(());
         }
         let mut node = Node::open(disk, self.config.clone(), wall).map_err(StartError::Open)?;
@@ -196,27 +219,18 @@ impl Host {
     }
 
     pub(crate) fn member(&self) -> Option<&Member<SimDisk>> {
-        match self.process.as_ref()? {
-            Process::Member(member) => Some(member),
-            Process::Single(_) => None,
-        }
+        self.process.as_ref()?.member()
     }
 
     pub(crate) fn member_mut(&mut self) -> Option<&mut Member<SimDisk>> {
-        match self.process.as_mut()? {
-            Process::Member(member) => Some(member),
-            Process::Single(_) => None,
-        }
-    }
-
-    pub(crate) fn probe(&mut self) -> Option<Probe<'_, SimDisk>> {
-        Some(self.member_mut()?.probe())
+        self.process.as_mut()?.member_mut()
     }
 
     /// Replaces the disk of a host that is down with an empty one.
     pub(crate) fn wipe(&mut self, random: &mut Random) {
         self.disk = MemDisk::new(random.draw());
         self.config.log.log_id += 1 << 96;
+        self.replicas.clear();
         if let Some(settings) = &mut self.member_settings {
             // Without peers to ask, it would found a second cluster.
             settings.is_founder &= settings.founder_asks;
@@ -234,10 +248,9 @@ impl Host {
         self.scripts.lose();
         self.lose_backup();
         self.channel.clear();
-        self.disk = match death {
-            Death::PowerLoss => self.disk.crash(),
-            Death::Kill => self.disk.kill(),
-        };
+        self.disk = death.of(&self.disk);
+        self.handoffs.clear();
+        self.replicas.values_mut().for_each(|it| it.die(death));
         if self.canary == Canary::FreedSegment {
             self.free_oldest_segment();
         }
@@ -412,7 +425,9 @@ impl Host {
             .values()
             .filter_map(|conn| conn.next_deadline())
             .filter(|_| self.canary != Canary::NoTimers);
-        sessions.chain(node).min().map(|at| self.clock.global(at))
+        let own = sessions.chain(node).map(|at| self.clock.global(at));
+        own.chain(self.replicas.values().filter_map(Replica::next_deadline))
+            .min()
     }
 
     /// Checks that every connection is within its memory limits.
@@ -427,6 +442,9 @@ impl Host {
     pub(crate) fn assert_invariants(&mut self) {
         if let Some(process) = &mut self.process {
             process.assert_invariants();
+        }
+        for member in self.replicas.values_mut().filter_map(Replica::member_mut) {
+            member.probe().assert_invariants();
         }
         for conn in self.conns.values() {
             conn.session.assert_invariants();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::Member;
-use tanda_engine::{ApiKeyTable, ConnId, Event, Millis, QuotaTable, ScriptJob};
+use tanda_engine::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
 use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Node};
 use tanda_wal::{FlushJob, FlushOutcome};
 
@@ -40,6 +40,20 @@ impl Process {
         }
     }
 
+    pub(crate) fn member(&self) -> Option<&Member<SimDisk>> {
+        match self {
+            Self::Member(member) => Some(member),
+            Self::Single(_) => None,
+        }
+    }
+
+    pub(crate) fn member_mut(&mut self) -> Option<&mut Member<SimDisk>> {
+        match self {
+            Self::Member(member) => Some(member),
+            Self::Single(_) => None,
+        }
+    }
+
     pub(crate) fn has_failed(&self) -> Option<&str> {
         either!(self, it => it.failed())
     }
@@ -70,10 +84,6 @@ impl Process {
 
     pub(super) fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<SimDisk>) {
         either!(self, it => it.on_background(now, outcome));
-    }
-
-    pub(super) fn drain_released(&mut self, out: &mut Vec<(ConnId, Event)>) {
-        either!(self, it => it.drain_released(out));
     }
 
     pub(super) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {

@@ -8,10 +8,12 @@ use tanda_engine::{
 };
 
 use super::Host;
+use super::Process;
 use crate::Canary;
 use crate::history::TAG_HEADER;
 use crate::invariants::scripted;
 use crate::random::Random;
+use tanda_engine::GroupId;
 
 pub(super) struct Scripts {
     random: Random,
@@ -55,6 +57,48 @@ impl Scripts {
     pub(super) fn lose(&mut self) {
         self.jobs.clear();
         self.decided.clear();
+    }
+
+    /// Drops the jobs of an engine that has ended. Returns whether it has.
+    pub(super) fn follow_engine(&mut self, epoch: u64) -> bool {
+        let has_ended = core::mem::replace(&mut self.engine_epoch, epoch) != epoch;
+        if has_ended {
+            self.lose();
+        }
+        has_ended
+    }
+
+    pub(super) fn take_jobs(&mut self, process: &mut Process, now: Millis) {
+        let mut jobs = Vec::new();
+        process.take_script_jobs(&mut jobs);
+        for job in jobs {
+            let takes_ms = if self.is_reliable {
+                0
+            } else {
+                self.random.below(self.takes_ms_max)
+            };
+            self.jobs.push((now.after_ms(takes_ms), job));
+        }
+    }
+
+    /// The result of one completed job.
+    pub(super) fn finish(&mut self, canary: Canary, now: Millis) -> Option<Request> {
+        let jobs = self.jobs.iter().enumerate();
+        let done: Vec<usize> = jobs.filter(|(_, it)| it.0 <= now).map(|(n, _)| n).collect();
+        let (_, job) = self.jobs.swap_remove(*self.random.pick(&done)?);
+        let outcome = self.run(canary, &job.task);
+        let job = Box::new(job);
+        Some(Request::ScriptDone { job, outcome })
+    }
+
+    /// A host for another engine, with the same rates.
+    pub(super) fn fork(&self, seed: u64) -> Self {
+        Self {
+            random: Random::stream(seed, "scripts"),
+            jobs: Vec::new(),
+            decided: Vec::new(),
+            ..*self
+        }
     }
 
     fn fault(&mut self) -> Option<ScriptFault> {
@@ -133,8 +177,7 @@ impl Host {
     /// Drops the script jobs of an engine that has ended.
     pub(super) fn follow_engine(&mut self) {
         let epoch = self.member().map_or(0, Member::engine_epoch);
-        if core::mem::replace(&mut self.scripts.engine_epoch, epoch) != epoch {
-            self.scripts.lose();
+        if self.scripts.follow_engine(epoch) {
             self.channel
                 .retain(|it| !matches!(it, Request::ScriptDone { .. }));
         }
@@ -143,39 +186,24 @@ impl Host {
     /// Collects new script jobs from the node.
     pub(super) fn take_script_jobs(&mut self, now: Millis) {
         self.follow_engine();
-        let Some(process) = &mut self.process else {
-            return;
-        };
-        let mut jobs = Vec::new();
-        process.take_script_jobs(&mut jobs);
-        for job in jobs {
-            let takes_ms = if self.scripts.is_reliable {
-                0
-            } else {
-                self.scripts.random.below(self.scripts.takes_ms_max)
-            };
-            self.scripts.jobs.push((now.after_ms(takes_ms), job));
+        if let Some(process) = &mut self.process {
+            self.scripts.take_jobs(process, now);
         }
     }
 
-    /// Returns one completed job to the node. The result is 1 if there was one.
-    pub(crate) fn finish_script(&mut self, now: Millis) -> usize {
-        let now = self.clock.local(now);
-        let jobs = self.scripts.jobs.iter().enumerate();
-        let done: Vec<usize> = jobs.filter(|(_, it)| it.0 <= now).map(|(n, _)| n).collect();
-        let Some(index) = self.scripts.random.pick(&done).copied() else {
-            return 0;
-        };
-        let (_, job) = self.scripts.jobs.swap_remove(index);
-        let outcome = self.scripts.run(self.canary, &job.task);
-        let job = Box::new(job);
+    /// Returns one completed job to a group's engine, and the decisions in it; `None` if there was
+    /// no such job.
+    pub(crate) fn finish_script(
+        &mut self,
+        group: GroupId,
+        now: Millis,
+    ) -> Option<Vec<(FailureCall, Decision)>> {
+        if let Some(replica) = self.replicas.get_mut(&group) {
+            return replica.finish_script(now);
+        }
         // A script result always fits, as in `server`.
-        self.channel.push_back(Request::ScriptDone { job, outcome });
-        1
-    }
-
-    /// Takes the decisions made since the last call.
-    pub(crate) fn decisions(&mut self) -> Vec<(FailureCall, Decision)> {
-        core::mem::take(&mut self.scripts.decided)
+        self.channel
+            .push_back(self.scripts.finish(self.canary, self.clock.local(now))?);
+        Some(core::mem::take(&mut self.scripts.decided))
     }
 }

@@ -1,11 +1,11 @@
 //! The shard thread: passes requests to the node or the member, and its events to the connections.
 
 use tanda_engine::{
-    ConnId, ConnRequest, Event, Millis, QueueEvent, QueueRequest, Request, WatchEvent,
+    ConnId, ConnRequest, Event, GroupId, Millis, QueueEvent, QueueRequest, Request,
 };
 use tanda_node::Node;
 
-use super::{HTTP_CONN, Host, OPERATOR_CONN, Process, canary};
+use super::{DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::trace::Trace;
@@ -13,15 +13,23 @@ use crate::trace::Trace;
 /// Above this backlog the node gets no requests while a flush is in flight.
 const BACKLOG_BYTES_MAX: usize = 256 << 10;
 
+pub(super) fn is_backlogged(process: &Process, work: &DiskWork) -> bool {
+    work.is_flushing() && process.node().map_or(0, Node::backlog_bytes) > BACKLOG_BYTES_MAX
+}
+
 impl Host {
     fn is_backlogged(&self) -> bool {
-        let backlog = self.node().map_or(0, Node::backlog_bytes);
-        self.work.is_flushing() && backlog > BACKLOG_BYTES_MAX
+        self.process
+            .as_ref()
+            .is_some_and(|it| is_backlogged(it, &self.work))
     }
 
     /// Whether a member's shard thread has work besides packets.
     pub(crate) fn is_awake(&self, now: Millis) -> bool {
-        self.wakes_at <= self.clock.local(now) || !self.channel.is_empty() || !self.work.is_idle()
+        self.wakes_at <= self.clock.local(now)
+            || !self.channel.is_empty()
+            || !self.handoffs.is_empty()
+            || !self.work.is_idle()
     }
 
     /// Ends an iteration of a member's shard thread. As in `server`, it then waits for input or
@@ -70,8 +78,11 @@ impl Host {
         }
     }
 
-    /// The next request that a router has sent to this member's engine.
-    pub(crate) fn next_forwarded(&mut self) -> Option<Request> {
+    /// The next request that a router has sent to a group's engine on this host.
+    pub(crate) fn next_forwarded(&mut self, group: GroupId) -> Option<Request> {
+        if let Some(replica) = self.replicas.get_mut(&group) {
+            return replica.next_forwarded();
+        }
         if self.is_backlogged() {
             return None;
         }
@@ -79,7 +90,10 @@ impl Host {
     }
 
     /// Passes a request from [`Self::next_forwarded`] to the engine.
-    pub(crate) fn handle_forwarded(&mut self, now: Millis, request: Request) {
+    pub(crate) fn handle_forwarded(&mut self, group: GroupId, now: Millis, request: Request) {
+        if let Some(replica) = self.replicas.get_mut(&group) {
+            return replica.handle_forwarded(now, request);
+        }
         let now = self.clock.local(now);
         self.released
             .extend(canary::confirm_early(self.canary, &request));
@@ -100,18 +114,25 @@ impl Host {
         more
     }
 
-    /// Takes the events that the next [`Self::pass_released`] passes to the connections.
-    pub(crate) fn take_released(&mut self) -> &[(ConnId, Event)] {
+    /// Takes the events that the next [`Self::pass_released`] passes to the connections. `inspect`
+    /// sees the events of a leader's engine.
+    pub(crate) fn take_released(
+        &mut self,
+        inspect: impl FnOnce(&mut Vec<(ConnId, Event)>),
+    ) -> &[(ConnId, Event)] {
         if let Some(process) = &mut self.process {
             self.quotas.follow(process.quotas());
-            process.drain_released(&mut self.released);
+            match process {
+                Process::Single(node) => node.drain_released(&mut self.released),
+                Process::Member(member) => member.drain_released_with(&mut self.released, inspect),
+            }
         }
         &self.released
     }
 
     /// Moves the released events into the connections' mailboxes.
     pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
-        self.take_released();
+        self.take_released(|_| ());
         self.pass_released(now, trace)
     }
 
@@ -122,11 +143,9 @@ impl Host {
             canary::spoil(self.canary, &mut event);
             self.read_cache.on_event(id, &event);
             trace.note(now, || {
-                format!("  released to c{}: {}", id.0, name_of(&event))
+                format!("  released to c{}: {:.300}", id.0, format!("{event:?}"))
             });
-            if let Event::Queue(_, QueueEvent::Committed(published, settled)) = &event {
-                trace.note(now, || format!("  {published:?}, {settled:?}"));
-            }
+
             self.blocks += u64::from(matches!(event, Event::Blocked(Some(_))));
             let Some(conn) = self.conns.get_mut(&id.0) else {
                 self.post(id, event);
@@ -161,31 +180,9 @@ impl Host {
     }
 }
 
-const fn name_of(event: &Event) -> &'static str {
-    match event {
-        Event::Queue(_, QueueEvent::Published(_)) => "published",
-        Event::Queue(_, QueueEvent::Reasons(_)) => "reasons",
-        Event::Queue(_, QueueEvent::Settled(_)) => "settled",
-        Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
-        Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "subscribe failed",
-        Event::Queue(_, QueueEvent::Delivery(_)) => "delivery",
-        Event::Queue(_, QueueEvent::SubscriptionEnded(_)) => "subscription ended",
-        Event::Queue(_, QueueEvent::Committed(..)) => "committed",
-        Event::Queue(_, QueueEvent::Got(_)) => "got",
-        Event::Kv { .. } => "keys",
-        Event::Watch(_, WatchEvent::Started(_)) => "watching",
-        Event::Watch(_, WatchEvent::Message(_)) => "watched",
-        Event::Watch(_, WatchEvent::Ended) => "watch ended",
-        Event::Admin { .. } => "admin",
-        Event::Blocked(_) => "blocked",
-        Event::StorageFailed { .. } => "storage failed",
-        Event::Unavailable { .. } => "unavailable",
-    }
-}
-
 /// Routes a batch before it is handled, as the shard does. The budget is so small that some batches
 /// are planned only in part.
-fn plan_routes(node: &mut Node<SimDisk>, request: &Request) {
+pub(super) fn plan_routes(node: &mut Node<SimDisk>, request: &Request) {
     if let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
         request
     {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Event, Millis, NodeId, QueueEvent, ReplyTo};
+use tanda_engine::{ConnId, Event, Millis, NodeId, QueueEvent, ReplyTo};
 
 use crate::failure::{Check, ensure};
 
@@ -82,6 +82,11 @@ impl Commits {
             let request = (reply.conn.0 & CONN_BITS, reply.token);
             self.requests.insert(request, last_index);
         }
+    }
+
+    /// Checks the events that leave the group's engine.
+    pub(crate) fn on_committed(&mut self, events: &[(ConnId, Event)]) -> Check {
+        (events.iter()).try_for_each(|(conn, event)| self.on_released(conn.0 & CONN_BITS, event))
     }
 
     /// Checks an event that a member passes to a connection.

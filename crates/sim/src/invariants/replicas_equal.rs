@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::failure::{Check, ensure};
+use tanda_engine::GroupId;
 
 pub(crate) const NAME: &str = "replicas are equal at equal index";
 
@@ -16,10 +17,15 @@ impl Digests {
         self.0.contains_key(&index)
     }
 
-    pub(crate) fn on_sample(&mut self, host: usize, index: u64, digest: u64) -> Check {
+    pub(crate) fn on_sample(
+        &mut self,
+        (host, group): (usize, GroupId),
+        index: u64,
+        digest: u64,
+    ) -> Check {
         let (known, of) = *self.0.entry(index).or_insert((digest, host));
         ensure(known == digest, NAME, || {
-            format!("at index {index}, h{of} had {known:016x} and h{host} has {digest:016x}")
+            format!("at {group}:{index}, h{of} had {known:016x} and h{host} has {digest:016x}")
         })
     }
 }

@@ -10,6 +10,7 @@ use crate::cluster::ClusterFault;
 use crate::failure::{Check, ensure};
 use crate::host::{Death, MemberSettings};
 use crate::invariants::recovers;
+use tanda_engine::NodeId;
 
 impl World {
     /// Makes every later start that of a member. A single node that runs is stopped first.
@@ -27,6 +28,8 @@ impl World {
         self.cluster.operator.has_root_key = has_data || !self.history.keys.are_required;
         self.history.keys.lack_root = !self.cluster.operator.has_root_key;
         self.history.leaders.exist = true;
+        self.history.leaders.has_groups = self.cluster.settings.shards > 0;
+        self.backups &= !self.history.leaders.has_groups;
         self.history.amqp.is_replicated = true;
         for facts in self.history.queues.values_mut() {
             facts.is_replicated = !has_data;
@@ -84,6 +87,7 @@ impl World {
             (ClusterFault::Drain, Some(id)) => change(ClusterChange::Drain(id)),
             (ClusterFault::CancelDrain, Some(id)) => change(ClusterChange::CancelDrain(id)),
             (ClusterFault::MoveLeader, Some(id)) => change(ClusterChange::MoveLeader(id)),
+            (ClusterFault::MoveQueue, Some(id)) => self.move_queue(id),
             (ClusterFault::Remove, Some(id)) if may_remove => {
                 cluster.counts.removals += 1;
                 cluster.operator.remove(target, id);
@@ -92,8 +96,7 @@ impl World {
             (ClusterFault::Damage, _) if may_wipe => self.damage(target),
             (ClusterFault::Resize, _) if count >= 5 => self.resize(),
             (ClusterFault::Leave, _) => {
-                if let Some(member) = self.hosts[target].member_mut() {
-                    member.begin_leaving(local);
+                if self.hosts[target].begin_leaving(self.now) {
                     cluster.operator.stop(target, now_ms, ms, false);
                 }
             }
@@ -119,15 +122,28 @@ impl World {
         Ok(())
     }
 
-    /// Flips bits in some files. At the end of the log, that would look like a torn write.
+    fn move_queue(&mut self, to: NodeId) {
+        let names = self
+            .history
+            .queues
+            .keys()
+            .chain(self.history.amqp.queues.keys());
+        let names: Vec<_> = names.collect();
+        self.cluster
+            .operator
+            .move_queue(&mut self.hosts, &names, to);
+    }
+
+    /// Flips bits in some files of one disk. At the end of the log, that would look like a torn write.
     fn damage(&mut self, index: usize) {
         let now_ms = self.cluster.elapsed_ms(self.now);
         let (host, random) = (&mut self.hosts[index], &mut self.cluster.plan.random);
-        let newest: Vec<_> = segments(&host.disk).into_iter().rev().take(2).collect();
-        for name in host.disk.names().iter().filter(|it| !newest.contains(it)) {
-            let len = host.disk.content(name).map_or(0, |it| it.len());
+        let disk = host.draw_disk(random);
+        let newest: Vec<_> = segments(disk).into_iter().rev().take(2).collect();
+        for name in disk.names().iter().filter(|it| !newest.contains(it)) {
+            let len = disk.content(name).map_or(0, |it| it.len());
             if random.one_in(2) {
-                (0..random.length(32)).for_each(|_| host.disk.damage(name, random.index(len)));
+                (0..random.length(32)).for_each(|_| disk.damage(name, random.index(len)));
                 self.trace.note(self.now, || format!("  {name} is damaged"));
             }
         }

@@ -28,6 +28,7 @@ impl World {
         let Some(client) = self.clients.get_mut(index) else {
             return Ok(0);
         };
+        host = client.host.unwrap_or(host);
         if matches!(client.role, Role::Amqp(_)) && client.is_away() {
             self.connect_amqp(index, host);
         } else if matches!(client.role, Role::Amaquet(_)) && client.is_away() {

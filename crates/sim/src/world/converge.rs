@@ -40,9 +40,9 @@ impl World {
         self.is_healed = true;
         loop {
             self.converge()?;
-            let leader = self.cluster.leader;
+            let leader = self.cluster.leader();
             self.run_members_for(GRACE_MS)?;
-            if self.cluster.leader == leader && self.has_converged() {
+            if self.cluster.leader() == leader && self.has_converged() {
                 break;
             }
             self.step += 1;
@@ -113,7 +113,9 @@ impl World {
         };
         let (view, cluster) = (leader.view(), &self.cluster);
         let is_settled = if cluster.drained.is_some() {
-            cluster.leader != cluster.drained
+            let is_drained = |id| view.node(id).is_some_and(|it| it.is_draining);
+            cluster.leader() != cluster.drained
+                && !view.groups.iter().any(|it| is_drained(it.planned_leader))
         } else {
             !view.nodes.iter().any(|it| it.is_draining)
         };
@@ -143,7 +145,7 @@ impl World {
             ));
         };
         self.trace.event(self.now, "drain", leader as u64, &[]);
-        self.cluster.drained = self.cluster.leader;
+        self.cluster.drained = self.cluster.leader();
         if self.canary == Canary::AbruptDrain {
             let host = &mut self.hosts[leader];
             host.paused_until = Some(host.clock.local(self.now).after_ms(3_000));

@@ -8,6 +8,7 @@ use crate::failure::{Check, ensure};
 use crate::faults::FaultKind;
 use crate::host::{Death, StartError};
 use crate::invariants::recovers;
+use tanda_wal::mem_disk::MemDisk;
 
 impl World {
     pub(super) fn strike(&mut self, strike: FaultKind) -> Check {
@@ -49,7 +50,7 @@ impl World {
     /// Ends the process if the disk is down, and restarts it as an operator would.
     pub(super) fn keep_process(&mut self, index: usize) -> Check {
         let host = &self.hosts[index];
-        if host.disk.is_down() {
+        if host.has_lost_power() {
             return self.die(index, Death::PowerLoss);
         }
         let Some(process) = &host.process else {
@@ -109,7 +110,7 @@ impl World {
     /// Starts the process. This may fail only while the disk has faults.
     pub(super) fn start(&mut self, index: usize, disk_is_sound: bool) -> Check {
         // Undo bit rot, which would require a manual repair.
-        self.hosts[index].disk.mend();
+        self.hosts[index].disks().for_each(MemDisk::mend);
         let is_single = !self.history.leaders.exist;
         if is_single {
             self.examine()?;
@@ -157,7 +158,7 @@ impl World {
     /// How far the clock of a starting member is ahead of the run's time.
     fn draw_clock(&mut self, index: usize) -> i64 {
         // The first leader's clock becomes the run's.
-        let is_first = index == 0 && self.cluster.leader.is_none();
+        let is_first = index == 0 && self.cluster.leader().is_none();
         let skew_ms = if is_first {
             0
         } else {

@@ -72,8 +72,10 @@ impl World {
     fn end_faults(&mut self) -> Check {
         let mut had_quotas = false;
         for host in self.hosts.iter_mut() {
-            host.disk.set_capacity(None);
-            host.disk.mend();
+            for disk in host.disks() {
+                disk.set_capacity(None);
+                disk.mend();
+            }
             host.hurry();
             host.passes = None;
             had_quotas |= host.quotas.lift();
@@ -193,9 +195,14 @@ impl World {
 
     fn drain(&mut self) -> Check {
         self.history.is_draining = true;
-        let drainer = Role::Consumer(Consumer::new(Behavior::DRAINER));
-        self.clients
-            .push(Client::new(drainer, Random::stream(0, "drainer")));
+        // A consumer must be on the node that leads its queue.
+        let has_groups = self.history.leaders.has_groups;
+        for host in 0..if has_groups { self.hosts.len() } else { 1 } {
+            let drainer = Role::Consumer(Consumer::new(Behavior::DRAINER));
+            let mut client = Client::new(drainer, Random::stream(0, "drainer"));
+            client.host = has_groups.then_some(host);
+            self.clients.push(client);
+        }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..DEADLINES_MAX {
             self.run_until_idle()?;

@@ -1,15 +1,13 @@
-//! Runs the members of a cluster, and checks them as they run.
+//! Runs the members of a cluster, and carries their packets.
 
-use tanda_cluster::Lane;
-use tanda_engine::{Event, Millis, OwnState};
+use tanda_cluster::{Lane, Member};
+use tanda_engine::{Event, GroupId, GroupView, OwnState};
 
 use super::World;
 use crate::Canary;
-use crate::cluster::Leader;
-use crate::failure::{Check, Violation, ensure};
-use crate::host::{Death, Host, host_of};
-use crate::invariants::commit_first::Indexes;
-use crate::invariants::{engine_clock, handover, recovers};
+use crate::failure::{Check, Violation};
+use crate::host::{Death, DiskStage, Host, host_of};
+use crate::invariants::{handover, recovers};
 
 /// Simulated time between the members' turns while the clients do nothing.
 const SLICE_MS: u64 = 100;
@@ -26,8 +24,32 @@ pub(super) enum Effort {
     Full,
 }
 
+/// The work of one turn.
+#[derive(Clone, Copy)]
+pub(super) struct Turn {
+    /// One bit for each stage that is left for a later turn.
+    skipped: u64,
+    /// The most inputs of one kind.
+    pub(super) most: usize,
+}
+
+impl Turn {
+    pub(super) const fn has_requests(self) -> bool {
+        self.skipped & 2 == 0
+    }
+
+    pub(super) fn disk_stages(self) -> impl Iterator<Item = DiskStage> {
+        let stages = (2..).zip(DiskStage::ALL);
+        stages.filter_map(move |(bit, it)| (self.skipped >> bit & 1 == 0).then_some(it))
+    }
+
+    pub(super) const fn is_partial(self) -> bool {
+        self.skipped & 0xff != 0
+    }
+}
+
 impl World {
-    /// Runs one iteration of a member's shard and disk threads. Returns 0 if they were idle.
+    /// Runs one iteration of the threads of a host's members. Returns 0 if they were idle.
     pub(super) fn turn(&mut self, index: usize, effort: Effort) -> Result<usize, Violation> {
         let host = &mut self.hosts[index];
         let local = host.clock.local(self.now);
@@ -35,52 +57,52 @@ impl World {
         if host.member().is_none() || host.paused_until.is_some() {
             return Ok(0);
         }
-        let has_packet = (self.cluster.links).has_arrived(self.cluster.elapsed_ms(self.now), index);
-        if !has_packet && !self.hosts[index].is_awake(self.now) {
-            return Ok(0);
-        }
+        let effort = if has_resumed { Effort::Full } else { effort };
+        Ok(self.turn_meta(index, effort)? + self.turn_replicas(index, effort)?)
+    }
+
+    pub(super) fn draw_turn(&mut self, effort: Effort) -> Turn {
         let skipped = match effort {
-            Effort::Random if !has_resumed => self.schedule.draw() & self.schedule.draw(),
-            Effort::Random | Effort::Full => 0,
+            Effort::Random => self.schedule.draw() & self.schedule.draw(),
+            Effort::Full => 0,
         };
-        let has = |stage: u32| skipped >> stage & 1 == 0;
-        let most = if has(0) {
+        let most = if skipped & 1 == 0 {
             usize::MAX
         } else {
             self.schedule.length(4)
         };
-        let mut moved = self.receive_packets(index, most)?;
-        self.observe(index)?;
-        if has(1) {
-            moved += self.hosts[index].handle(most, self.now);
-            moved += self.handle_forwarded(index, most);
+        Turn { skipped, most }
+    }
+
+    fn turn_meta(&mut self, index: usize, effort: Effort) -> Result<usize, Violation> {
+        let mut moved = self.dispatch_packets(index)?;
+        let has_packet = (self.cluster.links).has_arrived(self.cluster.elapsed_ms(self.now), index);
+        if !has_packet && !self.hosts[index].is_awake(self.now) {
+            return Ok(moved);
+        }
+        let turn = self.draw_turn(effort);
+        moved += self.receive_packets(index, turn.most)?;
+        moved += self.hosts[index].receive_handoffs(turn.most, self.now);
+        self.observe(index, GroupId::META)?;
+        if turn.has_requests() {
+            moved += self.hosts[index].handle(turn.most, self.now);
+            moved += self.handle_forwarded(index, GroupId::META, turn.most);
         }
         let (now, host) = (self.now, &mut self.hosts[index]);
-        let mut is_busy = host.run_node(now) || skipped & 0xff != 0;
-        is_busy |= has(2) && host.take_flush(now);
-        is_busy |= has(3) && host.run_flush(now);
-        is_busy |= has(4) && host.finish_flush(now);
-        is_busy |= has(5) && host.take_background(now);
-        is_busy |= has(6) && host.run_background(now);
-        is_busy |= has(7) && host.finish_background(now);
+        let mut is_busy = host.run_node(now) || turn.is_partial();
+        for stage in turn.disk_stages() {
+            is_busy |= host.run_disk(stage, now);
+        }
         // Nothing that happened after a power loss may be observed.
-        if host.disk.is_down() {
+        if host.has_lost_power() {
             return self.die(index, Death::PowerLoss).map(|()| 1);
         }
-        self.observe(index)?;
-        for (conn, event) in self.hosts[index].take_released() {
-            self.cluster.commits.on_released(conn.0, event)?;
-            // A member that needs a snapshot stops serving.
-            if self.cluster.drained.is_some() && self.cluster.settings.keeps_whole_log() {
-                handover::on_released(conn.0, event)?;
-            }
-            if matches!(event, Event::Unavailable { .. }) {
-                self.history.amqp.disturbed.insert(conn.0);
-            }
-        }
-        moved += self.hosts[index].pass_released(self.now, &mut self.trace);
-        moved += self.send_packets(index)?;
+        self.observe(index, GroupId::META)?;
+        moved += self.release(index)?;
+        moved += self.send_packets(index, GroupId::META)?;
+        moved += self.run_replica_commands(index)?;
         let host = &mut self.hosts[index];
+        moved += host.pass_handoffs(GroupId::META);
         crate::invariants::quotas::when_serving(host, self.quotas.confirmed)?;
         host.poll_backup();
         host.sleep_unless(is_busy);
@@ -92,6 +114,34 @@ impl World {
         Ok(moved + usize::from(is_busy))
     }
 
+    /// Checks the events for a host's connections, and passes them on.
+    fn release(&mut self, index: usize) -> Result<usize, Violation> {
+        let (settings, has_groups) = (self.cluster.settings, self.history.leaders.has_groups);
+        // A member that needs a snapshot stops serving.
+        let is_handover = self.cluster.drained.is_some() && settings.keeps_whole_log();
+        let (commits, mut checked) = (&mut self.cluster.group(GroupId::META).commits, Ok(()));
+        // A connection's reply may join those of several groups, so each group checks its own.
+        let released = self.hosts[index].take_released(|events| {
+            if has_groups {
+                checked = commits.on_committed(events);
+            }
+        });
+        checked?;
+        for (conn, event) in released {
+            if !has_groups {
+                commits.on_released(conn.0, event)?;
+            }
+            if is_handover {
+                handover::on_released(conn.0, event)?;
+            }
+            if matches!(event, Event::Unavailable { .. }) {
+                self.history.amqp.disturbed.insert(conn.0);
+            }
+        }
+        Ok(self.hosts[index].pass_released(self.now, &mut self.trace))
+    }
+
+    /// Passes up to `most` packets to the meta group's member.
     fn receive_packets(&mut self, index: usize, most: usize) -> Result<usize, Violation> {
         let now_ms = self.cluster.elapsed_ms(self.now);
         let local = self.hosts[index].clock.local(self.now);
@@ -114,13 +164,17 @@ impl World {
         Ok(count)
     }
 
-    fn send_packets(&mut self, index: usize) -> Result<usize, Violation> {
+    pub(super) fn send_packets(
+        &mut self,
+        index: usize,
+        group: GroupId,
+    ) -> Result<usize, Violation> {
         let (mut packets, now_ms) = (Vec::new(), self.cluster.elapsed_ms(self.now));
-        if let Some(member) = self.hosts[index].member_mut() {
+        if let Some(member) = self.hosts[index].member_of_mut(group) {
             member.drain_packets(&mut packets);
             for notice in member.take_notices() {
                 self.trace
-                    .note(self.now, || format!("  h{index}: {notice}"));
+                    .note(self.now, || format!("  h{index}.{group}: {notice}"));
             }
         }
         let count = packets.len();
@@ -139,126 +193,27 @@ impl World {
         Ok(count)
     }
 
-    fn handle_forwarded(&mut self, index: usize, most: usize) -> usize {
-        let is_leader = self.leading_host() == Some(index);
+    pub(super) fn handle_forwarded(&mut self, index: usize, group: GroupId, most: usize) -> usize {
+        let is_leader = self.leader_of(group) == Some(index);
         let (host, mut count) = (&mut self.hosts[index], 0);
         while count < most
-            && let Some(request) = host.next_forwarded()
+            && let Some(request) = host.next_forwarded(group)
         {
             count += 1;
-            let reply = request.reply_to();
+            let (reply, checks) = (request.reply_to(), self.cluster.group(group));
             self.trace.note(self.now, || {
-                format!("  h{index} handles {:.300}", format!("{request:?}"))
+                format!("  h{index}.{group} handles {:.300}", format!("{request:?}"))
             });
             if is_leader {
-                self.cluster.attachments.on_request(self.now, &request);
+                checks.attachments.on_request(self.now, &request);
             }
-            host.handle_forwarded(self.now, request);
-            let end = host.probe().map(|it| it.last_index());
+            host.handle_forwarded(group, self.now, request);
+            let end = host.member_of_mut(group).map(|it| it.probe().last_index());
             if let (true, Some(reply), Some(end)) = (is_leader, reply, end) {
-                self.cluster.commits.on_handled(reply, end);
+                checks.commits.on_handled(reply, end);
             }
         }
         count
-    }
-
-    /// The host of the newest leader, while its engine runs.
-    pub(super) fn leading_host(&self) -> Option<usize> {
-        let leader = self.cluster.leader?;
-        let member = self.hosts[leader.host].member()?;
-        (member.node().is_some() && member.view().term == leader.term).then_some(leader.host)
-    }
-
-    /// Checks a member's indexes, and follows its engine if it is the newest leader.
-    fn observe(&mut self, index: usize) -> Check {
-        let local = self.hosts[index].clock.local(self.now);
-        let Some(member) = self.hosts[index]
-            .member_mut()
-            .filter(|it| it.failed().is_none())
-        else {
-            return Ok(());
-        };
-        let probe = member.probe();
-        let (engine_time, end) = (probe.engine_time(local), probe.last_index());
-        let voters = probe.voters().collect();
-        let indexes = Indexes {
-            durable: probe.durable_index(),
-            commit: probe.commit_index(),
-            is_flushed: member.store().is_some_and(|it| it.undurable_bytes() == 0),
-        };
-        self.trace.view(self.now, index, member.view());
-        if let Some(id) = member.view().own_id {
-            self.cluster.commits.on_report(id, indexes, voters)?;
-        }
-        let (term, has_leader) = (member.view().term, member.view().leader.is_some());
-        let served_term = self.hosts[index].served_term;
-        if has_leader {
-            self.hosts[index].served_term = term;
-        }
-        let Some(engine_time) = engine_time else {
-            return Ok(());
-        };
-        let (leader, known) = (Leader { host: index, term }, self.cluster.leader);
-        if known.is_some_and(|it| it.term > term) {
-            return Ok(());
-        }
-        if known.is_some_and(|it| it != leader && it.term == served_term) {
-            engine_clock::on_new_leader(index, self.now.until(engine_time))?;
-        }
-        self.follow_clock(engine_time);
-        if known != Some(leader) {
-            ensure(
-                known.is_none_or(|it| it.term < term),
-                recovers::NAME,
-                || format!("{known:?} and {leader:?} lead the same term"),
-            )?;
-            self.on_new_leader(leader);
-        }
-        self.history.amqp.on_time(self.now);
-        self.history.amqp.detached_until = self.cluster.attachments.detached_until;
-        self.cluster.commits.on_leading(self.now, end);
-        while let Some(conn) = self.cluster.attachments.take_expired(self.now) {
-            self.on_connection_expired(conn)?;
-        }
-        Ok(())
-    }
-
-    fn on_new_leader(&mut self, leader: Leader) {
-        self.trace.event(
-            self.now,
-            "leader",
-            leader.host as u64,
-            &leader.term.to_be_bytes(),
-        );
-        let is_change = self.cluster.leader.replace(leader).is_some();
-        self.cluster.counts.leader_changes += u64::from(is_change && !self.is_healed);
-        self.cluster.counts.leaders += 1;
-        self.cluster.attachments.on_new_leader(self.now);
-        self.history.decided.clear();
-    }
-
-    /// Keeps the time of the run equal to the engine's, with which the checks compare it.
-    ///
-    /// If the engine is ahead, the run's time jumps and the machines notice nothing. If it is
-    /// behind, all machines stand still for the difference.
-    fn follow_clock(&mut self, engine_time: Millis) {
-        let ahead_ms = engine_time.0.cast_signed() - self.now.0.cast_signed();
-        if ahead_ms == 0 {
-            return;
-        }
-        self.trace
-            .note(self.now, || format!("  the engine is {ahead_ms} ms ahead"));
-        if ahead_ms > 0 {
-            self.history
-                .leaders
-                .jumps
-                .push((self.now, ahead_ms.unsigned_abs()));
-            self.now = engine_time;
-        }
-        self.cluster.ahead_ms += ahead_ms;
-        for host in self.hosts.iter_mut() {
-            host.clock.ahead_ms -= ahead_ms;
-        }
     }
 
     /// Compares the state of each member with what others had at its index.
@@ -267,14 +222,17 @@ impl World {
     }
 
     pub(super) fn compare_replica(&mut self, index: usize) -> Check {
-        let Some(mut probe) = self.hosts[index].probe() else {
-            return Ok(());
-        };
-        let (applied, Some(digest)) = (probe.applied_index(), probe.state_digest()) else {
-            return Ok(());
-        };
-        self.cluster.counts.comparisons += u64::from(self.cluster.digests.has(applied));
-        self.cluster.digests.on_sample(index, applied, digest)
+        for group in self.hosts[index].groups() {
+            if let Some(mut probe) = self.hosts[index].member_of_mut(group).map(Member::probe)
+                && let (applied, Some(digest)) = (probe.applied_index(), probe.state_digest())
+            {
+                let digests = &mut self.cluster.group(group).digests;
+                let is_known = digests.has(applied);
+                digests.on_sample((index, group), applied, digest)?;
+                self.cluster.counts.comparisons += u64::from(is_known);
+            }
+        }
+        Ok(())
     }
 
     /// Lets time pass while the members run and the clients do nothing.
@@ -299,9 +257,15 @@ impl World {
 
     /// Whether every member has the whole log of a leader.
     pub(super) fn is_replicated(&self) -> bool {
-        let last = |host: &Host| Some(host.member()?.store()?.entries()?.last());
-        let leader = self.leading_host().and_then(|it| last(&self.hosts[it]));
-        leader.is_some() && self.hosts.iter().all(|it| last(it) == leader)
+        let last = |host: &Host, group| Some(host.member_of(group)?.store()?.entries()?.last());
+        self.hosts.iter().all(|host| {
+            host.groups().into_iter().all(|group| {
+                let leader = self
+                    .leader_of(group)
+                    .and_then(|it| last(&self.hosts[it], group));
+                leader.is_some() && last(host, group) == leader
+            })
+        })
     }
 
     /// Whether all members serve requests, and no fault would stop that.
@@ -309,7 +273,11 @@ impl World {
         let serves = |host: &Host| {
             let view = host.member().map(|it| it.view());
             host.paused_until.is_none()
-                && view.is_some_and(|it| it.own_state == OwnState::Current && it.leader.is_some())
+                && view.is_some_and(|it| {
+                    it.own_state == OwnState::Current
+                        && it.leader.is_some()
+                        && it.groups.iter().all(GroupView::is_settled)
+                })
         };
         self.is_replicated()
             && (self.cluster.links).is_healthy(self.cluster.elapsed_ms(self.now))

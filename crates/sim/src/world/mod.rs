@@ -12,6 +12,7 @@ mod emptied;
 mod examine;
 mod heal;
 mod keys;
+mod leaders;
 mod lives;
 mod members;
 mod network;
@@ -19,6 +20,7 @@ mod participants;
 mod policies;
 mod purge;
 mod quotas;
+mod replicas;
 mod restored;
 mod rounds;
 mod scripts;
@@ -36,6 +38,7 @@ use crate::faults::Plan;
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
 use crate::history::amqp::{Amqp, AmqpCounts};
 use crate::history::{Counts, History, Keys};
+use crate::host::DiskStage;
 use crate::host::{Death, Hosts};
 use crate::invariants::one_moment::Span;
 use crate::random::Random;
@@ -78,7 +81,7 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 19] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 21] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
@@ -103,6 +106,8 @@ impl Report {
             ("redirects", cluster.redirects),
             ("expired connections", cluster.expired_connections),
             ("comparisons of replicas", cluster.comparisons),
+            ("moves of queues", cluster.moves),
+            ("discarded replicas", cluster.discards),
         ]
     }
 }
@@ -182,7 +187,7 @@ impl World {
     fn new(seed: u64, options: &Options) -> Self {
         let mut schedule = Random::stream(seed, "schedule");
         let weights = Weights::for_single_node(&mut schedule);
-        let cluster = Cluster::new(seed);
+        let cluster = Cluster::new(seed, options.shards);
         let count = if options.is_cluster {
             cluster.settings.hosts
         } else {
@@ -251,7 +256,10 @@ impl World {
                 .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
             blocks: self.hosts.iter().map(|host| host.blocks).sum(),
             counts: self.history.counts,
-            cluster: self.cluster.counts,
+            cluster: ClusterCounts {
+                moves: self.cluster.operator.moved,
+                ..self.cluster.counts
+            },
             amqp: self.history.amqp.counts,
             amaquet: self.history.amaquet.counts,
         }
@@ -345,12 +353,12 @@ impl World {
                 self.trace.event(now, "run", 0, &[]);
                 return Ok(host.run_node(now));
             }
-            Step::TakeFlush => usize::from(host.take_flush(now)),
-            Step::RunFlush => usize::from(host.run_flush(now)),
-            Step::FinishFlush => usize::from(host.finish_flush(now)),
-            Step::TakeBackground => usize::from(host.take_background(now)),
-            Step::RunBackground => usize::from(host.run_background(now)),
-            Step::FinishBackground => usize::from(host.finish_background(now)),
+            Step::TakeFlush => usize::from(host.run_disk(DiskStage::TakeFlush, now)),
+            Step::RunFlush => usize::from(host.run_disk(DiskStage::RunFlush, now)),
+            Step::FinishFlush => usize::from(host.run_disk(DiskStage::FinishFlush, now)),
+            Step::TakeBackground => usize::from(host.run_disk(DiskStage::TakeBackground, now)),
+            Step::RunBackground => usize::from(host.run_disk(DiskStage::RunBackground, now)),
+            Step::FinishBackground => usize::from(host.run_disk(DiskStage::FinishBackground, now)),
             Step::Release => host.release(now, &mut self.trace),
             Step::Timers => host.session_timers(now),
             Step::Clock if self.history.leaders.exist => self.pass_cluster_time().map(|()| 1)?,
@@ -395,7 +403,7 @@ impl World {
         for index in 0..self.host_count() {
             let host = &mut self.hosts[index];
             // Nothing that happened after a power loss may be observed.
-            if host.disk.is_down() {
+            if host.has_lost_power() {
                 self.die(index, Death::PowerLoss)?;
                 continue;
             }

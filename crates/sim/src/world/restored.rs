@@ -195,6 +195,9 @@ impl Drain<'_> {
                     | QueueEvent::Committed(..)
                     | QueueEvent::Got(_)
                     | QueueEvent::Reasons(_)
+                    | QueueEvent::Routed(_)
+                    | QueueEvent::Placed(_)
+                    | QueueEvent::Left(_)
                     | QueueEvent::SubscribeFailed(_)
                     | QueueEvent::SubscriptionEnded(_),
                 )

@@ -2,6 +2,7 @@
 
 use super::{CHECK_EVERY, World};
 use crate::failure::{Check, Violation, ensure};
+use crate::host::DiskStage;
 use crate::host::Process;
 use crate::invariants::recovers;
 
@@ -108,12 +109,9 @@ impl World {
         moved += passes.ok_or_else(|| recovers::stuck("the node's passes do not end"))?;
         moved += self.finish_script(0);
         let host = &mut self.hosts[0];
-        moved += usize::from(host.take_flush(now));
-        moved += usize::from(host.run_flush(now));
-        moved += usize::from(host.finish_flush(now));
-        moved += usize::from(host.take_background(now));
-        moved += usize::from(host.run_background(now));
-        moved += usize::from(host.finish_background(now));
+        for stage in DiskStage::ALL {
+            moved += usize::from(host.run_disk(stage, now));
+        }
         Ok(moved + host.release(now, &mut self.trace))
     }
 

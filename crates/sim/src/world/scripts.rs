@@ -11,17 +11,22 @@ use crate::invariants::{protocol, recovers};
 use super::World;
 
 impl World {
-    /// Returns one job to the engine and records its decisions.
+    /// Returns one job to each engine of a host, and records the decisions.
     pub(super) fn finish_script(&mut self, host: usize) -> usize {
-        let count = self.hosts[host].finish_script(self.now);
-        // A deposed leader commits nothing.
-        let is_leader = !self.history.leaders.exist || self.leading_host() == Some(host);
-        let decisions = self.hosts[host].decisions().into_iter();
-        for (call, decision) in decisions.filter(|_| is_leader) {
-            let decided = Decided::new(self.now, &call, decision);
-            self.trace
-                .note(self.now, || format!("  {:032x}: {decided:?}", call.id.0));
-            self.history.decided.insert(call.id.0, decided);
+        let mut count = 0;
+        for group in self.hosts[host].groups() {
+            let Some(decisions) = self.hosts[host].finish_script(group, self.now) else {
+                continue;
+            };
+            count += 1;
+            // A deposed leader commits nothing.
+            let is_leader = !self.history.leaders.exist || self.leader_of(group) == Some(host);
+            for (call, decision) in decisions.into_iter().filter(|_| is_leader) {
+                let decided = Decided::new(self.now, &call, decision);
+                self.trace
+                    .note(self.now, || format!("  {:032x}: {decided:?}", call.id.0));
+                self.history.decided.insert(call.id.0, decided);
+            }
         }
         count
     }

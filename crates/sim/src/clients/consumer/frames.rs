@@ -8,6 +8,7 @@ use tanda_wire::fila::settle::{AckResult, ExtendLeaseResult, NackResult};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
 use super::{Consumer, right};
+use crate::clients::is_of_cluster;
 use crate::clients::settle::{Kind, Settle};
 use crate::clients::{Cx, Incoming};
 use crate::failure::{Check, Violation, ensure};
@@ -145,6 +146,7 @@ impl Consumer {
     ) -> Check {
         if let Some(sub) = self.subscriptions.get_mut(&request_id) {
             sub.is_live = false;
+            sub.misplaced_at = is_of_cluster(error).then_some(cx.now);
             if error.error_code == ErrorCode::Forbidden {
                 cx.history.counts.forbidden += 1;
                 authority::on_forbidden(&cx.history.keys, &sub.right, cx.now)?;

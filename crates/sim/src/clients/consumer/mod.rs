@@ -15,6 +15,7 @@ use super::{Cx, Peer};
 use crate::history::{Held, Holder, Need, Right, ThrottleDraw, main_of};
 use crate::invariants::authority::Cutoff;
 use crate::random::Random;
+use tanda_engine::Millis;
 
 /// A consumer's behaviour, as percentages of its actions.
 #[derive(Clone, Copy, Debug)]
@@ -74,6 +75,8 @@ struct Subscription {
     granted: Option<u64>,
     received: u64,
     is_live: bool,
+    /// When the subscription was refused or ended because another node leads its queue.
+    misplaced_at: Option<Millis>,
     /// The queue was known to exist when the request was sent.
     must_find: bool,
     /// The right to consume.
@@ -124,7 +127,8 @@ impl Consumer {
         let names: Vec<String> = cx.history.queues.keys().cloned().collect();
         for name in names {
             for queue in [name.clone(), format!("{name}.dlq")] {
-                if !self.subscriptions.values().any(|sub| sub.queue == queue) {
+                let mut own = self.subscriptions.values().filter(|sub| sub.queue == queue);
+                if own.all(|sub| sub.misplaced_at.is_some_and(|at| at < cx.now)) {
                     self.consume(peer, cx, queue, 0);
                 }
             }
@@ -171,6 +175,7 @@ impl Consumer {
                 granted: (credit > 0).then_some(u64::from(credit)),
                 received: 0,
                 is_live: true,
+                misplaced_at: None,
                 must_find,
                 right,
                 cutoff: None,

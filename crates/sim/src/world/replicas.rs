@@ -1,0 +1,106 @@
+//! Runs the replicas of data groups.
+
+use tanda_cluster::{Lane, Member, OpenError, Packet, REMOVED, ReplicaCommand};
+use tanda_engine::GroupId;
+
+use super::World;
+use super::members::Effort;
+use crate::failure::Violation;
+use crate::host::{Death, Input, StartError};
+use crate::invariants::recovers;
+
+impl World {
+    /// Moves the packets for a host's data groups to their channels.
+    pub(super) fn dispatch_packets(&mut self, index: usize) -> Result<usize, Violation> {
+        let (now_ms, mut count) = (self.cluster.elapsed_ms(self.now), 0);
+        while let Some((lane, bytes)) = self.cluster.links.receive_for_groups(now_ms, index) {
+            count += 1;
+            self.trace.packet(self.now, index, lane, &bytes);
+            if let Some(replica) = self.hosts[index]
+                .replicas
+                .get_mut(&Packet::group_of(&bytes))
+            {
+                replica.send(Input::Packet(bytes));
+            }
+            if lane == Lane::Snapshot && self.cluster.plan.interrupts_transfer() {
+                self.interrupt_transfer(index)?;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Starts and discards replicas. A start may fail only because of a fault.
+    pub(super) fn run_replica_commands(&mut self, index: usize) -> Result<usize, Violation> {
+        let host = &mut self.hosts[index];
+        let commands = host.member_mut().map(Member::take_replica_commands);
+        let commands = commands.unwrap_or_default();
+        for command in &commands {
+            self.trace
+                .note(self.now, || format!("  h{index}: {command:?}"));
+            self.cluster.counts.discards +=
+                u64::from(matches!(command, ReplicaCommand::Discard(_)));
+            let Err(error) = host.run_replica_command(command, self.now, &mut self.process) else {
+                continue;
+            };
+            let is_explained = match &error {
+                OpenError::Node(it) => it.is_damage() && (host.is_damaged || self.plan.has_rot()),
+                OpenError::Refused(problem) => problem == REMOVED,
+            };
+            if !is_explained {
+                let is_sound = self.is_healed || !self.plan.has_disk_faults();
+                recovers::on_start_failed(&StartError::Member(error), is_sound, false)?;
+            }
+        }
+        Ok(commands.len())
+    }
+
+    /// Runs one iteration of the threads of each replica. Returns 0 if they were idle.
+    pub(super) fn turn_replicas(
+        &mut self,
+        index: usize,
+        effort: Effort,
+    ) -> Result<usize, Violation> {
+        let mut moved = 0;
+        for group in self.hosts[index].groups() {
+            let replica = self.hosts[index].replicas.get(&group);
+            if replica.is_some_and(|it| it.is_awake(self.now)) {
+                moved += self.turn_replica(index, group, effort)?;
+            }
+        }
+        Ok(moved)
+    }
+
+    fn turn_replica(
+        &mut self,
+        index: usize,
+        group: GroupId,
+        effort: Effort,
+    ) -> Result<usize, Violation> {
+        let (turn, pace) = (self.draw_turn(effort), self.hosts[index].pace);
+        let replica = self.hosts[index].replicas.get_mut(&group);
+        let mut moved = replica.map_or(0, |it| it.receive(turn.most, self.now));
+        self.observe(index, group)?;
+        if turn.has_requests() {
+            moved += self.handle_forwarded(index, group, turn.most);
+        }
+        let replica = self.hosts[index].replicas.get_mut(&group);
+        let has_work = replica.is_some_and(|it| it.run(self.now, turn.disk_stages(), pace));
+        // Nothing that happened after a power loss may be observed.
+        if self.hosts[index].has_lost_power() {
+            return self.die(index, Death::PowerLoss).map(|()| 1);
+        }
+        self.observe(index, group)?;
+        let (commits, mut checked) = (&mut self.cluster.group(group).commits, Ok(()));
+        if let Some(member) = self.hosts[index].member_of_mut(group) {
+            member.drain_released_with(&mut Vec::new(), |it| checked = commits.on_committed(it));
+        }
+        checked?;
+        moved += self.send_packets(index, group)?;
+        moved += self.hosts[index].pass_handoffs(group);
+        let is_busy = has_work || turn.is_partial();
+        if let Some(replica) = self.hosts[index].replicas.get_mut(&group) {
+            replica.sleep_unless(is_busy);
+        }
+        Ok(moved + usize::from(is_busy))
+    }
+}
