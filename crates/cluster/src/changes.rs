@@ -268,8 +268,9 @@ impl Cluster<'_> {
         let (plan, seen) = found
             .filter(|it| it.0.replicas.contains(&id))
             .ok_or(ClusterChangeError::NodeNotFound)?;
-        if self.roster.is_draining(id) || !seen.replicas.iter().any(|it| it.node == id && it.is_up)
-        {
+        // The planner would undo a move to a node that is not up.
+        let is_up = self.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
+        if self.roster.is_draining(id) || !is_up {
             return Err(refused(format!(
                 "node {id} is drained, unreachable or catching up; try again once it is up"
             )));
@@ -512,12 +513,16 @@ impl Cluster<'_> {
         Some(roster)
     }
 
+    fn is_up(&self, id: NodeId) -> bool {
+        // A voter that cannot store entries would raise the quorum without counting toward it.
+        let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
+        id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space)
+    }
+
     fn health(&self, id: NodeId, config: &MemberConfig) -> Health {
         let heard_at = self.peers.get(id).and_then(|it| it.heard_at);
         let silent_since = heard_at.map_or(self.since, |it| it.max(self.since));
-        // A voter that cannot store entries would raise the quorum without counting toward it.
-        let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
-        if id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space) {
+        if self.is_up(id) {
             Health::Up
         } else if silent_since.after_ms(config.replace_after_ms) <= self.now {
             Health::Lost
