@@ -230,7 +230,9 @@ pub(crate) fn needs_barrier(event: &Event) -> bool {
         matches!(event, Event::Admin { reply, .. } if matches!(**reply, AdminReply::Manage(_)));
     let is_plain_call = matches!(event, Event::Admin { reply, .. }
         if matches!(&**reply, AdminReply::Group(it) if matches!(&**it, GroupReply::Call(_, call) if !call.needs_leadership())));
-    !is_plain_call && !is_monitoring && failed_answer(ConnId(0), event).is_some()
+    let is_survey = matches!(event, Event::Admin { reply, .. }
+        if matches!(&**reply, AdminReply::Group(it) if matches!(&**it, GroupReply::Return(result) if !result.needs_leadership())));
+    !is_plain_call && !is_survey && !is_monitoring && failed_answer(ConnId(0), event).is_some()
 }
 
 /// Whether the event is a delivery to the subscription `sub_token`.

@@ -236,11 +236,17 @@ impl Call {
 
     /// Whether only an engine that still leads may send this call.
     pub const fn needs_leadership(&self) -> bool {
-        matches!(self.0, CallKind::Order { .. })
+        matches!(&self.0, CallKind::Order { order, .. } if !matches!(order, Order::Survey { .. }))
     }
 }
 
 impl Return {
+    /// Whether only an engine that still leads may send this result. The meta group verifies what
+    /// a survey reports.
+    pub const fn needs_leadership(&self) -> bool {
+        !matches!(self.0, ReturnKind::Surveyed(_))
+    }
+
     pub(crate) fn weight_bytes(&self) -> usize {
         if let ReturnKind::Exported(part) = &self.0 {
             part.bytes()
