@@ -30,7 +30,10 @@ impl Cluster {
         let founder = poll(lab, || status(&cluster.leader, "node_id"))?;
         for node in &cluster.followers {
             poll(lab, || check_formed(node, &founder))?;
-        } for node in cluster.followers.iter().chain([&cluster.leader]) { poll(lab, || check_replicas(node, NODES))?; }
+        }
+        for node in cluster.followers.iter().chain([&cluster.leader]) {
+            poll(lab, || check_replicas(node, NODES))?;
+        }
         Ok(cluster)
     }
 }
@@ -68,23 +71,55 @@ pub(crate) fn status(node: &Server, field: &str) -> Result<Value, BenchError> {
     value.ok_or_else(|| BenchError::Stuck(format!("there is no {field} in {body}")))
 }
 
-pub(crate) fn groups(node: &Server) -> Result<Vec<Value>, BenchError> { Ok(status(node, "groups")?.as_array().cloned().unwrap_or_default()) }
+pub(crate) fn groups(node: &Server) -> Result<Vec<Value>, BenchError> {
+    Ok(status(node, "groups")?
+        .as_array()
+        .cloned()
+        .unwrap_or_default())
+}
 
 /// The ID of the node that leads a queue.
 pub(crate) fn queue_leader(node: &Server, queue: &str) -> Result<Value, BenchError> {
-let body = http::call(node.endpoint("http")?, &format!("GET /api/queues/%2F/{queue}"), "")?;
-let found = serde_json::from_str::<Value>(&body).ok();
-let id = found.and_then(|it| it.get("leader")?.as_str()?.strip_prefix("tanda@")?.parse::<u64>().ok());
-id.map(Value::from).ok_or_else(|| BenchError::Stuck(format!("there is no leader in {body}"))) }
+    let body = http::call(
+        node.endpoint("http")?,
+        &format!("GET /api/queues/%2F/{queue}"),
+        "",
+    )?;
+    let found = serde_json::from_str::<Value>(&body).ok();
+    let id = found.and_then(|it| {
+        it.get("leader")?
+            .as_str()?
+            .strip_prefix("tanda@")?
+            .parse::<u64>()
+            .ok()
+    });
+    id.map(Value::from)
+        .ok_or_else(|| BenchError::Stuck(format!("there is no leader in {body}")))
+}
 
 /// Checks that each of `nodes` leads a group, and has a whole replica of all.
 pub(crate) fn check_replicas(node: &Server, nodes: usize) -> Result<(), BenchError> {
-let groups = groups(node)?;
-let is_whole = |it: &&Value| it.get("up").is_some_and(|it| it == true) && it.get("membership").is_some_and(|it| it == "voter");
-let is_settled = |it: &Value| { let replicas = it.get("replicas").and_then(Value::as_array).into_iter().flatten();
-replicas.filter(is_whole).count() == nodes && it.get("leader") == it.get("planned_leader") };
-if groups.len() == nodes && groups.iter().all(is_settled) { return Ok(()); }
-Err(BenchError::Stuck(format!("the groups did not form: {}", Value::from(groups)))) }
+    let groups = groups(node)?;
+    let is_whole = |it: &&Value| {
+        it.get("up").is_some_and(|it| it == true)
+            && it.get("membership").is_some_and(|it| it == "voter")
+    };
+    let is_settled = |it: &Value| {
+        let replicas = it
+            .get("replicas")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        replicas.filter(is_whole).count() == nodes && it.get("leader") == it.get("planned_leader")
+    };
+    if groups.len() == nodes && groups.iter().all(is_settled) {
+        return Ok(());
+    }
+    Err(BenchError::Stuck(format!(
+        "the groups did not form: {}",
+        Value::from(groups)
+    )))
+}
 
 fn check_formed(node: &Server, leader: &Value) -> Result<(), BenchError> {
     let nodes = status(node, "nodes")?;

@@ -18,10 +18,10 @@ use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::driver::{Driver, Role};
 use crate::shell::endpoint::Drive;
-use crate::shell::siblings::Siblings;
 use crate::shell::handle::Command;
 use crate::shell::nodes::Nodes;
 use crate::shell::retry::Failover;
+use crate::shell::siblings::Siblings;
 use crate::shell::{Handle, TaskConfig, start, start_in_background};
 use crate::tls::Tls;
 
@@ -183,8 +183,15 @@ impl ClientBuilder {
         let tcp = |address: &str| TcpDial {
             address: address.to_owned(),
         };
-let Some(tls) = self.tls.take() else { return self.connect_to_nodes(tcp).await; };
-self.connect_to_nodes(move |address| TlsDial { tcp: tcp(address), tls: tls.clone() }).await }
+        let Some(tls) = self.tls.take() else {
+            return self.connect_to_nodes(tcp).await;
+        };
+        self.connect_to_nodes(move |address| TlsDial {
+            tcp: tcp(address),
+            tls: tls.clone(),
+        })
+        .await
+    }
 
     /// Connects over a custom transport, ignoring the address and TLS settings. Such a client
     /// cannot follow redirects.
@@ -192,27 +199,49 @@ self.connect_to_nodes(move |address| TlsDial { tcp: tcp(address), tls: tls.clone
     /// # Errors
     /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<Client, ConnectError> {
-self.connect_to(Servers::One(dial), None).await }
+        self.connect_to(Servers::One(dial), None).await
+    }
 
-pub(crate) async fn connect_to_nodes<D: Dial>(self, dial: impl Fn(&str) -> D + Clone + Send + 'static) -> Result<Client, ConnectError> {
-let (nodes, settings) = (Nodes::new(&self.address, dial.clone()), self.clone());
-let siblings = Siblings::new(Box::new(move |leader, first| {
-let nodes = Nodes::new(&format!("{leader},{}", settings.address), dial.clone());
-let (sender, commands) = mpsc::unbounded_channel();
-let mut driver = settings.driver(true, Role::Sibling);
-driver.on_command(first);
-start_in_background(Servers::Cluster(nodes), settings.config.clone(), driver, commands);
-sender }));
-self.connect_to(Servers::Cluster(nodes), Some(siblings)).await }
+    pub(crate) async fn connect_to_nodes<D: Dial>(
+        self,
+        dial: impl Fn(&str) -> D + Clone + Send + 'static,
+    ) -> Result<Client, ConnectError> {
+        let (nodes, settings) = (Nodes::new(&self.address, dial.clone()), self.clone());
+        let siblings = Siblings::new(Box::new(move |leader, first| {
+            let nodes = Nodes::new(&format!("{leader},{}", settings.address), dial.clone());
+            let (sender, commands) = mpsc::unbounded_channel();
+            let mut driver = settings.driver(true, Role::Sibling);
+            driver.on_command(first);
+            start_in_background(
+                Servers::Cluster(nodes),
+                settings.config.clone(),
+                driver,
+                commands,
+            );
+            sender
+        }));
+        self.connect_to(Servers::Cluster(nodes), Some(siblings))
+            .await
+    }
 
-fn driver(&self, follows_redirects: bool, role: Role) -> Driver { let reconnect = self.config.reconnect;
-let failover = Failover { wait_ms: self.failover_wait_ms, follows_redirects, keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none() };
-Driver::new(self.overload, failover, role) }
+    fn driver(&self, follows_redirects: bool, role: Role) -> Driver {
+        let reconnect = self.config.reconnect;
+        let failover = Failover {
+            wait_ms: self.failover_wait_ms,
+            follows_redirects,
+            keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none(),
+        };
+        Driver::new(self.overload, failover, role)
+    }
 
-async fn connect_to<D: Dial>(self, servers: Servers<D>, siblings: Option<Siblings>) -> Result<Client, ConnectError> {
-let (sender, commands) = mpsc::unbounded_channel();
-let driver = self.driver(siblings.is_some(), Role::Main(siblings));
-start(servers, self.config, driver, commands).await?;
+    async fn connect_to<D: Dial>(
+        self,
+        servers: Servers<D>,
+        siblings: Option<Siblings>,
+    ) -> Result<Client, ConnectError> {
+        let (sender, commands) = mpsc::unbounded_channel();
+        let driver = self.driver(siblings.is_some(), Role::Main(siblings));
+        start(servers, self.config, driver, commands).await?;
         let handle = Handle::new(sender, self.overload);
         Ok(Client {
             handle,

@@ -189,6 +189,24 @@ fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &A
     }
 }
 
+/// A node stops if it has heard only another cluster, at an address in `cluster.join`.
+fn on_other_cluster<D: Disk>(
+    it: &Membership<D>,
+    cx: &mut Cx<'_, D>,
+    (address, cluster_id): (&str, u128),
+    started_at: Millis,
+) -> Result<(), String> {
+    let problem = other_cluster(address, cluster_id, it);
+    if !it.peers.has_heard_any()
+        && started_at.after_ms(OTHER_CLUSTER_MS) <= cx.now
+        && cx.config.join.iter().any(|it| it == address)
+    {
+        return Err(problem);
+    }
+    cx.out.note(problem);
+    Ok(())
+}
+
 fn receive<D: Disk>(
     it: &mut Membership<D>,
     cx: &mut Cx<'_, D>,
@@ -229,14 +247,7 @@ fn receive<D: Disk>(
             }
         }
         Body::OtherCluster(address) if !is_own_cluster && is_plain(&address) => {
-            let problem = other_cluster(&address, cluster_id, it);
-            if !it.peers.has_heard_any()
-                && receipt.started_at.after_ms(OTHER_CLUSTER_MS) <= cx.now
-                && cx.config.join.contains(&address)
-            {
-                return Err(problem);
-            }
-            cx.out.note(problem);
+            on_other_cluster(it, cx, (&address, cluster_id), receipt.started_at)?;
         }
         Body::Removed if is_for_us && to == it.id => return Err(REMOVED.to_owned()),
         Body::Raft(message) if is_member => it.on_raft(cx, from, &message, rest),

@@ -2506,6 +2506,92 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/cluster/queues": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Placement"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/cluster/queues/{vhost}/{name}/leader/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/definitions/dry-run": {
         parameters: {
             query?: never;
@@ -4632,6 +4718,7 @@ export interface components {
             cluster_id: string | null;
             clustered: boolean;
             commit_index: number;
+            groups: components["schemas"]["Group"][];
             has_quorum: boolean;
             leader: number | null;
             node_id: number | null;
@@ -4894,6 +4981,13 @@ export interface components {
             kind: string;
             pattern: string;
         };
+        Group: {
+            id: number;
+            leader: number | null;
+            planned_leader: number;
+            planned_replicas: number[];
+            replicas: components["schemas"]["Replica"][];
+        };
         Health: {
             alarms: string[];
             alerts: components["schemas"]["Alert"][];
@@ -5041,6 +5135,7 @@ export interface components {
             reachable: boolean;
             release: string;
             role: components["schemas"]["Role"];
+            shards: number;
             version: number;
             zone: string;
         };
@@ -5330,6 +5425,15 @@ export interface components {
             vhost: string;
             write: string;
         };
+        PlacedQueue: {
+            group: number;
+            moving_to: number | null;
+            name: string;
+            vhost: string;
+        };
+        Placement: {
+            queues: components["schemas"]["PlacedQueue"][];
+        };
         Policy: {
             "apply-to": string;
             definition: {
@@ -5363,6 +5467,8 @@ export interface components {
             exclusive: boolean;
             head_message_timestamp: number | null;
             idle_since?: string | null;
+            leader?: string | null;
+            members?: string[] | null;
             memory: number;
             message_bytes: number;
             message_bytes_ready: number;
@@ -5381,6 +5487,7 @@ export interface components {
             name: string;
             node: string;
             oldest_message_age_ms: number | null;
+            online?: string[] | null;
             operator_policy: string | null;
             pending_policy_keys: string[];
             policy: string | null;
@@ -5438,6 +5545,12 @@ export interface components {
             live_bytes: number;
             oldest_kept_segment: number | null;
             pinned_bytes: number;
+        };
+        Replica: {
+            lag_entries: number;
+            membership: components["schemas"]["Membership"];
+            node: number;
+            up: boolean;
         };
         Retry: {
             backoff: components["schemas"]["Backoff"];

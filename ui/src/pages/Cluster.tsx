@@ -41,7 +41,10 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
   return (
     <>
       <div class="card stats">
-        <Stat label="Meta leader" value={cluster.leader == null ? "none" : `Node ${cluster.leader}`} />
+        <Stat
+          label="Meta leader"
+          value={cluster.leader == null ? "none" : `Node ${cluster.leader}`}
+        />
         <Stat label="Reachable voters" value={`${reachable.length} of ${voters.length}`} />
         <Stat label="This node" value={format.words(cluster.state)} />
         <Stat label="Term" value={format.count(cluster.term)} />
@@ -118,8 +121,8 @@ function Drain({ node: { id, draining } }: { node: Member }) {
   return (
     <Action label={draining ? "End drain" : "Drain"} title={title} run={run}>
       <p>
-        A drained node hands its groups over, and leads only if no other node can. It still
-        stores messages and serves clients.
+        A drained node hands its groups over, and leads only if no other node can. It still stores
+        messages and serves clients.
       </p>
     </Action>
   );
@@ -133,7 +136,10 @@ function Remove({ id }: { id: string }) {
   };
   return (
     <Action label="Remove" title={`Remove node ${id}?`} run={run} danger>
-      <p>The node's replicas are first copied to other nodes. It then stops serving clients, and can rejoin only with an empty data directory.</p>
+      <p>
+        The node's replicas are first copied to other nodes. It then stops serving clients, and can
+        rejoin only with an empty data directory.
+      </p>
       <Input name="id" label="Type its number to confirm" required />
     </Action>
   );

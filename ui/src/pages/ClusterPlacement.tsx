@@ -41,18 +41,42 @@ export function Placement({ cluster }: { cluster: Cluster }) {
 
 function Queues({ cluster }: { cluster: Cluster }) {
   const placement = useApi("/api/tanda/cluster/queues", {});
-  const group = (queue: Queue) => cluster.groups.find((it) => it.id === queue.group) ?? meta(cluster);
+  const group = (queue: Queue) =>
+    cluster.groups.find((it) => it.id === queue.group) ?? meta(cluster);
   const isMoving = (queue: Queue) => Number(queue.moving_to != null);
   return (
     <Loaded from={placement}>
       {({ queues }) => (
-        <Card title={queues.length > QUEUES_MAX ? `Queues (${QUEUES_MAX} of ${format.count(queues.length)})` : "Queues"} flush>
+        <Card
+          title={
+            queues.length > QUEUES_MAX
+              ? `Queues (${QUEUES_MAX} of ${format.count(queues.length)})`
+              : "Queues"
+          }
+          flush
+        >
           <Table
             rows={[...queues].sort((a, b) => isMoving(b) - isMoving(a)).slice(0, QUEUES_MAX)}
             rowKey={(it) => JSON.stringify([it.vhost, it.name])}
             columns={[
-              { label: "Queue", cell: (it) => (<><span class="name">{it.name}</span><p class="muted small">{it.vhost}</p></>) },
-              { label: "Group", cell: (it) => (<>{it.group} {it.moving_to != null && <Badge tone="warning">moving to {it.moving_to}</Badge>}</>) },
+              {
+                label: "Queue",
+                cell: (it) => (
+                  <>
+                    <span class="name">{it.name}</span>
+                    <p class="muted small">{it.vhost}</p>
+                  </>
+                ),
+              },
+              {
+                label: "Group",
+                cell: (it) => (
+                  <>
+                    {it.group}{" "}
+                    {it.moving_to != null && <Badge tone="warning">moving to {it.moving_to}</Badge>}
+                  </>
+                ),
+              },
               { label: "Leader", cell: (it) => leader(group(it)) },
               { label: "Replicas", minor: true, cell: (it) => replicas(group(it)) },
               { label: "Lag in entries", numeric: true, minor: true, cell: (it) => lag(group(it)) },
@@ -93,9 +117,15 @@ function lag(group: Group) {
 function State({ group }: { group: Group }) {
   const planned = group.planned_replicas.join(", ");
   if (group.leader == null) return <Badge tone="critical">no leader</Badge>;
-  if (group.replicas.map((it) => it.node).join(", ") !== planned) return <Badge tone="warning">moving to nodes {planned}</Badge>;
-  if (group.leader !== group.planned_leader) return <Badge tone="warning">node {group.planned_leader} is to lead</Badge>;
-  return group.replicas.every((it) => it.up) ? <Badge tone="ok">up</Badge> : <Badge tone="warning">degraded</Badge>;
+  if (group.replicas.map((it) => it.node).join(", ") !== planned)
+    return <Badge tone="warning">moving to nodes {planned}</Badge>;
+  if (group.leader !== group.planned_leader)
+    return <Badge tone="warning">node {group.planned_leader} is to lead</Badge>;
+  return group.replicas.every((it) => it.up) ? (
+    <Badge tone="ok">up</Badge>
+  ) : (
+    <Badge tone="warning">degraded</Badge>
+  );
 }
 
 function Move({ queue: { vhost, name } }: { queue: Queue }) {

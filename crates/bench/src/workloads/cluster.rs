@@ -108,7 +108,11 @@ fn drain(lab: &Lab) -> Result<CaseResult, BenchError> {
 
 /// A new node copies a backlog that is several times its memory limit.
 fn join(lab: &Lab) -> Result<CaseResult, BenchError> {
-    let options = ["--memory-limit=256MiB", "--cluster-log-retention=64MiB", "--cluster-snapshot-rate=1GiB"];
+    let options = [
+        "--memory-limit=256MiB",
+        "--cluster-log-retention=64MiB",
+        "--cluster-snapshot-rate=1GiB",
+    ];
     let founder = start_node(lab, &options, None)?;
     let queue = poll(lab, || lab.queue(&founder))?;
     let (messages, payload_bytes) = (JOIN_STEPS * lab.scale.backlog, 1024);
@@ -116,11 +120,13 @@ fn join(lab: &Lab) -> Result<CaseResult, BenchError> {
         payload_bytes,
         ..shape(&queue, 1000)
     };
-    for _ in 0..JOIN_STEPS { preload(lab, &founder, &backlog, lab.scale.backlog)?; }
+    for _ in 0..JOIN_STEPS {
+        preload(lab, &founder, &backlog, lab.scale.backlog)?;
+    }
     let began = Instant::now();
     let node = start_node(lab, &options, Some(&founder))?;
-let copied = || poll(lab, || check_replicas(&node, 2));
-(1..JOIN_STEPS).fold(copied(), |result, _| result.or_else(|_| copied()))?;
+    let copied = || poll(lab, || check_replicas(&node, 2));
+    (1..JOIN_STEPS).fold(copied(), |result, _| result.or_else(|_| copied()))?;
     let mut result = CaseResult::new("join");
     result.push("backlog_mib", mib(messages * payload_bytes as u64));
     result.push("copy_s", began.elapsed().as_secs_f64());

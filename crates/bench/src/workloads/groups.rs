@@ -1,5 +1,6 @@
 //! Many queues on three nodes, and the move of one queue.
 
+use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::http;
-use crate::lab::{Lab, Producers, add_producers, preload, settle};
+use crate::lab::{Lab, Producers, add_producers, check_done, preload};
 use crate::many_queues::in_parallel;
 use crate::meter::{as_f64, mib};
 use crate::pump::{Goal, Pump};
@@ -17,14 +18,24 @@ use crate::report::CaseResult;
 use crate::server::Server;
 use crate::setup::SetupConn;
 
-pub(super) const WORKLOAD: Workload = Workload { name: "groups", cases, run };
+pub(super) const WORKLOAD: Workload = Workload {
+    name: "groups",
+    cases,
+    run,
+};
 
 /// The messages that a queue has when it moves.
-const MOVES: [(&str, u64); 3] = [("move 100", 100), ("move 10000", 10_000), ("move 90000", 90_000)];
+const MOVES: [(&str, u64); 3] = [
+    ("move 100", 100),
+    ("move 10000", 10_000),
+    ("move 90000", 90_000),
+];
 
 fn cases(lab: &Lab) -> Vec<String> {
     let all = ["idle"].into_iter().chain(MOVES.map(|it| it.0));
-    all.filter(|_| lab.starts_servers()).map(str::to_owned).collect()
+    all.filter(|_| lab.starts_servers())
+        .map(str::to_owned)
+        .collect()
 }
 
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
@@ -36,13 +47,20 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
 }
 
 const fn shape(queue: &str, batch: u32) -> Shape<'_> {
-    Shape { queue, batch, payload_bytes: 100, keys: 0 }
+    Shape {
+        queue,
+        batch,
+        payload_bytes: 100,
+        keys: 0,
+    }
 }
 
 /// Declares durable queues, measures the nodes at rest, and then kills the meta group's leader.
 fn idle(lab: &Lab) -> Result<CaseResult, BenchError> {
     let Cluster { leader, followers } = Cluster::start(lab, &[])?;
-    let names: Vec<_> = (0..lab.scale.queues / 10).map(|it| format!("idle-{it}")).collect();
+    let names: Vec<_> = (0..lab.scale.queues / 10)
+        .map(|it| format!("idle-{it}"))
+        .collect();
     let (began, addr) = (Instant::now(), leader.addr);
     in_parallel(&names, |names| {
         let mut conn = SetupConn::connect(addr)?;
@@ -50,23 +68,47 @@ fn idle(lab: &Lab) -> Result<CaseResult, BenchError> {
     })?;
     let mut result = CaseResult::new("idle");
     result.push("queues", as_f64(names.len() as u64));
-    result.push("declarations_per_s", as_f64(names.len() as u64) / began.elapsed().as_secs_f64());
+    result.push(
+        "declarations_per_s",
+        as_f64(names.len() as u64) / began.elapsed().as_secs_f64(),
+    );
 
     thread::sleep(lab.scale.measure);
-    let nodes: Vec<_> = followers.iter().chain([&leader]).filter_map(|it| it.process).collect();
-    let (before, rest): (Vec<_>, _) = (nodes.iter().map(|it| it.cpu()).collect(), lab.scale.measure * 10);
+    let nodes: Vec<_> = followers
+        .iter()
+        .chain([&leader])
+        .filter_map(|it| it.process)
+        .collect();
+    let (before, rest): (Vec<_>, _) = (
+        nodes.iter().map(|it| it.cpu()).collect(),
+        lab.scale.measure * 10,
+    );
     thread::sleep(rest);
-    let used = nodes.iter().zip(before).filter_map(|(it, before)| it.cpu()?.checked_sub(before?));
-    result.push_some("cpu_percent", used.max().map(|it| 100.0 * it.div_duration_f64(rest)));
-    result.push_some("rss_mib", nodes.iter().filter_map(|it| it.rss_bytes()).max().map(mib));
+    let used = nodes
+        .iter()
+        .zip(before)
+        .filter_map(|(it, before)| it.cpu()?.checked_sub(before?));
+    result.push_some(
+        "cpu_percent",
+        used.max().map(|it| 100.0 * it.div_duration_f64(rest)),
+    );
+    result.push_some(
+        "rss_mib",
+        nodes.iter().filter_map(|it| it.rss_bytes()).max().map(mib),
+    );
 
     let ([survivor, _], gone) = (&followers, status(&leader, "node_id")?);
     let killed_at = Instant::now();
     drop(leader);
     poll(lab, || {
-        let is_led = |it: &serde_json::Value| it.get("leader").is_some_and(|it| it.is_u64() && *it != gone);
+        let is_led = |it: &serde_json::Value| {
+            it.get("leader")
+                .is_some_and(|it| it.is_u64() && *it != gone)
+        };
         let is_done = groups(survivor)?.iter().all(is_led) && status(survivor, "leader")? != gone;
-        is_done.then_some(()).ok_or_else(|| BenchError::Stuck("a group has no leader".to_owned()))
+        is_done
+            .then_some(())
+            .ok_or_else(|| BenchError::Stuck("a group has no leader".to_owned()))
     })?;
     // Consecutive queues are in different groups.
     for name in names.iter().take(10) {
@@ -85,10 +127,14 @@ fn move_queue(lab: &Lab, case: &str, messages: u64) -> Result<CaseResult, BenchE
     put_leader(node, &staying, node)?;
     preload(lab, node, &shape(&moving, 100), messages)?;
     let (length, mut result) = (lab.scale.measure / 4, CaseResult::new(case));
-    let mut pumps = [producer(node, &moving)?, producer(node, &staying)?];
-    for (names, target) in [(["moving_before_ms", "staying_before_ms"], None), (["moving_ms", "staying_ms"], Some(other))] {
+    let addr = node.addr;
+    for (names, target) in [
+        (["moving_before_ms", "staying_before_ms"], None),
+        (["moving_ms", "staying_ms"], Some(other)),
+    ] {
         thread::scope(|scope| {
-            let running = pumps.each_mut().map(|pump| scope.spawn(move || longest_wait_ms(pump, length)));
+            let running = [&moving, &staying]
+                .map(|queue| scope.spawn(move || longest_wait_ms(addr, queue, length)));
             thread::sleep(length / 4);
             target.map_or(Ok(()), |it| put_leader(node, &moving, it))?;
             for (name, thread) in names.into_iter().zip(running) {
@@ -98,7 +144,7 @@ fn move_queue(lab: &Lab, case: &str, messages: u64) -> Result<CaseResult, BenchE
             Ok::<_, BenchError>(())
         })?;
     }
-    pumps.iter_mut().try_for_each(|it| settle(lab, it))?;
+
     if queue_leader(node, &staying)? != status(node, "node_id")? {
         result.note("the other queue moved too");
     }
@@ -111,18 +157,23 @@ fn put_leader(node: &Server, queue: &str, target: &Server) -> Result<(), BenchEr
     http::call(node.endpoint("http")?, &request, "").map(drop)
 }
 
-fn producer(node: &Server, queue: &str) -> Result<Pump, BenchError> {
-    let mut pump = Pump::new(Limits::NONE)?;
-    add_producers(&mut pump, node, &shape(queue, 1), Producers { connections: 1, outstanding: 1 })?;
-    Ok(pump)
-}
-
 /// Sends one message after another, and returns the longest time between two confirms.
-fn longest_wait_ms(pump: &mut Pump, length: Duration) -> Result<f64, BenchError> {
+fn longest_wait_ms(addr: SocketAddr, queue: &str, length: Duration) -> Result<f64, BenchError> {
+    let (mut pump, node) = (Pump::new(Limits::NONE)?, Server::running(addr, None));
+    add_producers(
+        &mut pump,
+        &node,
+        &shape(queue, 1),
+        Producers {
+            connections: 1,
+            outstanding: 1,
+        },
+    )?;
     let (began, mut longest) = (Instant::now(), Duration::ZERO);
     while began.elapsed() < length {
         let sent_at = Instant::now();
-        pump.run(length * 20, Goal::Confirmed(pump.counters.confirmed + 1))?;
+        let reached = pump.run(length * 20, Goal::Confirmed(pump.counters.confirmed + 1))?;
+        check_done(&pump, reached, "publishing during a move")?;
         longest = longest.max(sent_at.elapsed());
     }
     Ok(longest.as_secs_f64() * 1e3)

@@ -14,7 +14,7 @@ use tanda_api::cluster::{Cluster, RebalancingMode, SetRebalancing};
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_client::{decode, segment},
+    http_client::{decode, queue_path, segment},
     output::done,
     target::TargetArgs,
 };
@@ -138,12 +138,12 @@ async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
     let (mut target, node) = (args.target.or(before), args.node);
-    let vhost = target.take_vhost();
+    let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
     let api = target.http_of_same_broker()?;
-    let (vhost, queue) = (
-        segment(vhost.as_deref().unwrap_or("/")),
-        segment(&args.queue),
-    );
+    // Only the broker knows the default virtual host.
+    let found = api.read(&queue).await?;
+    let vhost = found.get("vhost").and_then(|it| it.as_str());
+    let (vhost, queue) = (segment(vhost.unwrap_or("/")), segment(&args.queue));
     api.put(
         &format!("{PATH}/queues/{vhost}/{queue}/leader/{node}"),
         &json!({}),

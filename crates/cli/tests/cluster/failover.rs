@@ -68,7 +68,10 @@ fn an_amqp_consumer_on_a_follower_survives_the_death_of_the_leader() {
     let mut cluster = Cluster::start();
     let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
     let holder = Holder::start(&cluster, follower);
-    let id = cluster.id(leader); cluster.node(follower).ok(&format!("cluster move work {id}"));
+    let id = cluster.id(leader);
+    cluster
+        .node(follower)
+        .ok(&format!("cluster move work {id}"));
     cluster.kill(leader);
     cluster.leader();
     holder.finish(&cluster, follower);
@@ -91,9 +94,14 @@ async fn a_drain_and_sigterm_lose_no_lease_and_redeliver_nothing() {
             .visibility_timeout(PATIENCE * 10);
         client.admin().create_queue(&settings).await.unwrap();
         let held = send_and_receive(&client, &queue, "held").await;
-        let id = cluster.id(leader); for queue in ["work", &queue] { cluster.node(follower).ok(&format!("cluster move {queue} {id}")); }
+        let id = cluster.id(leader);
+        for queue in ["work", &queue] {
+            cluster
+                .node(follower)
+                .ok(&format!("cluster move {queue} {id}"));
+        }
 
-if is_drain {
+        if is_drain {
             cluster.node(follower).ok(&format!("cluster drain {id}"));
             cluster
                 .node(follower)

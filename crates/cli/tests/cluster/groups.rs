@@ -1,19 +1,28 @@
 //! Queues in different groups: their placement, their moves, and the work that spans them.
 
-use std::{collections::BTreeSet, time::{Duration, Instant}};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 use tanda_client::{Client, Message, Subscription, Throttle};
 use tanda_wire::amqp::{basic, confirm, tx};
 use tokio::time::timeout;
 
-use super::{across_nodes::amqp, harness::{Cluster, PATIENCE, wait_for}, status::get};
+use super::{
+    across_nodes::amqp,
+    harness::{Cluster, PATIENCE, wait_for},
+    status::get,
+};
 use crate::cli::{amqp_peer::AmqpPeer, broker::Broker};
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
     let status = node.json("cluster status");
     let mut queues = status["queues"].as_array().unwrap().iter();
-    queues.find(|it| it["name"] == queue).unwrap()["group"].as_u64().unwrap()
+    queues.find(|it| it["name"] == queue).unwrap()["group"]
+        .as_u64()
+        .unwrap()
 }
 
 fn depth(node: &Broker, queue: &str) -> Value {
@@ -32,7 +41,11 @@ fn declare_three(node: &Broker, options: &str) -> [&'static str; 3] {
 }
 
 async fn next(subscription: &mut Subscription) -> tanda_client::Delivery {
-    timeout(PATIENCE, subscription.next()).await.unwrap().unwrap().unwrap()
+    timeout(PATIENCE, subscription.next())
+        .await
+        .unwrap()
+        .unwrap()
+        .unwrap()
 }
 
 #[tokio::test]
@@ -46,16 +59,25 @@ async fn a_move_takes_one_queue_and_keeps_its_leases() {
     let client = Client::connect(&node.addr).await.unwrap();
     let (producer, mut subscriptions, mut held) = (client.producer(), Vec::new(), Vec::new());
     for queue in queues {
-        producer.send(Message::to(queue).payload("held")).await.unwrap();
+        producer
+            .send(Message::to(queue).payload("held"))
+            .await
+            .unwrap();
         let mut subscription = client.consumer().subscribe(queue).open().await.unwrap();
         held.push(next(&mut subscription).await);
         subscriptions.push(subscription);
     }
     node.ok(&format!("cluster move q0 {}", cluster.id(before[1])));
-    assert_eq!(queues.map(|it| cluster.leader_of(it)), [before[1], before[1], before[2]]);
+    assert_eq!(
+        queues.map(|it| cluster.leader_of(it)),
+        [before[1], before[1], before[2]]
+    );
 
     for ((queue, subscription), held) in queues.into_iter().zip(&mut subscriptions).zip(held) {
-        producer.send(Message::to(queue).payload("next")).await.unwrap();
+        producer
+            .send(Message::to(queue).payload("next"))
+            .await
+            .unwrap();
         let delivery = next(subscription).await;
         assert_eq!((delivery.payload(), delivery.attempt()), (&b"next"[..], 1));
         held.ack().await.unwrap();
@@ -91,18 +113,28 @@ fn a_fanout_a_transaction_and_a_dead_letter_reach_other_groups() {
         node.ok(&format!("exchange bind all {queue}"));
     }
     let mut peer = amqp(&cluster, 2);
-    peer.say(1, tx::Select);
+    peer.say(1, tx::Select {});
     peer.expect("SelectOk");
-    queues.into_iter().for_each(|it| peer.publish(it, "first", None));
-    peer.say(1, tx::Commit);
+    queues
+        .into_iter()
+        .for_each(|it| peer.publish(it, "first", None));
+    peer.say(1, tx::Commit {});
     peer.expect("CommitOk");
     assert_eq!(queues.map(|it| depth(node, it)), [1, 1, 1]);
 
     let mut consumer = amqp(&cluster, 0);
     consumer.consume("q0", false).unwrap();
     consumer.delivery().unwrap();
-    consumer.say(1, basic::Reject { delivery_tag: 1, requeue: false });
-    wait_for("the dead letter", || (queues.map(|it| depth(node, it)) == [0, 2, 2]).then_some(()));
+    consumer.say(
+        1,
+        basic::Reject {
+            delivery_tag: 1,
+            requeue: false,
+        },
+    );
+    wait_for("the dead letter", || {
+        (queues.map(|it| depth(node, it)) == [0, 2, 2]).then_some(())
+    });
 }
 
 #[tokio::test]
@@ -139,11 +171,14 @@ fn a_group_without_a_quorum_stops_only_its_own_queues() {
     node.ok("cluster rebalance off");
     cluster.wait_until_formed();
     let queues: Vec<_> = (0..5).map(|it| format!("q{it}")).collect();
-    queues.iter().for_each(|it| drop(node.ok(&format!("queue create {it}"))));
+    queues
+        .iter()
+        .for_each(|it| drop(node.ok(&format!("queue create {it}"))));
     let status = node.json("cluster status");
     let is_lost = |queue: &&String| {
         let planned = &status["groups"][usize::try_from(group_of(node, queue)).unwrap() - 1]["planned_replicas"];
-        last.iter().all(|id| planned.as_array().unwrap().contains(&(*id).into()))
+        last.iter()
+            .all(|id| planned.as_array().unwrap().contains(&(*id).into()))
     };
     let (lost, served): (Vec<_>, Vec<_>) = queues.iter().partition(is_lost);
     assert!(!lost.is_empty() && !served.is_empty(), "{status}");
@@ -151,16 +186,24 @@ fn a_group_without_a_quorum_stops_only_its_own_queues() {
     cluster.kill(3);
     cluster.kill(4);
     let node = cluster.node(0);
-    wait_for("the alert", || node.run("health").out.contains("has lost its quorum").then_some(()));
+    wait_for("the alert", || {
+        node.run("health")
+            .out
+            .contains("has lost its quorum")
+            .then_some(())
+    });
     assert!(node.ok("cluster status").contains("no leader"));
     assert!(get(node, "/readyz").is_some());
     for queue in served {
-        wait_for("a confirm", || (node.run(&format!("send {queue} hello")).code == 0).then_some(()));
+        wait_for("a confirm", || {
+            (node.run(&format!("send {queue} hello")).code == 0).then_some(())
+        });
     }
     node.ok("queue create new");
     node.ok("send new hello");
     cluster.start_all();
-    lost.iter().for_each(|it| drop(cluster.node(0).ok(&format!("send {it} hello"))));
+    lost.iter()
+        .for_each(|it| drop(cluster.node(0).ok(&format!("send {it} hello"))));
 }
 
 #[test]
@@ -180,7 +223,12 @@ fn a_single_node_with_shards_keeps_its_messages_and_its_shards() {
     }
     assert!(BTreeSet::from(queues.map(|it| group_of(&node, it))).len() > 1);
     let node = node.stop_and_start(&["--shards=3"]);
-    assert!(queues.into_iter().chain(["old"]).all(|it| depth(&node, it) == 1));
+    assert!(
+        queues
+            .into_iter()
+            .chain(["old"])
+            .all(|it| depth(&node, it) == 1)
+    );
     let refusal = node.refuses_to_start(&["--shards=2"]);
     assert!(refusal.contains("set shards to at least 3"), "{refusal}");
 }

@@ -10,8 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{network::Network, status::get};
 pub(crate) use super::{network::Cut, status::Status};
+use super::{network::Network, status::get};
 use crate::cli::broker::{Broker, new_dir, tanda};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -197,7 +197,8 @@ impl Cluster {
                 let are_known = it.reachable.iter().all(|id| ids.contains(&Some(*id)));
                 let is_whole = (it.members, it.reachable.len()) == (count, count) && are_known;
                 it.is_current
-                    && is_whole && it.has_groups
+                    && is_whole
+                    && it.has_groups
                     && it.voter_zones.len() == count.min(3)
                     && it.leader == all[0].leader
             };
@@ -212,12 +213,19 @@ impl Cluster {
     }
 
     /// Waits until a running node leads a queue, and returns its index.
-pub(crate) fn leader_of(&self, queue: &str) -> usize { wait_for("a queue's leader", || {
-let body = get(self.node(self.running().next()?), &format!("/api/queues/%2F/{queue}"))?;
-let queue: serde_json::Value = serde_json::from_str(&body).unwrap();
-self.running().find(|index| queue["leader"] == format!("tanda@{}", self.id(*index))) }) }
+    pub(crate) fn leader_of(&self, queue: &str) -> usize {
+        wait_for("a queue's leader", || {
+            let body = get(
+                self.node(self.running().next()?),
+                &format!("/api/queues/%2F/{queue}"),
+            )?;
+            let queue: serde_json::Value = serde_json::from_str(&body).unwrap();
+            self.running()
+                .find(|index| queue["leader"] == format!("tanda@{}", self.id(*index)))
+        })
+    }
 
-/// The running nodes other than the leader.
+    /// The running nodes other than the leader.
     pub(crate) fn followers(&self) -> Vec<usize> {
         let leader = self.leader();
         self.running().filter(|index| *index != leader).collect()

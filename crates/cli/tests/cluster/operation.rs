@@ -36,7 +36,10 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
     assert_eq!(nodes[0]["name"], format!("tanda@{id}"));
     assert_eq!([&nodes[0]["local"], &nodes[1]["local"]], [true, false]);
     let queue = get_json(node, "/api/queues/%2F/jobs");
-    assert_eq!(queue["node"], format!("tanda@{}", cluster.id(cluster.leader_of("jobs"))));
+    assert_eq!(
+        queue["node"],
+        format!("tanda@{}", cluster.id(cluster.leader_of("jobs")))
+    );
     for index in 0..3 {
         let metrics = get(cluster.node(index), "/metrics").unwrap();
         assert!(metrics.contains("tanda_cluster_is_current 1"), "{metrics}");

@@ -19,20 +19,23 @@ pub(crate) struct Status {
     pub(crate) voter_zones: Vec<String>,
     /// The IDs of the members that the node hears.
     pub(crate) reachable: Vec<u64>,
-/// Every node has its group, and every group is as planned, with all its replicas up.
-pub(crate) has_groups: bool,
+    /// Every node has its group, and every group is as planned, with all its replicas up.
+    pub(crate) has_groups: bool,
 }
 
 impl Status {
     pub(super) fn of(node: &Broker) -> Option<Self> {
         let status: Value = serde_json::from_str(&get(node, "/api/tanda/cluster")?).unwrap();
         let nodes = status["nodes"].as_array().unwrap();
-        let groups = status["groups"].as_array().unwrap(); let reachable = nodes.iter().filter(|it| it["reachable"] == true);
+        let groups = status["groups"].as_array().unwrap();
+        let reachable = nodes.iter().filter(|it| it["reachable"] == true);
         Some(Self {
             own_id: status["node_id"].as_u64(),
             is_current: status["state"] == "current",
             leader: status["leader"].as_u64(),
-            members: nodes.len(), has_groups: groups.len() >= nodes.len() && groups.iter().all(|it| is_whole(it, nodes.len().min(3))),
+            members: nodes.len(),
+            has_groups: groups.len() >= nodes.len()
+                && groups.iter().all(|it| is_whole(it, nodes.len().min(3))),
             voter_zones: nodes
                 .iter()
                 .filter(|it| it["membership"] == "voter")
@@ -47,10 +50,18 @@ impl Status {
     }
 }
 
-fn is_whole(group: &Value, count: usize) -> bool { let replicas = group["replicas"].as_array().unwrap();
-let votes = |it: &&Value| it["up"] == true && it["membership"] == "voter";
-let voters: Vec<_> = replicas.iter().filter(votes).map(|it| it["node"].clone()).collect();
-(replicas.len(), voters.len()) == (count, count) && group["planned_replicas"] == Value::from(voters) && group["leader"] == group["planned_leader"] }
+fn is_whole(group: &Value, count: usize) -> bool {
+    let replicas = group["replicas"].as_array().unwrap();
+    let votes = |it: &&Value| it["up"] == true && it["membership"] == "voter";
+    let voters: Vec<_> = replicas
+        .iter()
+        .filter(votes)
+        .map(|it| it["node"].clone())
+        .collect();
+    (replicas.len(), voters.len()) == (count, count)
+        && group["planned_replicas"] == Value::from(voters)
+        && group["leader"] == group["planned_leader"]
+}
 
 /// The body of a successful response.
 pub(crate) fn get(node: &Broker, path: &str) -> Option<String> {

@@ -30,10 +30,11 @@ const STAY_AFTER_LOCAL_MS: u64 = 1_000;
 
 #[derive(Debug)]
 pub(crate) enum Role {
-/// The client's own task. It has no siblings if it cannot dial other nodes.
-Main(Option<Siblings>),
-/// The task ends with its subscription.
-Sibling }
+    /// The client's own task. It has no siblings if it cannot dial other nodes.
+    Main(Option<Siblings>),
+    /// The task ends with its subscription.
+    Sibling,
+}
 
 /// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
@@ -48,12 +49,12 @@ pub(crate) struct Driver {
     overload: OverloadRetry,
     failover: Failover,
     redirect: Option<Redirect>,
-/// Route hints are ignored until then, so that queues with different leaders cause no moves.
-stay_until_ms: u64,
-/// The subscriptions that wait for their first `ConsumeOk`.
-opening: BTreeSet<SlotId>,
-role: Role,
-/// Why the last redirect failed.
+    /// Route hints are ignored until then, so that queues with different leaders cause no moves.
+    stay_until_ms: u64,
+    /// The subscriptions that wait for their first `ConsumeOk`.
+    opening: BTreeSet<SlotId>,
+    role: Role,
+    /// Why the last redirect failed.
     unreachable: Option<String>,
     /// While set, new requests fail immediately.
     refusing: Option<Loss>,
@@ -74,7 +75,10 @@ impl Driver {
             subscriptions: Subscriptions::default(),
             overload,
             failover,
-            redirect: None, stay_until_ms: 0, opening: BTreeSet::new(), role,
+            redirect: None,
+            stay_until_ms: 0,
+            opening: BTreeSet::new(),
+            role,
             unreachable: None,
             refusing: None,
             complaint: None,
@@ -127,10 +131,21 @@ impl Drive for Driver {
         match command {
             Command::Job(job) => match self.refusing.clone() {
                 Some(loss) => self.fail(job, &loss.error(false)),
-                None => { if let Job::Subscribe(it) = &job { self.opening.insert(it.new.slot); } self.ready.push_back(job); } },
-// `attach` reopens it.
-Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
-            Command::Credit(slot) => { self.siblings().into_iter().for_each(|it| it.grant(slot)); self.grant(slot); } Command::Cancel(slot) => { self.siblings().into_iter().for_each(|it| it.cancel(slot));
+                None => {
+                    if let Job::Subscribe(it) = &job {
+                        self.opening.insert(it.new.slot);
+                    }
+                    self.ready.push_back(job);
+                }
+            },
+            // `attach` reopens it.
+            Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
+            Command::Credit(slot) => {
+                self.siblings().into_iter().for_each(|it| it.grant(slot));
+                self.grant(slot);
+            }
+            Command::Cancel(slot) => {
+                self.siblings().into_iter().for_each(|it| it.cancel(slot));
                 if let Some(request_id) = self.subscriptions.remove(slot) {
                     self.cancel(request_id);
                 }
@@ -143,7 +158,10 @@ Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
     }
 
     fn close(&mut self) {
-        self.is_closing = true; if let Role::Main(siblings) = &mut self.role { *siblings = None; }
+        self.is_closing = true;
+        if let Role::Main(siblings) = &mut self.role {
+            *siblings = None;
+        }
         self.refusing = Some(Loss::new("the client is closed"));
     }
 
@@ -301,7 +319,8 @@ impl Driver {
         }
     }
 
-    fn disconnect_when_idle(&mut self) { self.is_closing |= matches!(self.role, Role::Sibling) && self.slots().next().is_none();
+    fn disconnect_when_idle(&mut self) {
+        self.is_closing |= matches!(self.role, Role::Sibling) && self.slots().next().is_none();
         if self.is_closing && self.ready.is_empty() && self.delayed.is_empty() {
             self.subscriptions = Subscriptions::default();
             if let Some(connection) = &mut self.connection {
@@ -366,7 +385,9 @@ impl Driver {
             // The caller may have dropped its future.
             Group::Call(job) => drop(job.reply.send(Ok(body))),
             Group::Subscribe(job) => {
-                let slot = job.new.slot; self.opening.remove(&slot); self.subscriptions.insert(job.new, request_id);
+                let slot = job.new.slot;
+                self.opening.remove(&slot);
+                self.subscriptions.insert(job.new, request_id);
                 if job.reply.send(Ok(())).is_err() {
                     self.subscriptions.remove(slot);
                     self.cancel(request_id);
@@ -388,8 +409,13 @@ impl Driver {
             let error = match failure {
                 Failure::Rejected(rejection) => {
                     let redirect = self.failover.redirect(rejection);
-if let Some(Redirect::To(leader)) = &redirect && let Some(slot) = self.conflict_of(&job) { self.move_to_sibling(slot, leader, job); continue; }
-self.redirect = redirect.or_else(|| self.redirect.take());
+                    if let Some(Redirect::To(leader)) = &redirect
+                        && let Some(slot) = self.conflict_of(&job)
+                    {
+                        self.move_to_sibling(slot, leader, job);
+                        continue;
+                    }
+                    self.redirect = redirect.or_else(|| self.redirect.take());
                     if let Some(delay_ms) = self.failover.delay_ms(&mut job, rejection, now_ms) {
                         self.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
@@ -403,28 +429,54 @@ self.redirect = redirect.or_else(|| self.redirect.take());
     }
 
     /// Subscriptions decide where the connection is, because publishes are forwarded.
-fn on_hint(&mut self, now_ms: u64, leader: Option<&str>) { match leader {
-Some(leader) if self.stay_until_ms <= now_ms && self.slots().next().is_none() => { self.redirect = Some(Redirect::To(leader.into())); self.stay_until_ms = now_ms + STAY_AFTER_HINT_MS; }
-Some(_) => {}
-None => self.stay_until_ms = self.stay_until_ms.max(now_ms + STAY_AFTER_LOCAL_MS) } }
+    fn on_hint(&mut self, now_ms: u64, leader: Option<&str>) {
+        match leader {
+            Some(leader) if self.stay_until_ms <= now_ms && self.slots().next().is_none() => {
+                self.redirect = Some(Redirect::To(leader.into()));
+                self.stay_until_ms = now_ms + STAY_AFTER_HINT_MS;
+            }
+            Some(_) => {}
+            None => self.stay_until_ms = self.stay_until_ms.max(now_ms + STAY_AFTER_LOCAL_MS),
+        }
+    }
 
-fn slots(&self) -> impl Iterator<Item = SlotId> { self.subscriptions.slots().chain(self.opening.iter().copied()) }
+    fn slots(&self) -> impl Iterator<Item = SlotId> {
+        self.subscriptions
+            .slots()
+            .chain(self.opening.iter().copied())
+    }
 
-const fn siblings(&mut self) -> Option<&mut Siblings> { match &mut self.role { Role::Main(siblings) => siblings.as_mut(), Role::Sibling => None } }
+    const fn siblings(&mut self) -> Option<&mut Siblings> {
+        match &mut self.role {
+            Role::Main(siblings) => siblings.as_mut(),
+            Role::Sibling => None,
+        }
+    }
 
-/// The subscription of a job, if following its redirect would move other subscriptions too.
-fn conflict_of(&mut self, job: &Job) -> Option<SlotId> {
-let slot = match job { Job::Subscribe(job) => job.new.slot, Job::Resubscribe(slot, _) => *slot, Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None };
-self.siblings()?;
-(self.failover.wait_ms > 0 && self.slots().any(|it| it != slot)).then_some(slot) }
+    /// The subscription of a job, if following its redirect would move other subscriptions too.
+    fn conflict_of(&mut self, job: &Job) -> Option<SlotId> {
+        let slot = match job {
+            Job::Subscribe(job) => job.new.slot,
+            Job::Resubscribe(slot, _) => *slot,
+            Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None,
+        };
+        self.siblings()?;
+        (self.failover.wait_ms > 0 && self.slots().any(|it| it != slot)).then_some(slot)
+    }
 
-fn move_to_sibling(&mut self, slot: SlotId, leader: &str, job: Job) {
-let first = match self.subscriptions.take(slot) { Some(entry) => Command::Adopt(Box::new(entry)), None if self.opening.remove(&slot) => Command::Job(job),
-// The subscription was cancelled.
-None => return };
-if let Some(siblings) = self.siblings() { siblings.start(slot, leader, first); } }
+    fn move_to_sibling(&mut self, slot: SlotId, leader: &str, job: Job) {
+        let first = match self.subscriptions.take(slot) {
+            Some(entry) => Command::Adopt(Box::new(entry)),
+            None if self.opening.remove(&slot) => Command::Job(job),
+            // The subscription was cancelled.
+            None => return,
+        };
+        if let Some(siblings) = self.siblings() {
+            siblings.start(slot, leader, first);
+        }
+    }
 
-/// Ends a subscription, unless another node or a later attempt can continue it.
+    /// Ends a subscription, unless another node or a later attempt can continue it.
     fn on_subscription_ended(&mut self, now_ms: u64, request_id: u32, failure: Failure) {
         if matches!(&failure, Failure::Rejected(it) if self.failover.covers(it))
             && let Some(slot) = self.subscriptions.detach_request(request_id)
@@ -447,7 +499,10 @@ if let Some(siblings) = self.siblings() { siblings.start(slot, leader, first); }
             Job::Enqueue(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Settle(job) => job.reply.fail(error.clone()),
             Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
-            Job::Subscribe(job) => { self.opening.remove(&job.new.slot); drop(job.reply.send(Err(error.clone()))); }
+            Job::Subscribe(job) => {
+                self.opening.remove(&job.new.slot);
+                drop(job.reply.send(Err(error.clone())));
+            }
             Job::Resubscribe(slot, _) => {
                 let error = match error {
                     RequestError::Rejected(rejection) | RequestError::OutcomeUnknown(rejection) => {

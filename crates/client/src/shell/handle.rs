@@ -19,8 +19,8 @@ pub(crate) enum Command {
     /// Grants due credit to a subscription.
     Credit(SlotId),
     Cancel(SlotId),
-/// Gives a task that has not connected yet a subscription of another task.
-Adopt(Box<Slot>),
+    /// Gives a task that has not connected yet a subscription of another task.
+    Adopt(Box<Slot>),
     /// Closes the client after earlier commands. The sender is dropped when it is closed.
     Close(oneshot::Sender<()>),
 }

@@ -23,7 +23,10 @@ pub(crate) struct Siblings {
 
 impl Siblings {
     pub(crate) fn new(spawn: Spawn) -> Self {
-        Self { spawn, tasks: BTreeMap::new() }
+        Self {
+            spawn,
+            tasks: BTreeMap::new(),
+        }
     }
 
     pub(super) fn start(&mut self, slot: SlotId, leader: &str, first: Command) {

@@ -124,11 +124,17 @@ impl Subscriptions {
     }
 
     /// Removes a subscription that is not open, for another task.
-pub(crate) fn take(&mut self, slot: SlotId) -> Option<Slot> { self.slots.remove(&slot) }
+    pub(crate) fn take(&mut self, slot: SlotId) -> Option<Slot> {
+        self.slots.remove(&slot)
+    }
 
-pub(crate) fn adopt(&mut self, entry: Slot) -> SlotId { let slot = entry.subscription.slot; self.slots.insert(slot, entry); slot }
+    pub(crate) fn adopt(&mut self, entry: Slot) -> SlotId {
+        let slot = entry.subscription.slot;
+        self.slots.insert(slot, entry);
+        slot
+    }
 
-pub(crate) fn contains(&self, slot: SlotId) -> bool {
+    pub(crate) fn contains(&self, slot: SlotId) -> bool {
         self.slots.contains_key(&slot)
     }
 

@@ -67,13 +67,39 @@ pub(crate) async fn start<D: Dial, V: Drive>(
 }
 
 /// Like [`start`], but the task opens the first connection, and retries as after a loss.
-pub(crate) fn start_in_background<D: Dial, V: Drive>(servers: Servers<D>, config: Config<V>, driver: V, commands: mpsc::UnboundedReceiver<V::Command>) {
-let clock = Clock { epoch: Instant::now() };
-let mut task = Task { connector: Connector::new(servers, config, clock), clock, driver, inbox: Inbox { commands, taken: Vec::new(), is_ended: false } };
-drop(tokio::spawn(async move {
-let link = match task.connector.open().await { Ok((link, connection)) => { task.driver.attach(connection); Some(link) }
-Err(error) => task.reconnect(Loss::new(error.to_string())).await };
-match link { Some(link) => task.run(link).await, None => task.driver.give_up(&Loss::new("the client is closed")) } })); }
+pub(crate) fn start_in_background<D: Dial, V: Drive>(
+    servers: Servers<D>,
+    config: Config<V>,
+    driver: V,
+    commands: mpsc::UnboundedReceiver<V::Command>,
+) {
+    let clock = Clock {
+        epoch: Instant::now(),
+    };
+    let mut task = Task {
+        connector: Connector::new(servers, config, clock),
+        clock,
+        driver,
+        inbox: Inbox {
+            commands,
+            taken: Vec::new(),
+            is_ended: false,
+        },
+    };
+    drop(tokio::spawn(async move {
+        let link = match task.connector.open().await {
+            Ok((link, connection)) => {
+                task.driver.attach(connection);
+                Some(link)
+            }
+            Err(error) => task.reconnect(Loss::new(error.to_string())).await,
+        };
+        match link {
+            Some(link) => task.run(link).await,
+            None => task.driver.give_up(&Loss::new("the client is closed")),
+        }
+    }));
+}
 
 /// Milliseconds since the client was created.
 #[derive(Debug, Clone, Copy)]

@@ -129,7 +129,7 @@ impl Hosting {
         let addresses: BTreeMap<_, Arc<str>> = addresses.collect();
         for ((group, plan), seen) in roster.plans().zip(&view.groups) {
             let is_planned = plan.replicas.contains(&own_id);
-            if !self.hosted.contains_key(&group) && !(is_planned && is_current) {
+            if !(self.hosted.contains_key(&group) || is_planned && is_current) {
                 continue;
             }
             let it = self.hosted.entry(group).or_default();

@@ -45,6 +45,7 @@ impl World {
         let mut expected: Vec<_> = names
             .iter()
             .map(|name| QueueSummary {
+                group: tanda_engine::GroupId::META,
                 name: name.clone(),
                 counts: self.model.stats(name).counts,
             })
@@ -152,6 +153,7 @@ impl Model {
             .collect();
         let consumers = self.subs.iter().filter(|s| s.queue == name).count();
         QueueStats {
+            group: tanda_engine::GroupId::META,
             counts: QueueCounts {
                 depth: queue.depth(),
                 in_flight,

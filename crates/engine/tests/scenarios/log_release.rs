@@ -164,8 +164,8 @@ fn queues_configuration_and_switches_are_in_the_snapshot() {
             panic!("a status");
         };
         assert_eq!(
-            (status.rebalancing, status.queue_leaderships),
-            (Rebalancing::Disabled, 2)
+            (status.rebalancing, status.queues),
+            (Rebalancing::Disabled, vec![2])
         );
     }
     // Queue ids are never reused, even after their records are released.

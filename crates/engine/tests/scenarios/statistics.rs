@@ -63,6 +63,7 @@ fn expected(active_consumers: u32) -> QueueStats {
     // Six bytes of framing per message; a header adds four plus its name and value.
     let bytes = names.iter().map(|name| name.len() as u64 + 6).sum::<u64>() + 3 * 6;
     QueueStats {
+        group: tanda_engine::GroupId::META,
         counts: QueueCounts {
             depth: 5,
             in_flight: 1,

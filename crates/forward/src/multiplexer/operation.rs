@@ -143,13 +143,14 @@ impl Single {
 
     /// Whether the request may change which queue has the name, so that later ones must wait.
     pub(super) const fn changes_name(&self, group: GroupId) -> bool {
-        match &self.request {
+        let is_declaration = matches!(
+            self.request,
             Request::Admin {
                 request: AdminRequest::DeclareQueue(_),
                 ..
-            } => !group.is_meta(),
-            request => is_deletion(request),
-        }
+            }
+        );
+        is_declaration && !group.is_meta() || is_deletion(&self.request)
     }
 
     pub(super) const fn needs_leader(&self) -> bool {

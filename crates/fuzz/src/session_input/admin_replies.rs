@@ -84,10 +84,15 @@ const INSPECT_REFUSED: Generator = |_| AdminReply::Inspected(Err(QueueNotFound))
 const EXPLAINED: Generator = |script| AdminReply::Explained(Ok(explanation(script)));
 const QUEUES: Generator = |script| {
     let summary = QueueSummary {
+        group: tanda_engine::GroupId::META,
         name: text(script),
         counts: counts(script),
     };
     AdminReply::Queues(vec![summary; script.pick(LIST_MAX)])
+};
+const HOMES: Generator = |script| {
+    let home = (text(script), tanda_engine::GroupId(script.u8()));
+    tanda_engine::GroupReply::Homes(vec![home; script.pick(LIST_MAX)]).into()
 };
 const REDRIVEN: Generator = |script| {
     AdminReply::Redriven(Ok(Redriven {
@@ -109,7 +114,7 @@ const CLUSTER_STATUS: Generator = |script| {
     AdminReply::ClusterStatus(ClusterStatus {
         rebalancing: Rebalancing::Disabled,
         pause_ends_at: Millis(script.u64()),
-        queue_leaderships: script.u32(),
+        queues: vec![u32::from(script.u8()); script.pick(4)],
     })
 };
 const CLUSTER_CHANGED: Generator = |_| AdminReply::ClusterChanged(Ok(()));
@@ -168,6 +173,7 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
         AdminRequest::ThrottleStats { .. } => &[THROTTLE, THROTTLE_REFUSED],
         AdminRequest::ThrottleBucket { .. } => &[THROTTLE_BUCKET, BUCKET_REFUSED],
         AdminRequest::ListQueues(_) => &[QUEUES],
+        AdminRequest::Group(_) => &[HOMES],
         AdminRequest::Redrive { .. } => &[REDRIVEN, REDRIVE_REFUSED],
         AdminRequest::SetConfig { .. } => &[CONFIG_SET, CONFIG_REFUSED],
         AdminRequest::GetConfig { .. } => &[CONFIG, CONFIG_UNSET],
@@ -279,6 +285,7 @@ fn stats(script: &mut Script<'_>) -> QueueStats {
         weight: script.u32(),
     };
     QueueStats {
+        group: tanda_engine::GroupId::META,
         counts: counts(script),
         keys: vec![key; script.pick(LIST_MAX)],
         quantum: script.u32(),
@@ -449,6 +456,7 @@ mod tests {
             | AdminReply::Bindings(_)
             | AdminReply::Channels(_)
             | AdminReply::Manage(_)
+            | AdminReply::Group(_)
             | AdminReply::VhostCounts(_)
             | AdminReply::QueuesOf(_)
             | AdminReply::QueueDeclared(_)

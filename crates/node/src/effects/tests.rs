@@ -78,6 +78,10 @@ fn name(released: (ConnId, Event)) -> String {
         Event::Queue(token, QueueEvent::SubscriptionEnded(_)) => format!("ended {token}"),
         Event::Queue(token, QueueEvent::Committed(..)) => format!("committed {token}"),
         Event::Queue(token, QueueEvent::Got(_)) => format!("got {token}"),
+        Event::Queue(
+            token,
+            QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_),
+        ) => format!("elsewhere {token}"),
         Event::Admin { token, .. } => format!("admin {token}"),
         Event::Kv { token, .. } => format!("keys {token}"),
         Event::Watch(token, WatchEvent::Started(_)) => format!("watching {token}"),

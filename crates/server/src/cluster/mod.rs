@@ -9,7 +9,7 @@ pub(crate) mod rebuild;
 
 use std::{
     future::pending,
-    net::{Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
     time::Duration,
 };
@@ -41,6 +41,9 @@ use crate::{
 
 /// How long a leader that shuts down waits for its successor.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The address in the roster of a node without a cluster listener.
+const NO_LISTENER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -231,7 +234,7 @@ fn node_info(
     bound: Option<SocketAddr>,
     addresses: &[(&str, SocketAddr)],
 ) -> NodeInfo {
-    let own = config.cluster_address(bound.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()));
+    let own = config.cluster_address(bound.unwrap_or(NO_LISTENER));
     let for_clients = |&(name, addr): &(&str, SocketAddr)| {
         let address = if name.starts_with("fila") && !config.advertised_addr.is_empty() {
             config.advertised_addr.clone()
@@ -273,12 +276,12 @@ mod tests {
             ("cluster", "0.0.0.0:3"),
         ];
         let addresses = addresses.map(|(name, addr)| (name, addr.parse().unwrap()));
-        let info = node_info(&config, addresses[2].1, &addresses);
+        let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.address, "node-1:3");
         let found = ["fila", "amqp", "cluster"].map(|name| info.listener(name));
         assert_eq!(found, [Some("node-1:1"), Some("10.0.0.1:2"), None]);
         config.advertised_addr = "public:4".to_owned();
-        let info = node_info(&config, addresses[2].1, &addresses);
+        let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.listener("fila"), Some("public:4"));
     }
 

@@ -148,6 +148,7 @@ mod tests {
                     | ConnRequest::CancelWait(_)
                     | ConnRequest::GotUndelivered(_)
                     | ConnRequest::Attach(_)
+                    | ConnRequest::Adopt(_)
                     | ConnRequest::Detach,
                 )
                 | Request::Admin { .. }

@@ -227,38 +227,44 @@ async fn a_subscription_waits_for_a_leader_beyond_the_failover_wait() {
 
 #[tokio::test(start_paused = true)]
 async fn subscriptions_with_different_leaders_have_their_own_connections() {
-let (cluster, client, mut a) = Cluster::connect(Client::builder(), "a").await;
-let (consumer, mut b) = (client.consumer(), cluster.listen("b"));
-let (near, on_a) = join!(consumer.subscribe("near").open(), a.start_subscription());
-let (far, on_b) = join!(consumer.subscribe("far").open(), async {
-a.reject(Opcode::Consume, ErrorCode::NotLeader, TO_B).await; b.accept().await; b.start_subscription().await });
-let (mut near, mut far) = (near.unwrap(), far.unwrap());
-b.deliver(on_b, 0..1).await;
-assert!(far.next().await.unwrap().is_ok());
+    let (cluster, client, mut a) = Cluster::connect(Client::builder(), "a").await;
+    let (consumer, mut b) = (client.consumer(), cluster.listen("b"));
+    let (near, on_a) = join!(consumer.subscribe("near").open(), a.start_subscription());
+    let (far, on_b) = join!(consumer.subscribe("far").open(), async {
+        a.reject(Opcode::Consume, ErrorCode::NotLeader, TO_B).await;
+        b.accept().await;
+        b.start_subscription().await
+    });
+    let (mut near, mut far) = (near.unwrap(), far.unwrap());
+    b.deliver(on_b, 0..1).await;
+    assert!(far.next().await.unwrap().is_ok());
 
-// A hint does not take the connection away from its subscription.
-let producer = client.producer();
-let (sent, ()) = join!(producer.send(Message::to("q")), async { let request_id = a.expect(Opcode::Enqueue).await.id(); a.confirm_with_hint(request_id).await; });
-sent.unwrap();
-a.deliver(on_a, 1..2).await;
-assert!(near.next().await.unwrap().is_ok());
+    // A hint does not take the connection away from its subscription.
+    let producer = client.producer();
+    let (sent, ()) = join!(producer.send(Message::to("q")), async {
+        let request_id = a.expect(Opcode::Enqueue).await.id();
+        a.confirm_with_hint(request_id).await;
+    });
+    sent.unwrap();
+    a.deliver(on_a, 1..2).await;
+    assert!(near.next().await.unwrap().is_ok());
 
-drop(far);
-b.expect(Opcode::CancelConsume).await;
-b.expect(Opcode::Disconnect).await;
+    drop(far);
+    b.expect(Opcode::CancelConsume).await;
+    b.expect(Opcode::Disconnect).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_open_subscription_leaves_the_others_when_its_queue_moves() {
-let (cluster, client, mut a) = Cluster::connect(Client::builder(), "a").await;
-let (consumer, mut b) = (client.consumer(), cluster.listen("b"));
-let (stays, first) = join!(consumer.subscribe("stays").open(), a.start_subscription());
-let (moves, second) = join!(consumer.subscribe("moves").open(), a.start_subscription());
-a.error(second, ErrorCode::NotLeader, TO_B).await;
-b.accept().await;
-let second = b.start_subscription().await;
-b.deliver(second, 0..1).await;
-a.deliver(first, 1..2).await;
-assert!(moves.unwrap().next().await.unwrap().is_ok());
-assert!(stays.unwrap().next().await.unwrap().is_ok());
+    let (cluster, client, mut a) = Cluster::connect(Client::builder(), "a").await;
+    let (consumer, mut b) = (client.consumer(), cluster.listen("b"));
+    let (stays, first) = join!(consumer.subscribe("stays").open(), a.start_subscription());
+    let (moves, second) = join!(consumer.subscribe("moves").open(), a.start_subscription());
+    a.error(second, ErrorCode::NotLeader, TO_B).await;
+    b.accept().await;
+    let second = b.start_subscription().await;
+    b.deliver(second, 0..1).await;
+    a.deliver(first, 1..2).await;
+    assert!(moves.unwrap().next().await.unwrap().is_ok());
+    assert!(stays.unwrap().next().await.unwrap().is_ok());
 }

@@ -111,7 +111,7 @@ impl Engine {
 
     /// Whether another engine must answer for a queue; `None` is one that this engine lacks.
     pub(crate) fn is_elsewhere(&self, index: Option<QueueIndex>) -> bool {
-        index.map_or(self.is_data_group(), |it| !self.home(it).is_here())
+        index.map_or_else(|| self.is_data_group(), |it| !self.home(it).is_here())
     }
 
     pub(crate) fn home(&self, index: QueueIndex) -> Home {

@@ -61,11 +61,7 @@ impl Engine {
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
         if self.scripts.are_used() && !self.has_script_capacity(batch) {
             // Reject before storing anything, so that the producer can retry the whole batch.
-            let overloaded = PublishResult::Refused(PublishError::Overloaded);
-            let results = vec![overloaded; batch.items.len()];
-            let token = reply.token;
-            let event = Event::Queue(token, QueueEvent::Published(results));
-            return cx.emit(reply.conn, Lsn::ZERO, event);
+            return refuse_overloaded(cx, reply, batch.items.len());
         }
         let begin = cx.journal.end();
         let before = (self.store.stored, self.store.spilled);
@@ -128,11 +124,8 @@ impl Engine {
         }
         let (stored, spilled) = (self.store.stored - before.0, self.store.spilled - before.1);
         let is_stored = |result: &PublishResult| matches!(result, PublishResult::Stored(_));
-        if spilled > 0
-            && spilled == stored
-            && !answer.has_duplicate
-            && results.iter().all(is_stored)
-        {
+        let is_all_spilled = spilled > 0 && spilled == stored && !answer.has_duplicate;
+        if is_all_spilled && results.iter().all(is_stored) {
             // A restart removes spilled messages, so their confirms need no sync.
             after = self.catalog_lsn;
         }
@@ -458,4 +451,10 @@ pub(crate) struct BatchItem<'a> {
     pub(crate) batch: &'a PublishBatch,
     /// Its index in the batch.
     pub(crate) at: usize,
+}
+
+fn refuse_overloaded(cx: &mut Cx<'_>, reply: ReplyTo, items: usize) {
+    let results = vec![PublishResult::Refused(PublishError::Overloaded); items];
+    let event = Event::Queue(reply.token, QueueEvent::Published(results));
+    cx.emit(reply.conn, Lsn::ZERO, event);
 }

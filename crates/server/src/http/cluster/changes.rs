@@ -82,7 +82,7 @@ async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(),
 pub(super) fn node_id(id: &str) -> Result<NodeId, Problem> {
     id.parse()
         .map(NodeId)
-        .map_err(|_| bad(format!("{id:?} is not a node's ID, such as 2")))
+        .map_err(|_not_a_number| bad(format!("{id:?} is not a node's ID, such as 2")))
 }
 
 pub(super) fn problem(state: &ApiState, error: ClusterChangeError, id: &str) -> Problem {

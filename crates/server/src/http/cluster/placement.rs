@@ -77,7 +77,7 @@ async fn move_queue(
             name: name.clone(),
         })
         .await?;
-    found.map_err(|_| Problem::queue_not_found(&name))?;
+    found.map_err(|_not_found| Problem::queue_not_found(&name))?;
     let result = match super::view(&state) {
         Some(_) => {
             state

@@ -427,6 +427,7 @@ fn update_and_delete_answers() {
 #[test]
 fn statistics_fill_the_whole_layout() {
     let stats = QueueStats {
+        group: tanda_engine::GroupId::META,
         counts: QueueCounts {
             depth: 1,
             in_flight: 2,
@@ -489,6 +490,7 @@ fn queues_are_listed() {
         ..QueueCounts::default()
     };
     let queues = vec![QueueSummary {
+        group: tanda_engine::GroupId::META,
         name: "a".to_owned(),
         counts,
     }];

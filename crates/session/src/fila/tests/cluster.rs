@@ -16,15 +16,21 @@ use super::admin::{answer, asked, at_once};
 
 pub(super) fn queues(names: &[&str]) -> AdminReply {
     let summary = |name: &&str| QueueSummary {
+        group: tanda_engine::GroupId::META,
         name: (*name).to_owned(),
         counts: QueueCounts::default(),
     };
     AdminReply::Queues(names.iter().map(summary).collect())
 }
 
+pub(super) fn homes(names: &[&str]) -> AdminReply {
+    let home = |name: &&str| ((*name).into(), tanda_engine::GroupId::META);
+    tanda_engine::GroupReply::Homes(names.iter().map(home).collect()).into()
+}
+
 #[test]
 fn routes_name_this_node() {
-    let seen = answer(&GetRoutes::default(), queues(&["a", "b"]));
+    let seen = answer(&GetRoutes::default(), homes(&["a", "b"]));
     let result: GetRoutesResult<'_> = seen.decode();
     assert_eq!(result.error_code, ErrorCode::Ok);
     let names: Vec<_> = result.routes.iter().map(|route| route.queue).collect();
@@ -43,7 +49,7 @@ fn routes_leave_out_what_does_not_exist() {
     let frame = GetRoutes {
         queues: vec!["c", "nope", "a", "", "c"],
     };
-    let seen = answer(&frame, queues(&["a", "b", "c"]));
+    let seen = answer(&frame, homes(&["a", "b", "c"]));
     let result: GetRoutesResult<'_> = seen.decode();
     let names: Vec<_> = result.routes.iter().map(|route| route.queue).collect();
     assert_eq!(names, ["c", "a", "c"]);
@@ -51,7 +57,7 @@ fn routes_leave_out_what_does_not_exist() {
         &GetRoutes {
             queues: vec!["nope"],
         },
-        queues(&["a"]),
+        homes(&["a"]),
     );
     assert!(seen.decode::<GetRoutesResult<'_>>().routes.is_empty());
 }
@@ -149,7 +155,7 @@ fn the_cluster_is_one_node_that_is_up() {
         let status = ClusterStatus {
             rebalancing,
             pause_ends_at: Millis(ends_at),
-            queue_leaderships: 3,
+            queues: vec![3],
         };
         let seen = answer(&GetClusterStatus {}, AdminReply::ClusterStatus(status));
         let node = NodeInfo {

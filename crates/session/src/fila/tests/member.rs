@@ -222,7 +222,7 @@ fn the_status_needs_no_leader() {
     let status = AdminReply::ClusterStatus(ClusterStatus {
         rebalancing: Rebalancing::Enabled,
         pause_ends_at: Millis(0),
-        queue_leaderships: 7,
+        queues: vec![7],
     });
     assert_eq!(summary(peer.replied(token, status)), expected(2, 7));
     let (token, _) = asked(&mut peer, &GetClusterStatus {});
@@ -246,7 +246,7 @@ fn routes_name_the_leader_or_none() {
     let named = GetRoutes { queues: vec!["a"] };
     let mut peer = Peer::led_by(2);
     let (token, _) = asked(&mut peer, &named);
-    let seen = peer.replied(token, queues(&["a", "b"]));
+    let seen = peer.replied(token, super::cluster::homes(&["a", "b"]));
     assert_eq!(summary(seen), r#"[("a", 2, "n2:5555")]"#);
     peer.sees(None, Stale);
     peer.call(6, &named);
@@ -280,12 +280,14 @@ fn drains_and_moves_reach_the_leader() {
     let Request::Admin { reply, request } = peer.request() else {
         panic!("no change");
     };
-    assert!(is(request, ClusterChange::MoveLeader(NodeId(9))));
+    assert!(
+        matches!(request, AdminRequest::Group(it) if matches!(*it, tanda_engine::GroupRequest::Move { to: NodeId(9), .. }))
+    );
     let missing = AdminReply::ClusterChanged(Err(ClusterChangeError::NodeNotFound));
     let result: MoveQueueLeaderResult = peer.replied(reply.token, missing).decode();
     assert_eq!(result.error_code, ErrorCode::NodeNotFound);
 
-    // The worker administers the queue, but not the others that would move with it.
+    // The worker administers the queue, but not the others that may move with it.
     let mut peer = open_as("worker", &worker().0.table());
     peer.sees(Some(2), Current);
     peer.call(6, &to);
@@ -309,6 +311,7 @@ fn the_handshake_statistics_and_lists_name_the_nodes() {
     );
     let (token, _) = asked(&mut peer, &GetStats { queue: "a" });
     let stats = QueueStats {
+        group: tanda_engine::GroupId::META,
         counts: tanda_engine::QueueCounts::default(),
         keys: Vec::new(),
         quantum: 1,

@@ -319,6 +319,7 @@ fn settlements_are_refused_item_by_item() {
 #[test]
 fn lists_show_only_permitted_queues() {
     let summary = |name: &str| QueueSummary {
+        group: tanda_engine::GroupId::META,
         name: name.to_owned(),
         counts: QueueCounts::default(),
     };
@@ -327,8 +328,18 @@ fn lists_show_only_permitted_queues() {
     let mut peer = peer_with(grants);
     let mut ask = |bytes: &[u8]| {
         peer.send(bytes);
-        let token = super::token(&peer.request());
-        let reply = Box::new(AdminReply::Queues(all.clone()));
+        let request = peer.request();
+        let token = super::token(&request);
+        let reply = Box::new(match request {
+            tanda_engine::Request::Admin {
+                request: tanda_engine::AdminRequest::Group(_),
+                ..
+            } => {
+                let homes = all.iter().map(|it| (it.name.as_str().into(), it.group));
+                tanda_engine::GroupReply::Homes(homes.collect()).into()
+            }
+            _ => AdminReply::Queues(all.clone()),
+        });
         peer.event(Event::Admin { token, reply });
         peer.frame()
     };
