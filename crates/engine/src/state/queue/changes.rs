@@ -90,10 +90,6 @@ impl QueueState {
         let next_position = self.next_position;
         let slot = self.store(image.id, image.position, &message, false);
         self.next_position = self.next_position.max(next_position);
-        // A dead letter has no tries, although its image has the fields.
-        if self.is_dead_letter() && image.unclassified.is_some() {
-            self.unclassified.remove(&slot);
-        }
         let entry = self.entries.at_mut(slot);
         (entry.deliveries, entry.failures) = (image.deliveries, image.failures);
         entry.redrives = image.redrives;
@@ -287,6 +283,9 @@ impl QueueState {
                 ..*image
             });
             self.keys.release(lane);
+            if self.is_dead_letter() && image.unclassified.is_some() {
+                self.unclassified.remove(&slot);
+            }
             self.entries.at_mut(slot).at = PagedMessage::from(image).at;
             slots.push(slot);
         }

@@ -143,6 +143,10 @@ impl QueueState {
     /// Call before a frozen queue is scheduled: orders its keys, and clears the links of an earlier
     /// schedule.
     pub(crate) fn reset_for_schedule(&mut self) {
+        if self.is_dead_letter() {
+            // An image has these fields even if its message has no tries.
+            self.unclassified.free_if(|_| true);
+        }
         if let Some(dedup) = self.dedup.allocated_mut() {
             dedup.sort_left();
         }
