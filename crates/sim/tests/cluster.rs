@@ -4,22 +4,24 @@ use std::collections::BTreeMap;
 
 use tanda_sim::{Canary, Options, Report, run};
 
-/// The number of fixed seeds. `tanda-sim --cluster` runs others.
+/// The number of fixed seeds without data groups, and with them. `tanda-sim --cluster` runs others.
 const SEEDS: u64 = 24;
+const GROUP_SEEDS: u64 = 8;
 
-/// Seeds that found bugs, as in `seeds.rs`.
+/// Seeds that found bugs without data groups, as in `seeds.rs`.
 const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
 
-fn options(canary: Canary) -> Options {
+fn options(canary: Canary, shards: u8) -> Options {
     Options {
         canary,
+        shards: Some(shards),
         ..Options::for_cluster()
     }
 }
 
 #[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
-fn passes(seed: u64) -> Report {
-    match run(seed, &options(Canary::None)) {
+fn passes(seed: u64, shards: u8) -> Report {
+    match run(seed, &options(Canary::None, shards)) {
         Ok(report) => report,
         Err(failure) => panic!("{failure}"),
     }
@@ -28,7 +30,9 @@ fn passes(seed: u64) -> Report {
 #[test]
 fn the_fixed_seeds_hold_every_invariant() {
     let mut totals = BTreeMap::new();
-    for (name, count) in (0..SEEDS).flat_map(|seed| passes(seed).cluster_totals()) {
+    let reports = (0..SEEDS).map(|seed| passes(seed, 0));
+    let reports = reports.chain((0..GROUP_SEEDS).map(|seed| passes(seed, 1)));
+    for (name, count) in reports.flat_map(|it| it.cluster_totals()) {
         *totals.entry(name).or_insert(0) += count;
     }
     assert!(totals.values().all(|it| *it > 0), "{totals:#?}");
@@ -36,19 +40,19 @@ fn the_fixed_seeds_hold_every_invariant() {
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    assert_eq!(passes(3), passes(3));
+    assert_eq!(passes(3, 1), passes(3, 1));
 }
 
 #[test]
 fn regression_seeds_pass() {
     for seed in FOUND {
-        passes(*seed);
+        passes(*seed, 0);
     }
 }
 
 /// Asserts that one of the first seeds violates this invariant with the canary.
 fn assert_found(canary: Canary, invariant: &str) {
-    let mut failures = (0..40).filter_map(|seed| run(seed, &options(canary)).err());
+    let mut failures = (0..40).filter_map(|seed| run(seed, &options(canary, 0)).err());
     assert!(failures.any(|it| it.invariant == invariant), "{canary:?}");
 }
 

@@ -8,7 +8,7 @@ use tanda_engine::{ConnLimits, ConnRequest};
 /// The connection ID of the HTTP API. It is the same on all hosts, so the IDs of a cluster collide.
 pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);
 /// The connection ID of a cluster's operator, who does not wait for replies.
-pub(super) const OPERATOR_CONN: ConnId = ConnId(u64::MAX - 1);
+pub(super) const OPERATOR_CONN: ConnId = ConnId(u64::MAX - 3);
 
 /// The pending request and its response.
 #[derive(Default)]

@@ -432,9 +432,10 @@ impl Host {
 
     /// Checks that every connection is within its memory limits.
     pub(crate) fn check_loads(&mut self) -> Check {
+        let groups = self.member().map_or(0, |it| it.view().groups.len()) as u64 + 1;
         for conn in self.conns.values_mut() {
             let waiting = conn.session.output().len() as u64;
-            bounded_memory::of_connection(conn.bounds, conn.load, waiting)?;
+            bounded_memory::of_connection(conn.bounds, conn.load, waiting, groups)?;
         }
         Ok(())
     }

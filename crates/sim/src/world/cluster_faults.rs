@@ -31,6 +31,7 @@ impl World {
         self.history.leaders.has_groups = self.cluster.settings.shards > 0;
         self.backups &= !self.history.leaders.has_groups;
         self.history.amqp.is_replicated = true;
+        self.history.amqp.has_groups = self.history.leaders.has_groups;
         for facts in self.history.queues.values_mut() {
             facts.is_replicated = !has_data;
         }

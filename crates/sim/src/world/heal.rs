@@ -49,7 +49,7 @@ impl World {
         if self.process.one_in(3) {
             self.purge_when_idle(&mut counted)?;
         }
-        if self.process.one_in(4) {
+        if self.process.one_in(4) && !self.history.leaders.has_groups {
             self.back_up_when_idle()?;
         }
         self.drain()?;
@@ -208,6 +208,8 @@ impl World {
             self.run_until_idle()?;
             let counted = self.count()?;
             if counted.iter().all(|(_, counted)| counted.total() == 0) {
+                let pinned = self.clients.iter_mut().filter(|it| it.host.is_some());
+                pinned.for_each(|it| it.is_resting = true);
                 return self.check_zero();
             }
             ensure(self.now < until, recovers::NAME, || {

@@ -98,8 +98,8 @@ pub(crate) struct Tx {
     pub(crate) tags: Vec<usize>,
     pub(crate) acked: Vec<CopyId>,
     pub(crate) outcome: Outcome,
-    /// One of its publishes was delivered after the last restart.
-    pub(crate) is_seen: bool,
+    /// The queues that have delivered one of its publishes since the last restart.
+    pub(crate) seen_in: BTreeSet<String>,
     /// One of its acknowledged messages was delivered after the last restart.
     pub(crate) is_undone: bool,
 }

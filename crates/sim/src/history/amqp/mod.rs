@@ -90,6 +90,8 @@ pub(crate) struct Amqp {
     pub(crate) detached_until: Millis,
     /// The broker is a cluster, which stores transient messages like persistent ones.
     pub(crate) is_replicated: bool,
+    /// The cluster has data groups.
+    pub(crate) has_groups: bool,
     /// Whether clients use several protocols.
     pub(crate) is_mixed: bool,
     /// Whether the run has ephemeral queues.
@@ -273,7 +275,7 @@ impl Amqp {
             }
         }
         for tx in &mut self.txs {
-            (tx.is_seen, tx.is_undone) = (false, false);
+            (tx.seen_in, tx.is_undone) = (BTreeSet::new(), false);
         }
     }
 
@@ -283,7 +285,10 @@ impl Amqp {
         let facts = self.queue(queue)?;
         let is_taken = match (message.outcome, message.tx) {
             (Outcome::Confirmed(_), _) => true,
-            (Outcome::Unknown, Some(tx)) => self.txs.get(tx).is_some_and(|tx| tx.is_seen),
+            (Outcome::Unknown, Some(tx)) => self.txs.get(tx).is_some_and(|tx| {
+                // A transaction is atomic only within a group, and any two queues may be in different ones.
+                tx.seen_in.contains(queue) || !self.has_groups && !tx.seen_in.is_empty()
+            }),
             _ => false,
         };
         let outlives = message.is_persistent && facts.draw.durable;

@@ -76,7 +76,7 @@ impl Amqp {
         let is_late = self.has_ack_timeout(&id);
         let published_by = published.tx;
         if let Some(tx) = published_by.and_then(|tx| self.txs.get_mut(tx)) {
-            tx.is_seen |= is_durable;
+            tx.seen_in.extend(is_durable.then_some(id.1));
         }
         if let Some(tx) = acked_by.and_then(|tx| self.txs.get_mut(tx)) {
             // A late acknowledgement has no effect.

@@ -3,6 +3,7 @@
 use tanda_engine::Millis;
 
 use crate::failure::Check;
+use std::collections::BTreeSet;
 
 use super::{Amqp, CopyId, Holder, Outcome, Tx, origin_of};
 
@@ -125,7 +126,7 @@ impl Amqp {
             tags: Vec::new(),
             acked: Vec::new(),
             outcome: Outcome::Open,
-            is_seen: false,
+            seen_in: BTreeSet::new(),
             is_undone: false,
         });
         self.txs.len() - 1
