@@ -498,10 +498,14 @@ impl Cluster<'_> {
                 false => Health::Lost,
             },
         });
+        // A leader that must leave the group needs one more voter, to which it can hand over.
+        let is_leaving = nodes
+            .get(&self.own_id)
+            .is_some_and(|it| !self.is_planned(&it.info));
         let placement = Placement {
             seats: seats.collect(),
             leader: self.own_id,
-            replication: self.replication(),
+            replication: self.replication() + usize::from(is_leaving),
             is_rebalancing: self.is_rebalancing,
         };
         let (id, membership) = match placement.next()? {
