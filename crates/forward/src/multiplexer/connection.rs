@@ -377,7 +377,6 @@ impl Connection {
             .filter(|_| it.needs_leader())
             .map(|it| cx.links.leader(it))
         {
-            Some(None) => return self.answer(cx, number, unavailable(token)),
             Some(Some(leader)) if !leader.is_local => {
                 let error = SubscribeError::NotLeader(leader.id);
                 return self.answer(
@@ -386,7 +385,8 @@ impl Connection {
                     Event::Queue(token, QueueEvent::SubscribeFailed(error)),
                 );
             }
-            Some(Some(_)) | None => {}
+            // Without a leader, the request waits in the router. The reply checks the next leader.
+            Some(_) | None => {}
         }
         let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
         let (kind, request, followers) = (it.kind, it.request.clone(), it.followers.clone());
