@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Membership, Millis, NodeId};
+use tanda_engine::{AbsentQueue, GroupId, Membership, Millis, NodeId};
 use tanda_node::{Follower, NodeConfig};
 use tanda_wal::Disk;
 
@@ -18,6 +18,20 @@ pub struct Survivor {
     pub newest: (u32, u64),
     /// The IDs and addresses of the members that are removed.
     pub removed: Vec<(u64, String)>,
+    /// The data groups. The caller adds the newest entry of each that the node has a replica of.
+    pub groups: Vec<(GroupId, Option<(u32, u64)>)>,
+    /// The queues that lose all their messages. The caller adds them from [`found_again`].
+    pub emptied: Vec<AbsentQueue>,
+}
+
+impl Survivor {
+    /// The data groups of which the node has no replica.
+    pub fn lacking(&self) -> impl Iterator<Item = GroupId> {
+        self.groups
+            .iter()
+            .filter(|it| it.1.is_none())
+            .map(|it| it.0)
+    }
 }
 
 /// Commits all entries of a stopped member, and removes the other members. The cluster keeps its
@@ -30,7 +44,6 @@ pub fn force_recover<D: Disk>(
     config: NodeConfig,
     now: Millis,
 ) -> Result<Survivor, OpenError> {
-    let refused = |problem: &str| OpenError::Refused(problem.to_owned());
     let instance = config.log.log_id;
     let mut follower = Follower::open(disk, config, now, &mut |_| ())?;
     let entries = follower.store().entries();
@@ -47,6 +60,55 @@ pub fn force_recover<D: Disk>(
     let found = Roster::decode(entries.newest_roster()).and_then(|it| alone(it, instance));
     let (roster, id, removed) =
         found.ok_or_else(|| refused("it was removed from its cluster; use another node"))?;
+    force_roster(&mut follower, &roster, now)?;
+    Ok(Survivor {
+        id: id.0,
+        newest: (term, last),
+        removed,
+        groups: roster.plans().map(|it| (it.0, None)).collect(),
+        emptied: Vec::new(),
+    })
+}
+
+/// After [`force_recover`] of the meta group, has the node found the `lost` groups again, with
+/// their queues but without messages. Returns those queues.
+///
+/// # Errors
+/// The directory cannot be opened or written.
+pub fn found_again<D: Disk>(
+    disk: Arc<D>,
+    config: NodeConfig,
+    now: Millis,
+    lost: &[GroupId],
+) -> Result<Vec<AbsentQueue>, OpenError> {
+    let mut follower = Follower::open(disk, config, now, &mut |_| ())?;
+    let entries = follower.store().entries();
+    let state = entries
+        .filter(|it| it.applied() == it.last())
+        .and_then(|it| {
+            let roster = Roster::decode(it.newest_roster())?;
+            let queues = follower.replica()?.recreate_queues(lost);
+            Some((roster, queues, it.last_term(), it.last()))
+        });
+    let (mut roster, queues, term, last) =
+        state.ok_or_else(|| refused("its log has entries that are not committed"))?;
+    // The records come first: the leader would delete a queue that a founded group lacks.
+    for (index, (_, record)) in (last + 1..).zip(&queues) {
+        let mut log = follower.store_mut().replicated_log();
+        log.append((term, index), false, record, last);
+    }
+    for (group, plan) in (1..=u8::MAX).map(GroupId).zip(&mut roster.groups) {
+        plan.is_founded &= !lost.contains(&group);
+    }
+    force_roster(&mut follower, &roster, now)?;
+    Ok(queues.into_iter().map(|it| it.0).collect())
+}
+
+fn force_roster<D: Disk>(
+    follower: &mut Follower<D>,
+    roster: &Roster,
+    now: Millis,
+) -> Result<(), OpenError> {
     follower
         .store_mut()
         .replicated_log()
@@ -63,11 +125,11 @@ pub fn force_recover<D: Disk>(
         let problem = problem.unwrap_or_default();
         return Err(refused(&format!("its log cannot be written: {problem}")));
     }
-    Ok(Survivor {
-        id: id.0,
-        newest: (term, last),
-        removed,
-    })
+    Ok(())
+}
+
+fn refused(problem: &str) -> OpenError {
+    OpenError::Refused(problem.to_owned())
 }
 
 type Removed = Vec<(u64, String)>;
@@ -79,5 +141,8 @@ fn alone(mut roster: Roster, instance: u128) -> Option<(Roster, NodeId, Removed)
     let own = roster.nodes.get_mut(&own_id)?;
     (own.membership, own.is_draining) = (Membership::Voter, false);
     own.is_retiring = false;
+    for plan in &mut roster.groups {
+        (plan.leader, plan.replicas) = (own_id, vec![own_id]);
+    }
     Some((roster, own_id, removed))
 }

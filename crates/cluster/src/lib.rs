@@ -9,6 +9,7 @@
 //! ```
 
 mod backup;
+mod backup_packet;
 mod changes;
 mod config;
 mod forced;
@@ -31,9 +32,10 @@ mod stage;
 mod transfer;
 mod view;
 
+pub use backup_packet::{BackupPacket, BackupStep};
 pub use changes::RETIRING;
 pub use config::{CLUSTER_VERSION, MemberConfig};
-pub use forced::{Survivor, force_recover};
+pub use forced::{Survivor, force_recover, found_again};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
 pub use member::{Member, OpenError};
 pub use membership::REMOVED;

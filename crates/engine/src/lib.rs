@@ -122,6 +122,7 @@ pub use leader::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::describe::describe_snapshot;
 pub use replica::expand::{expand_for_replica, expand_state};
+pub use replica::merge::{AbsentQueue, Merge, Merged};
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
 pub use replica::{ReadPage, ReplayCounts, Replica};
 pub use storage::PageErrors;

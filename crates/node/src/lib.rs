@@ -61,7 +61,7 @@ pub use open::{OpenError, RecoveryProgress};
 pub use reclaim::Pinned;
 pub use replicated_log::ReplicatedLog;
 pub use restore::{Restore, RestoreError};
-pub use salvage::{SalvageError, Salvaged, examine, salvage};
+pub use salvage::{Salvage, SalvageError, Salvaged, examine, salvage};
 pub use snapshot::Published;
 pub use stats::NodeStats;
 pub use store::Store;

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tanda_engine::{
-    Engine, EngineConfig, Inlined, Lsn, Millis, NullJournal, PageSlot, ReplayError, Replica,
-    inline_contents, named_snapshot, page_bytes,
+    AbsentQueue, Engine, EngineConfig, GroupId, Inlined, Lsn, Merge, Millis, NullJournal, PageSlot,
+    ReplayError, Replica, inline_contents, named_snapshot, page_bytes,
 };
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
@@ -38,6 +38,10 @@ pub struct Salvaged {
     pub skipped: Vec<Fault>,
     /// Names of the queues created for messages whose queue's record is lost.
     pub lost_queues: Vec<String>,
+    /// Queues that are empty because the directory lacks their data group, or the group lacks them.
+    pub absent_queues: Vec<AbsentQueue>,
+    /// Names of the queues that a data group has and the meta group does not expect there.
+    pub stray_queues: Vec<String>,
     /// The unreadable parts of the directory.
     pub faults: Vec<Fault>,
     /// The log position of the snapshot that was used.
@@ -85,7 +89,10 @@ pub fn salvage<D: Disk, T: Disk>(
 ) -> Result<Salvaged, SalvageError> {
     let survey = Survey::of(&**from, log_id).map_err(SalvageError::Disk)?;
     let mut log = Restore::begin(to, config.log).map_err(SalvageError::Write)?;
-    let salvaged = read_all(from, &survey, config.engine, &mut |record| log.push(record))?;
+    let sink = &mut |record: &[u8]| log.push(record);
+    let mut salvage = Salvage::new(config.engine, sink);
+    salvage.read(GroupId::META, from, &survey)?;
+    let salvaged = salvage.finish()?;
     log.finish().map_err(SalvageError::Write)?;
     Ok(salvaged)
 }
@@ -99,45 +106,155 @@ pub fn examine<D: Disk>(
     survey: &Survey<D>,
     config: EngineConfig,
 ) -> Result<Salvaged, SalvageError> {
-    read_all(from, survey, config, &mut |_| Ok(()))
+    let sink = &mut |_: &[u8]| Ok(());
+    let mut salvage = Salvage::new(config, sink);
+    salvage.read(GroupId::META, from, survey)?;
+    salvage.finish()
 }
 
 /// Receives the salvaged records.
 type Sink<'a> = dyn FnMut(&[u8]) -> Result<(), RestoreError> + 'a;
 
-fn read_all<D: Disk>(
-    from: &Arc<D>,
-    survey: &Survey<D>,
-    mut config: EngineConfig,
-    sink: &mut Sink<'_>,
-) -> Result<Salvaged, SalvageError> {
-    let mut salvaged = Salvaged {
-        faults: survey.faults().to_vec(),
-        ..Salvaged::default()
-    };
-    config.segment_shift = survey.segment_bytes().trailing_zeros();
-    let page_bytes = page_bytes(config.page_messages);
-    let mut pages = open_pages(from, survey.log_id(), page_bytes);
-    let mut replica = Replica::new(config.clone());
-    let mut salvager = Salvager {
-        replica: &mut replica,
-        config,
-        entries: LenientEntries::default(),
-        pages: pages.as_mut(),
-        page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
-        salvaged: &mut salvaged,
-    };
-    let kept_too = salvager.snapshot(from, survey);
-    salvager.log(survey, kept_too);
-    salvaged.lost_queues = replica.name_lost_queues();
-    let newest = replica.newest_time();
-    let mut engine = Engine::start(replica, newest, &mut NullJournal::default())
-        .map_err(|error| SalvageError::State(error.problem))?;
-    write(&mut engine, survey, sink, newest, &mut salvaged)?;
-    Ok(salvaged)
+/// Salvages the logs of a node's groups, one at a time, into the records of a single node.
+pub struct Salvage<'a> {
+    config: EngineConfig,
+    sink: &'a mut Sink<'a>,
+    merge: Merge,
+    salvaged: Salvaged,
 }
 
-/// The state of a salvage in progress.
+impl<'a> Salvage<'a> {
+    /// `sink` receives the records. Set `config.has_groups` if the node has data groups.
+    #[must_use]
+    pub fn new(config: EngineConfig, sink: &'a mut Sink<'a>) -> Self {
+        Self {
+            config,
+            sink,
+            merge: Merge::for_salvage(),
+            salvaged: Salvaged::default(),
+        }
+    }
+
+    /// Reads the log of one group. The meta group comes first.
+    ///
+    /// # Errors
+    /// See [`SalvageError`].
+    pub fn read<D: Disk>(
+        &mut self,
+        group: GroupId,
+        from: &Arc<D>,
+        survey: &Survey<D>,
+    ) -> Result<(), SalvageError> {
+        let mut found = Salvaged {
+            faults: survey.faults().to_vec(),
+            ..Salvaged::default()
+        };
+        let mut config = self.config.clone();
+        config.group = group;
+        config.segment_shift = survey.segment_bytes().trailing_zeros();
+        let page_bytes = page_bytes(config.page_messages);
+        let mut pages = open_pages(from, survey.log_id(), page_bytes);
+        let mut replica = Replica::new(config.clone());
+        let mut salvager = Salvager {
+            replica: &mut replica,
+            config,
+            entries: LenientEntries::default(),
+            pages: pages.as_mut(),
+            page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
+            salvaged: &mut found,
+        };
+        let kept_too = salvager.snapshot(from, survey);
+        salvager.log(survey, kept_too);
+        found.lost_queues = replica.name_lost_queues();
+        let newest = replica.newest_time();
+        let mut engine = Engine::start(replica, newest, &mut NullJournal::default())
+            .map_err(|error| SalvageError::State(error.problem))?;
+        self.write(group, &mut engine, survey, newest)?;
+        self.add(group, found);
+        Ok(())
+    }
+
+    /// Writes the last records.
+    ///
+    /// # Errors
+    /// `Write`.
+    pub fn finish(mut self) -> Result<Salvaged, SalvageError> {
+        self.salvaged.stray_queues = self.merge.strays().to_vec();
+        let merged = self.merge.finish();
+        for record in merged.records {
+            (self.sink)(&record).map_err(SalvageError::Write)?;
+        }
+        self.salvaged.absent_queues = merged.absent;
+        Ok(self.salvaged)
+    }
+
+    /// Writes the engine's state with all contents inlined.
+    fn write<D: Disk>(
+        &mut self,
+        group: GroupId,
+        engine: &mut Engine,
+        survey: &Survey<D>,
+        newest: Millis,
+    ) -> Result<(), SalvageError> {
+        let invalid = |error: ReplayError| SalvageError::State(error.problem);
+        let mut bodies = survey.reader();
+        let mut read = |at: Lsn, len: u32, into: &mut Vec<u8>| {
+            let found = bodies.read(at, len);
+            found.inspect(|bytes| (*bytes).clone_into(into)).is_some()
+        };
+        engine.begin_snapshot(newest, &NullJournal::default());
+        let (mut records, mut inlined) = (Vec::new(), Vec::new());
+        loop {
+            let is_complete = engine.snapshot_slice(SLICE_MESSAGES, &mut records);
+            for record in records.drain(..) {
+                let Some(record) = self.merge.push(group, record).map_err(invalid)? else {
+                    continue;
+                };
+                let Inlined {
+                    messages,
+                    bytes,
+                    lost,
+                } = inline_contents(&record, &mut read, &mut inlined).map_err(invalid)?;
+                self.salvaged.messages += messages;
+                self.salvaged.bytes += bytes;
+                self.salvaged.lost_contents += lost;
+                for record in inlined.drain(..) {
+                    (self.sink)(&record).map_err(SalvageError::Write)?;
+                }
+            }
+            if is_complete {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Adds the losses of one group.
+    fn add(&mut self, group: GroupId, mut found: Salvaged) {
+        if group.is_meta() {
+            self.salvaged.snapshot_at = found.snapshot_at;
+        } else {
+            for fault in found.faults.iter_mut().chain(&mut found.skipped) {
+                fault.file = format!("groups/{group}/shard-0/{}", fault.file);
+            }
+            // The meta group has the records of the others.
+            found
+                .lost_queues
+                .retain(|it| self.merge.strays().contains(it));
+        }
+        self.salvaged.lost_pages += found.lost_pages;
+        self.salvaged.skipped.append(&mut found.skipped);
+        self.salvaged.lost_queues.append(&mut found.lost_queues);
+        self.salvaged.faults.append(&mut found.faults);
+    }
+}
+
+impl core::fmt::Debug for Salvage<'_> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Salvage").finish_non_exhaustive()
+    }
+}
+
+/// Replays the log of one group.
 struct Salvager<'a, D: Disk> {
     replica: &'a mut Replica,
     config: EngineConfig,
@@ -285,41 +402,4 @@ fn open_pages<D: Disk>(disk: &Arc<D>, log_id: u128, page_bytes: usize) -> Option
     let slots = bytes / PageFile::<D>::slot_bytes(page_bytes);
     let used: BTreeSet<PageSlot> = (0..u32::try_from(slots).ok()?).map(PageSlot).collect();
     PageFile::open(Arc::clone(disk), log_id, page_bytes, &used, 0).ok()
-}
-
-/// Writes the engine's state with all contents inlined.
-fn write<D: Disk>(
-    engine: &mut Engine,
-    survey: &Survey<D>,
-    sink: &mut Sink<'_>,
-    newest: Millis,
-    salvaged: &mut Salvaged,
-) -> Result<(), SalvageError> {
-    let mut bodies = survey.reader();
-    let mut read = |at: Lsn, len: u32, into: &mut Vec<u8>| {
-        let found = bodies.read(at, len);
-        found.inspect(|bytes| (*bytes).clone_into(into)).is_some()
-    };
-    engine.begin_snapshot(newest, &NullJournal::default());
-    let (mut records, mut inlined) = (Vec::new(), Vec::new());
-    loop {
-        let is_complete = engine.snapshot_slice(SLICE_MESSAGES, &mut records);
-        for record in records.drain(..) {
-            let Inlined {
-                messages,
-                bytes,
-                lost,
-            } = inline_contents(&record, &mut read, &mut inlined)
-                .map_err(|error| SalvageError::State(error.problem))?;
-            salvaged.messages += messages;
-            salvaged.bytes += bytes;
-            salvaged.lost_contents += lost;
-            for record in inlined.drain(..) {
-                sink(&record).map_err(SalvageError::Write)?;
-            }
-        }
-        if is_complete {
-            return Ok(());
-        }
-    }
 }

@@ -13,6 +13,7 @@
 mod admin_handle;
 mod alarms;
 mod audit;
+mod backup;
 mod clock;
 mod cluster;
 pub mod config;
@@ -23,6 +24,7 @@ mod disk;
 pub mod doctor;
 mod embedded;
 mod explain;
+mod force_recover;
 mod freed_memory;
 mod host;
 mod http;
@@ -59,11 +61,12 @@ pub use data_dir::{DataDir, DataDirError};
 pub use definitions::{DefinitionsCheck, check_definitions, parse_definitions};
 pub use disk::{DirLock, RealDisk, RealFile};
 pub use embedded::{Embedded, EmbeddedError};
+pub use force_recover::{ForceRefused, force_recover};
 pub use huge_pages::defer_huge_pages;
 pub use keys::BootstrapError;
 pub use node_key::NodeKeyProblem;
 pub use read_only_disk::{ReadOnlyDisk, ReadOnlyFile};
-pub use repair::{ForceRefused, Inspection, RepairError, Verdict, force_recover};
+pub use repair::{Inspection, RepairError, Verdict};
 pub use restore::{RestoreFailure, Restored, check_backup, restore};
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
@@ -75,7 +78,7 @@ pub use salvage as rescue;
 
 /// The results of inspecting and salvaging a data directory; see [`Inspection`].
 pub mod salvage {
-    pub use tanda_engine::record_kind;
+    pub use tanda_engine::{AbsentQueue, record_kind};
     pub use tanda_node::Salvaged;
     pub use tanda_wal::inspect::{
         BatchReport, Fault, FileReport, FileState, SegmentReport, Survey,

@@ -1,15 +1,19 @@
 //! `tanda repair`: inspects a data directory and salvages its readable data.
 //!
-//! The directory is locked against brokers. Only a forced recovery changes it.
+//! The directory is locked against brokers, and never changed.
 
 use std::{
-    fmt, fs, io,
+    collections::BTreeMap,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use tanda_cluster::Survivor;
-use tanda_node::{Follower, Node, NodeConfig, OpenError, SalvageError, Salvaged, examine, salvage};
+use tanda_engine::{EngineConfig, GroupId};
+use tanda_node::{
+    Follower, Node, NodeConfig, OpenError, Restore, RestoreError, Salvage, SalvageError, Salvaged,
+};
 use tanda_wal::{
     Disk, DiskError,
     inspect::{Overlay, Survey},
@@ -18,8 +22,10 @@ use tanda_wal::{
 
 use crate::{
     clock::wall_now,
+    cluster::group_dirs,
     data_dir::{DataDir, DataDirError, lock_for_reading, read_identity, shard_path},
     disk::DirLock,
+    force_recover::{ForceRefused, force_group, force_meta},
     read_only_disk::ReadOnlyDisk,
     restore::{RestoreFailure, check_free, partial_path, publish},
 };
@@ -30,6 +36,8 @@ pub struct Inspection {
     shard: PathBuf,
     disk: Arc<ReadOnlyDisk>,
     identity: Result<u128, String>,
+    /// The directories of the data groups.
+    groups: BTreeMap<GroupId, Self>,
     _locks: (DirLock, Option<fs::File>),
 }
 
@@ -86,11 +94,6 @@ pub enum RepairError {
     Open(String),
 }
 
-/// Why a node cannot continue its cluster alone.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ForceRefused(String);
-
 impl Inspection {
     /// Locks the directory against brokers until this is dropped.
     ///
@@ -110,8 +113,13 @@ impl Inspection {
             }
             failed(error)
         })?;
+        let stored = group_dirs::with_log(path).map_err(|error| failed(io::Error::other(error)))?;
+        let groups = stored
+            .into_iter()
+            .map(|(group, path)| Ok((group, Self::open(&path)?)));
         Ok(Self {
             disk: Arc::new(ReadOnlyDisk::open(&shard).map_err(failed)?),
+            groups: groups.collect::<Result<_, RepairError>>()?,
             identity: read_identity(path),
             shard,
             _locks: locks,
@@ -124,7 +132,7 @@ impl Inspection {
         self.identity.as_ref().err().map(String::as_str)
     }
 
-    /// Reads all files of the log.
+    /// Reads all files of the log. Each data group has another, in a directory of its own.
     ///
     /// # Errors
     /// `Disk` when the directory cannot be listed.
@@ -138,16 +146,57 @@ impl Inspection {
     /// # Errors
     /// If the directory cannot be listed or its contents cannot be interpreted at all.
     pub fn verify(&self) -> Result<Verdict, RepairError> {
-        let survey = self.survey()?;
-        let mut config = NodeConfig::new(survey.log_id());
-        config.log.set_segment_bytes(survey.segment_bytes());
-        let found = examine(&self.disk, &survey, config.engine.clone());
-        drop(survey);
+        let mut configs = Vec::new();
+        let found = self.read_all(EngineConfig::default(), &mut |_| Ok(()), &mut |survey| {
+            let mut config = NodeConfig::new(survey.log_id());
+            config.log.set_segment_bytes(survey.segment_bytes());
+            configs.push(config);
+        })?;
+        let refusal = self.logs().zip(configs).find_map(|((group, dir), config)| {
+            let problem = dir.try_to_open(config).err()?;
+            Some(match group.is_meta() {
+                true => problem,
+                false => format!("groups/{group}: {problem}"),
+            })
+        });
+        let identity = self.logs().find_map(|(_, dir)| dir.identity_problem());
         Ok(Verdict {
-            found: found.map_err(RepairError::Salvage)?,
-            identity: self.identity_problem().map(str::to_owned),
-            refusal: self.try_to_open(config).err(),
+            identity: identity.map(str::to_owned),
+            refusal: refusal.or_else(|| self.lost_group(&found)),
+            found,
         })
+    }
+
+    /// The only node of a cluster must have every group.
+    fn lost_group(&self, found: &Salvaged) -> Option<String> {
+        let mut groups = found.absent_queues.iter().map(|it| it.group);
+        let group = groups.find(|it| !self.groups.contains_key(it))?;
+        let is_alone = self.survivor().is_ok_and(|it| it.removed.is_empty());
+        is_alone.then(|| format!("groups/{group} is missing, and no other node has a replica"))
+    }
+
+    /// This directory and those of its data groups.
+    fn logs(&self) -> impl Iterator<Item = (GroupId, &Self)> {
+        let groups = self.groups.iter().map(|(group, dir)| (*group, dir));
+        [(GroupId::META, self)].into_iter().chain(groups)
+    }
+
+    /// Passes the readable data of all groups to `sink`, and the survey of each to `surveyed`.
+    fn read_all(
+        &self,
+        mut config: EngineConfig,
+        sink: &mut dyn FnMut(&[u8]) -> Result<(), RestoreError>,
+        surveyed: &mut dyn FnMut(&Survey<ReadOnlyDisk>),
+    ) -> Result<Salvaged, RepairError> {
+        config.has_groups = !self.groups.is_empty();
+        let mut salvage = Salvage::new(config, sink);
+        for (group, dir) in self.logs() {
+            let survey = dir.survey()?;
+            surveyed(&survey);
+            let read = salvage.read(group, &dir.disk, &survey);
+            read.map_err(RepairError::Salvage)?;
+        }
+        salvage.finish().map_err(RepairError::Salvage)
     }
 
     fn try_to_open(&self, config: NodeConfig) -> Result<(), String> {
@@ -159,19 +208,27 @@ impl Inspection {
         opened.map_err(|error| error.to_string())
     }
 
-    /// What [`force_recover`] would do. It keeps any writes in memory.
+    /// What [`force_recover`](crate::force_recover()) would do. It keeps any writes in memory.
     ///
     /// # Errors
     /// If the directory is not that of a member with a complete state.
     pub fn survivor(&self) -> Result<Survivor, ForceRefused> {
+        let mut groups = BTreeMap::new();
+        for (group, dir) in &self.groups {
+            let newest = dir.copy_of_log().and_then(force_group);
+            groups.insert(*group, newest.map_err(|it| it.in_group(*group))?);
+        }
+        force_meta(self.copy_of_log()?, &groups)
+    }
+
+    fn copy_of_log(&self) -> Result<(Arc<Overlay<ReadOnlyDisk>>, NodeConfig), ForceRefused> {
         let log_id = self.identity.clone().map_err(ForceRefused)?;
         let mut config = NodeConfig::new(log_id);
         let stored = stored_segment_bytes(&*self.disk, log_id);
         stored
             .into_iter()
             .for_each(|it| config.log.set_segment_bytes(it));
-        let overlay = self.overlay().map_err(ForceRefused)?;
-        tanda_cluster::force_recover(overlay, config, wall_now()).map_err(forced)
+        Ok((self.overlay().map_err(ForceRefused)?, config))
     }
 
     fn overlay(&self) -> Result<Arc<Overlay<ReadOnlyDisk>>, String> {
@@ -207,8 +264,10 @@ impl Inspection {
         let dir = DataDir::open(partial).map_err(failed)?;
         let disk = Arc::new(dir.shard().map_err(failed)?);
         let config = dir.node_config().map_err(failed)?;
-        let salvaged = salvage(&self.disk, self.log_id(), Arc::clone(&disk), config.clone())
-            .map_err(RepairError::Salvage)?;
+        let unwritten = |error| RepairError::Salvage(SalvageError::Write(error));
+        let mut log = Restore::begin(Arc::clone(&disk), config.log.clone()).map_err(unwritten)?;
+        let salvaged = self.read_all(config.engine.clone(), &mut |it| log.push(it), &mut |_| ())?;
+        log.finish().map_err(unwritten)?;
         let opened = Node::open(disk, config, wall_now());
         opened.map_err(|error| RepairError::Open(error.to_string()))?;
         Ok(salvaged)
@@ -217,22 +276,4 @@ impl Inspection {
     fn log_id(&self) -> Option<u128> {
         self.identity.as_ref().ok().copied()
     }
-}
-
-/// Turns a stopped node into the only member of its cluster. Messages that only the other nodes
-/// had are lost.
-///
-/// # Errors
-/// See [`Inspection::survivor`].
-pub fn force_recover(path: &Path) -> Result<Survivor, ForceRefused> {
-    let dir = DataDir::open(path).map_err(forced)?;
-    let (disk, config) = (
-        dir.shard().map_err(forced)?,
-        dir.node_config().map_err(forced)?,
-    );
-    tanda_cluster::force_recover(Arc::new(disk), config, wall_now()).map_err(forced)
-}
-
-fn forced(error: impl fmt::Display) -> ForceRefused {
-    ForceRefused(error.to_string())
 }

@@ -4,13 +4,18 @@ use clap::Args;
 use serde_json::json;
 use tanda_server::{ForceRefused, Survivor, force_recover};
 
-use crate::{confirm::ConfirmArgs, failure::Failure, output::done, repair::DataDirArgs};
+use crate::{
+    confirm::ConfirmArgs,
+    failure::Failure,
+    output::{Output, done},
+    repair::{DataDirArgs, absent_json, absent_text},
+};
 
 #[derive(Args, Debug)]
 pub(crate) struct ForceRecoverArgs {
     #[command(flatten)]
     data_dir: DataDirArgs,
-    /// Print the node's newest log entry, and change nothing
+    /// Print the node's newest log entries, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -25,11 +30,12 @@ pub(super) fn run(args: &ForceRecoverArgs, json: bool) -> Result<(), Failure> {
     let refused = |error: ForceRefused| {
         Failure::Refused(format!("cannot recover from {}: {error}", path.display()))
     };
-    let Survivor {
-        id,
-        newest: (term, index),
-        removed,
-    } = args.data_dir.open()?.survivor().map_err(refused)?;
+    let survivor = args.data_dir.open()?.survivor().map_err(refused)?;
+    let (id, (term, index), removed) = (survivor.id, survivor.newest, &survivor.removed);
+    let json = json || args.json;
+    if !json {
+        print_groups(&survivor)?;
+    }
     let others = removed
         .iter()
         .map(|(id, address)| format!("node {id} ({address})"));
@@ -41,16 +47,42 @@ pub(super) fn run(args: &ForceRecoverArgs, json: bool) -> Result<(), Failure> {
              {others}"
         )
     } else {
+        let lacking = survivor
+            .lacking()
+            .map(|it| format!(", and all of group {it}"));
         let question = format!(
-            "Remove {others}, and lose the confirmed messages that node {id} has not received?"
+            "Remove {others}, and lose the confirmed messages that node {id} has not received{}?",
+            lacking.collect::<String>()
         );
         args.confirm.ask("force a recovery", &question)?;
         force_recover(&path).map_err(refused)?;
         format!("removed {others}; start node {id}, and then the others on empty data directories")
     };
     let removed: Vec<_> = removed.iter().map(|it| it.0).collect();
+    let groups = survivor.groups.iter().map(|(group, newest)| {
+        let (term, index) = newest.unzip();
+        json!({ "group": group.0, "term": term, "index": index })
+    });
     let document = json!({
         "node": id, "term": term, "index": index, "removed": removed, "dry_run": args.dry_run,
+        "groups": groups.collect::<Vec<_>>(), "emptied_queues": absent_json(&survivor.emptied),
     });
-    done(json || args.json, &document, &sentence)
+    done(json, &document, &sentence)
+}
+
+fn print_groups(survivor: &Survivor) -> Result<(), Failure> {
+    let mut out = Output::new();
+    for (group, newest) in &survivor.groups {
+        out.line(match newest {
+            Some((term, index)) => format!("group {group}: term {term}, entry {index}"),
+            None => format!(
+                "group {group}: no replica; to keep its messages, first copy groups/{group} from \
+                 another stopped node"
+            ),
+        })?;
+    }
+    for queue in &survivor.emptied {
+        out.line(format!("{} loses all its messages", absent_text(queue)))?;
+    }
+    out.flush()
 }

@@ -8,7 +8,10 @@ use std::{env, path::PathBuf, process::ExitCode};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tanda_server::{Inspection, RepairError, salvage::Fault};
+use tanda_server::{
+    Inspection, RepairError,
+    salvage::{AbsentQueue, Fault},
+};
 
 use crate::{credentials::UnusedKeyArgs, failure::Failure};
 
@@ -49,6 +52,18 @@ impl DataDirArgs {
 
 fn failure(error: &RepairError) -> Failure {
     Failure::Refused(error.to_string())
+}
+
+/// Names a queue whose messages are missing.
+pub(crate) fn absent_text(queue: &AbsentQueue) -> String {
+    let AbsentQueue { vhost, name, group } = queue;
+    format!("queue {name} in virtual host {vhost} (group {group})")
+}
+
+pub(crate) fn absent_json(queues: &[AbsentQueue]) -> Value {
+    let describe =
+        |it: &AbsentQueue| json!({ "vhost": it.vhost, "name": it.name, "group": it.group.0 });
+    queues.iter().map(describe).collect()
 }
 
 fn fault_json(fault: &Fault) -> Value {

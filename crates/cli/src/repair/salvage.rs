@@ -4,7 +4,10 @@ use std::{path::PathBuf, process::ExitCode};
 
 use clap::Args;
 
-use super::{DataDirArgs, failure, verify::losses};
+use super::{
+    DataDirArgs, failure,
+    verify::{losses, other_groups},
+};
 use crate::{
     failure::Failure,
     output::Output,
@@ -42,6 +45,14 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
         line("lock tokens may be issued again".to_owned())?;
         line("users and API keys, or their deletion, may be lost: check them".to_owned())?;
         line("if API keys were required, start with --auth-enabled true".to_owned())?;
+    }
+    for text in other_groups(&salvaged) {
+        line(text)?;
+    }
+    if !salvaged.absent_queues.is_empty() {
+        line(
+            "those queues are empty; copy groups/N from another node, and salvage again".to_owned(),
+        )?;
     }
     line("the old directory was not changed".to_owned())?;
     out.flush()?;

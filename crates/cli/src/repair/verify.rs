@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_server::{Verdict, salvage::Salvaged};
 
-use super::{DataDirArgs, failure, fault_json};
+use super::{DataDirArgs, absent_json, absent_text, failure, fault_json};
 use crate::{
     failure::Failure,
     output::Output,
@@ -31,6 +31,9 @@ pub(super) fn run(args: &VerifyArgs, json: bool) -> Result<ExitCode, Failure> {
         out.document(&document(&verdict))?;
     } else {
         print(&mut out, &verdict)?;
+        for text in other_groups(&verdict.found) {
+            out.line(text)?;
+        }
     }
     out.flush()?;
     Ok(if verdict.is_intact() {
@@ -87,6 +90,17 @@ pub(super) fn losses(found: &Salvaged) -> Vec<String> {
     lines
 }
 
+/// One line per queue that the meta group and the node's data groups disagree about. That is no
+/// damage: other nodes may have the groups, and replicas stop at different times.
+pub(super) fn other_groups(found: &Salvaged) -> impl Iterator<Item = String> {
+    let absent = found.absent_queues.iter().map(absent_text);
+    let absent = absent.map(|it| format!("this directory lacks the messages of {it}"));
+    let strays = found.stray_queues.iter();
+    absent.chain(
+        strays.map(|it| format!("a queue is not in its expected group; its messages are in {it}")),
+    )
+}
+
 fn document(verdict: &Verdict) -> Value {
     let found = &verdict.found;
     json!({
@@ -98,6 +112,8 @@ fn document(verdict: &Verdict) -> Value {
         "lost_contents": found.lost_contents,
         "lost_pages": found.lost_pages,
         "lost_queues": found.lost_queues,
+        "absent_queues": absent_json(&found.absent_queues),
+        "stray_queues": found.stray_queues,
         "skipped": found.skipped.iter().map(fault_json).collect::<Vec<_>>(),
         "faults": found.faults.iter().map(fault_json).collect::<Vec<_>>(),
     })

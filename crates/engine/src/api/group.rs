@@ -139,8 +139,8 @@ pub enum GroupReply {
     Census(Census),
     /// The queue of a `Move` cannot move alone, so the leadership of its group must.
     MoveGroup(GroupId, NodeId),
-    /// The answer to `Hold`: a number that changes with each move and each new leader. `None` while
-    /// a queue is moving.
+    /// The answer to `Hold`: a number that changes with each move, each new leader and each hold
+    /// that is not a renewal. `None` while a queue or a message is moving.
     Held(Option<u64>),
     /// Not a reply: the engine calls this group. The event goes to [`CALLS`].
     Call(GroupId, Call),

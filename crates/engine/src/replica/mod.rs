@@ -7,6 +7,7 @@ pub(crate) mod describe;
 mod digest;
 pub(crate) mod expand;
 mod follow;
+pub(crate) mod merge;
 pub(crate) mod messages;
 pub(crate) mod pages;
 pub(crate) mod salvage;

@@ -92,6 +92,16 @@ pub(crate) fn stored(data_dir: &Path) -> Result<Vec<GroupId>, DataDirError> {
     Ok(groups)
 }
 
+/// The groups that have a log, with their directories. A crash may have left others without one.
+pub(crate) fn with_log(data_dir: &Path) -> Result<Vec<(GroupId, PathBuf)>, DataDirError> {
+    let all = stored(data_dir)?
+        .into_iter()
+        .map(|it| (it, path_of(data_dir, it)));
+    Ok(all
+        .filter(|it| crate::data_dir::shard_path(&it.1).exists())
+        .collect())
+}
+
 /// Completes the deletions that a crash has interrupted.
 pub(crate) fn sweep(data_dir: &Path) -> Result<(), DataDirError> {
     let is_deleted = |it: &&PathBuf| it.extension().is_some_and(|it| it == DELETED);

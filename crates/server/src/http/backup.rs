@@ -18,7 +18,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use hyper::body::Frame;
-use tanda_node::{BackupSource, StreamWriter};
+use tanda_node::StreamWriter;
 use tokio::{
     runtime::Handle,
     sync::mpsc::{Receiver, Sender, channel},
@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use super::{ApiState, auth::AuthContext, problem::Problem};
-use crate::disk::RealDisk;
+use crate::backup::{Backup, capture};
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
 const AHEAD: usize = 4;
@@ -38,7 +38,9 @@ pub(super) async fn backup(
     auth: AuthContext,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("backup")?;
-    let answer = state.shard.backup().await.ok_or_else(Problem::stopped)?;
+    // The task continues if the client disconnects.
+    let capturing = tokio::spawn(capture(state.shard.clone(), state.admin.clone()));
+    let answer = capturing.await.map_err(|_| Problem::stopped())?;
     let source = answer.map_err(|refused| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -61,21 +63,16 @@ pub(super) async fn backup(
 
 /// Streams the backup. A failed backup lacks its end marker, which is how the reader detects the
 /// failure.
-fn read(mut source: BackupSource<RealDisk>, pieces: &Sender<Bytes>, runtime: &Handle) {
+fn read(mut source: Backup, pieces: &Sender<Bytes>, runtime: &Handle) {
     if let Err(problem) = try_read(&mut source, pieces, runtime) {
         tracing::warn!(%problem, "a backup did not complete");
     }
 }
 
-fn try_read(
-    source: &mut BackupSource<RealDisk>,
-    pieces: &Sender<Bytes>,
-    runtime: &Handle,
-) -> Result<(), String> {
-    let describe = |error: tanda_node::BackupError| error.to_string();
+fn try_read(source: &mut Backup, pieces: &Sender<Bytes>, runtime: &Handle) -> Result<(), String> {
     let mut out = Vec::new();
-    let mut writer = StreamWriter::new(source.header().map_err(describe)?, &mut out);
-    while let Some(record) = source.next_record().map_err(describe)? {
+    let mut writer = StreamWriter::new(source.header()?, &mut out);
+    while let Some(record) = source.next_record(runtime)? {
         writer.push(&record, &mut out);
         send(&mut out, pieces, runtime)?;
     }

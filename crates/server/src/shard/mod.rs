@@ -43,7 +43,7 @@ use std::{
 
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
-use tanda_cluster::{Member, Packet};
+use tanda_cluster::{BackupPacket, Member, Packet};
 use tanda_engine::{ClusterView, ConnId, GroupId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
@@ -70,6 +70,7 @@ use self::{
 };
 use crate::{
     alarms::Alarms,
+    backup::Transfers,
     clock::Clock,
     cluster::group_dirs::GroupDirs,
     disk::RealDisk,
@@ -131,6 +132,8 @@ pub(crate) struct Shard {
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
     /// Empty on a single node with one shard.
     members: Arc<Members>,
+    /// `None` on a single node with one shard.
+    transfers: Option<Arc<Transfers>>,
     /// For small packets and for large ones.
     packet_memory: [Arc<Semaphore>; 2],
     quotas: Arc<Ledger>,
@@ -181,6 +184,7 @@ impl Shard {
         let prefix = u64::try_from(random::u128() >> 104).unwrap_or(0) << 40;
         let (mut shard, watches) = Self::new(limits, tables_of(&member), prefix + 1);
         let (view, cluster) = watch::channel(Arc::clone(member.view()));
+        shard.transfers = Some(Arc::new(Transfers::new(Arc::clone(&send), cluster.clone())));
         shard.cluster = Some(cluster);
         let node = NodeParts {
             send,
@@ -220,6 +224,7 @@ impl Shard {
             connection_bytes: Arc::default(),
             cluster: None,
             members: Arc::default(),
+            transfers: None,
             packet_memory: [(); 2].map(|()| Arc::new(Semaphore::new(PACKET_BYTES_MAX as usize))),
         };
         shard.quotas.set_table(Arc::clone(tables.quotas));
@@ -235,6 +240,9 @@ impl Shard {
 
     /// Passes on a packet from another node. Waits while the shard is behind.
     pub(crate) async fn on_packet(&self, packet: Bytes) {
+        if let Some((transfers, packet)) = self.transfers().zip(BackupPacket::decode(&packet)) {
+            return transfers.on_packet(self, packet);
+        }
         let Some(inbox) = self.members.inbox(Packet::group_of(&packet)) else {
             return;
         };
@@ -351,12 +359,31 @@ impl Shard {
         Some(status)
     }
 
-    /// A backup of everything confirmed so far, to be read on a thread that may block. `None` if
-    /// the shard does not reply within [`BACKUP_TIMEOUT`].
-    pub(crate) async fn backup(&self) -> Option<Result<BackupSource<RealDisk>, BackupRefused>> {
+    /// A backup of everything that a group has confirmed so far, from this node's replica, to be
+    /// read on a thread that may block.
+    pub(crate) async fn backup(&self, group: GroupId) -> Result<BackupSource<RealDisk>, String> {
+        let inbox = self.inbox_of(group).ok_or("the node has no replica")?;
         let (reply, answer) = oneshot::channel();
-        self.inbox.ask(Control::Backup(reply));
-        timeout(BACKUP_TIMEOUT, answer).await.ok()?.ok()
+        inbox.ask(Control::Backup(reply));
+        match timeout(BACKUP_TIMEOUT, answer).await {
+            Ok(Ok(result)) => result.map_err(|refused| refused.to_string()),
+            Ok(Err(_)) | Err(_) => Err("the node is stopping or does not respond".to_owned()),
+        }
+    }
+
+    /// Whether this node runs a member of the group.
+    pub(crate) fn has_member(&self, group: GroupId) -> bool {
+        self.inbox_of(group).is_some()
+    }
+
+    fn inbox_of(&self, group: GroupId) -> Option<Arc<ShardInbox<RealDisk>>> {
+        let own = group.is_meta().then(|| Arc::clone(&self.inbox));
+        own.or_else(|| self.members.inbox(group))
+    }
+
+    /// The backups that pass between this node and others.
+    pub(crate) const fn transfers(&self) -> Option<&Arc<Transfers>> {
+        self.transfers.as_ref()
     }
 
     /// Tells the shard that startup is complete.

@@ -53,6 +53,8 @@ pub(crate) struct Groups {
     epoch: u64,
     hints: Vec<GroupHint>,
     held_until: Millis,
+    /// The number of holds that have begun.
+    holds: u64,
     directory: Directory,
     moves: Moves,
     sharing: Sharing,
@@ -164,6 +166,7 @@ impl Engine {
             GroupRequest::ListHomes(vhost) => GroupReply::Homes(self.homes(vhost)),
             GroupRequest::Census => GroupReply::Census(self.census()),
             GroupRequest::Hold(is_held) => {
+                self.groups.holds += u64::from(self.groups.held_until <= cx.now);
                 self.groups.held_until = cx.now.after_ms(HOLD_MS * u64::from(is_held));
                 GroupReply::Held(self.move_stamp())
             }

@@ -337,8 +337,10 @@ impl Engine {
         let is_activating = |it: &(GroupId, Purpose)| matches!(it.1, Purpose::Activate(_));
         let is_moving = !moves.running.is_empty()
             || self.groups.calls.values().any(is_activating)
+            || !self.groups.relays.is_idle()
             || directory.has_due();
-        (!is_moving).then_some((self.groups.epoch << 20).wrapping_add(moves.started))
+        (!is_moving)
+            .then_some((self.groups.epoch << 20).wrapping_add(moves.started + self.groups.holds))
     }
 
     pub(super) fn describe_moves(&self) -> Vec<QueueMove> {

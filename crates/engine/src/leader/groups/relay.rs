@@ -14,6 +14,12 @@ pub(super) struct Relays {
     next: u64,
 }
 
+impl Relays {
+    pub(super) fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+}
+
 /// A batch of letters that waits for some groups.
 #[derive(Debug)]
 struct Relay {

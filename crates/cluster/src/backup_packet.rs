@@ -1,0 +1,71 @@
+//! The packets with which a node reads the backup of a data group from another node. They pass
+//! between the nodes' servers, and no member sees them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tanda_engine::{GroupId, NodeId};
+
+use crate::{Lane, Packet};
+
+/// The first byte, which is the number of no group.
+const TAG: u8 = u8::MAX;
+
+/// One step of reading a backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupPacket {
+    /// The ID of the sender's cluster.
+    pub cluster_id: u128,
+    /// The sender.
+    pub from: NodeId,
+    /// A random number with which the reader identifies the transfer.
+    pub id: u128,
+    /// The request or the answer.
+    pub step: BackupStep,
+}
+
+/// The body of a [`BackupPacket`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupStep {
+    /// Asks for the part with this number. Part 0 is empty, and is sent once the backup is taken.
+    Fetch(GroupId, u64),
+    /// The reader still needs the backup.
+    Keep,
+    /// The reader no longer needs the backup.
+    Close,
+    /// The part is not ready yet.
+    Pending,
+    /// The records of the part with this number. An empty part after part 0 is the last.
+    Part(u64, Vec<Bytes>),
+    /// The backup cannot be taken or read, for this reason.
+    Failed(String),
+}
+
+impl BackupPacket {
+    /// `None` for any other packet.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes.strip_prefix(&[TAG])?).ok()
+    }
+
+    /// The packet for the node at this address.
+    #[must_use]
+    pub fn encode(&self, to: Arc<str>) -> Packet {
+        let lane = match self.step {
+            BackupStep::Part(..) => Lane::Snapshot,
+            BackupStep::Fetch(..)
+            | BackupStep::Keep
+            | BackupStep::Close
+            | BackupStep::Pending
+            | BackupStep::Failed(_) => Lane::Control,
+        };
+        // Encoding into a vector fails only for types that this one does not have.
+        let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
+        Packet {
+            to,
+            lane,
+            bytes: bytes.into(),
+        }
+    }
+}

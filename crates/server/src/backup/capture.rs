@@ -1,0 +1,130 @@
+//! Takes the backups of all groups while no queue and no dead letter passes between them.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tanda_engine::{ClusterView, GroupId, GroupReply, GroupRequest, NodeId};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+use super::{Backup, RemoteBackup, Source, in_group};
+use crate::{admin_handle::AdminHandle, shard::Shard};
+
+/// How long a backup waits for a move to end, or for a group to have a free and current replica.
+const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Well below the minute that a hold lasts.
+const RENEW_EVERY: Duration = Duration::from_secs(15);
+
+/// A backup of everything confirmed so far, or the reason why there is none. Run it to its end,
+/// or dead letters wait for a minute.
+pub(crate) async fn capture(shard: Shard, admin: AdminHandle) -> Result<Backup, String> {
+    let Some(view) = shard.cluster() else {
+        let source = Source::Local(Box::new(shard.backup(GroupId::META).await?));
+        return Ok(Backup::new([(GroupId::META, source)].into()));
+    };
+    let held = async {
+        let stamp = hold(&admin).await?;
+        let groups = view.borrow().groups.iter().map(|it| it.id).collect();
+        let sources = tokio::select! {
+            sources = capture_all(&shard, groups) => sources?,
+            problem = keep_holding(&admin, stamp) => return Err(problem),
+        };
+        renew(&admin, stamp).await?;
+        Ok(Backup::new(sources))
+    };
+    let backup = held.await;
+    // Without an answer, the hold expires by itself.
+    tokio::spawn(async move { admin.ask(GroupRequest::Hold(false)).await });
+    backup
+}
+
+async fn hold(admin: &AdminHandle) -> Result<u64, String> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match admin.ask(GroupRequest::Hold(true)).await {
+            Ok(GroupReply::Held(Some(stamp))) => return Ok(stamp),
+            Ok(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+            Ok(_) => {
+                return Err(
+                    "a queue is still being created or moved, or dead letters are \
+                            on their way to a group that does not answer; see `tanda cluster \
+                            status`"
+                        .to_owned(),
+                );
+            }
+            Err(_) => return Err("the node lags or reaches no leader; back up another node".into()),
+        }
+    }
+}
+
+async fn renew(admin: &AdminHandle, stamp: u64) -> Result<(), String> {
+    let problem = "the cluster changed its leader, or another backup ran at the same time";
+    let is_unchanged = hold(admin).await? == stamp;
+    is_unchanged.then_some(()).ok_or_else(|| problem.to_owned())
+}
+
+async fn keep_holding(admin: &AdminHandle, stamp: u64) -> String {
+    loop {
+        sleep(RENEW_EVERY).await;
+        if let Err(problem) = renew(admin, stamp).await {
+            return problem;
+        }
+    }
+}
+
+async fn capture_all(
+    shard: &Shard,
+    groups: Vec<GroupId>,
+) -> Result<BTreeMap<GroupId, Source>, String> {
+    let (mut tasks, mut sources) = (JoinSet::new(), BTreeMap::new());
+    for group in groups.into_iter().chain([GroupId::META]) {
+        let shard = shard.clone();
+        tasks.spawn(async move { (group, capture_group(&shard, group).await) });
+    }
+    while let Some(joined) = tasks.join_next().await {
+        let (group, source) = joined.map_err(|error| error.to_string())?;
+        sources.insert(group, source.map_err(|problem| in_group(group, problem))?);
+    }
+    Ok(sources)
+}
+
+/// Tries this node's replica, and then the others.
+async fn capture_group(shard: &Shard, group: GroupId) -> Result<Source, String> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let mut problem = "no node with a replica is reachable; see `tanda cluster status`".into();
+        if shard.has_member(group) {
+            match shard.backup(group).await {
+                Ok(source) => return Ok(Source::Local(Box::new(source))),
+                Err(refused) => problem = refused,
+            }
+        }
+        if let Some(transfers) = shard.transfers() {
+            for node in other_replicas(&transfers.view(), group) {
+                match RemoteBackup::capture(transfers, node, group).await {
+                    Ok(source) => return Ok(Source::Remote(source)),
+                    Err(refused) => problem = refused,
+                }
+            }
+        }
+        if deadline <= Instant::now() {
+            return Err(problem);
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// The leader comes last, because it has the most work.
+fn other_replicas(view: &ClusterView, group: GroupId) -> Vec<NodeId> {
+    let Some(group) = view.groups.iter().find(|it| it.id == group) else {
+        return Vec::new();
+    };
+    let is_usable =
+        |id: &NodeId| Some(*id) != view.own_id && view.node(*id).is_some_and(|it| it.is_reachable);
+    let up = group.replicas.iter().filter(|it| it.is_up);
+    let mut nodes: Vec<_> = up.map(|it| it.node).filter(is_usable).collect();
+    nodes.sort_by_key(|id| Some(*id) == group.leader);
+    nodes
+}

@@ -1,0 +1,88 @@
+//! A backup of the whole broker. In a cluster it captures every group, on this node or another,
+//! and merges their records into those of a single node.
+
+mod capture;
+mod export;
+mod remote;
+mod transfers;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use tanda_engine::{GroupId, Merge};
+use tanda_node::{BackupSource, StreamHeader};
+use tokio::runtime::Handle;
+
+use self::remote::RemoteBackup;
+pub(crate) use self::{capture::capture, transfers::Transfers};
+use crate::disk::RealDisk;
+
+/// The backup of one group.
+#[derive(Debug)]
+enum Source {
+    Local(Box<BackupSource<RealDisk>>),
+    Remote(RemoteBackup),
+}
+
+/// A backup to be read on a thread that may block. An error makes the records read so far unusable.
+#[derive(Debug)]
+pub(crate) struct Backup {
+    /// The groups that have more records. The meta group sorts first, as the merge requires.
+    sources: BTreeMap<GroupId, Source>,
+    /// `None` after the last group.
+    merge: Option<Merge>,
+    last: VecDeque<Vec<u8>>,
+}
+
+impl Backup {
+    fn new(sources: BTreeMap<GroupId, Source>) -> Self {
+        Self {
+            sources,
+            merge: Some(Merge::for_backup()),
+            last: VecDeque::new(),
+        }
+    }
+
+    /// The header of the meta group's backup. Call it before the first record is read.
+    pub(crate) fn header(&mut self) -> Result<StreamHeader, String> {
+        let Some(Source::Local(source)) = self.sources.get_mut(&GroupId::META) else {
+            return Err("bug: the backup lacks this node's meta group".to_owned());
+        };
+        source.header().map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn next_record(&mut self, runtime: &Handle) -> Result<Option<Vec<u8>>, String> {
+        while let Some((mut entry, merge)) = self.sources.first_entry().zip(self.merge.as_mut()) {
+            let group = *entry.key();
+            let next = match entry.get_mut() {
+                Source::Local(source) => source.next_record().map_err(|error| error.to_string()),
+                Source::Remote(source) => runtime.block_on(source.next_record()),
+            };
+            let Some(record) = next.map_err(|problem| in_group(group, problem))? else {
+                entry.remove();
+                continue;
+            };
+            let merged = merge.push(group, record);
+            if let Some(record) = merged.map_err(|error| in_group(group, error.problem))? {
+                return Ok(Some(record));
+            }
+        }
+        if let Some(merged) = self.merge.take().map(Merge::finish) {
+            if let Some(queue) = merged.absent.first() {
+                return Err(format!(
+                    "queue '{}' is in group {}, which this node did not know when the backup \
+                     began; try again",
+                    queue.name, queue.group
+                ));
+            }
+            self.last = merged.records.into();
+        }
+        Ok(self.last.pop_front())
+    }
+}
+
+fn in_group(group: GroupId, problem: String) -> String {
+    match group.is_meta() {
+        true => problem,
+        false => format!("group {group}: {problem}"),
+    }
+}

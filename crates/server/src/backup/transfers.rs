@@ -1,0 +1,117 @@
+//! Routes the packets of the backups that this node reads from other nodes, or sends to them.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use tanda_cluster::{BackupPacket, BackupStep, Packet};
+use tanda_engine::{ClusterView, GroupId, NodeId};
+use tokio::sync::{mpsc, watch};
+
+use super::export;
+use crate::shard::Shard;
+
+/// Packets that wait for one transfer. Further ones are dropped, and the reader asks again.
+const QUEUED_MAX: usize = 4;
+/// No export starts while this many transfers are open.
+const OPEN_MAX: usize = 2 * GroupId::COUNT_MAX;
+
+/// The other node, and the ID of the transfer.
+type Key = (NodeId, u128);
+
+pub(crate) struct Transfers {
+    send: Arc<dyn Fn(Packet) + Send + Sync>,
+    view: watch::Receiver<Arc<ClusterView>>,
+    open: Mutex<BTreeMap<Key, mpsc::Sender<BackupStep>>>,
+}
+
+/// This node's end of one transfer.
+#[derive(Debug)]
+pub(super) struct Channel {
+    pub(super) transfers: Arc<Transfers>,
+    pub(super) key: Key,
+    pub(super) steps: mpsc::Receiver<BackupStep>,
+}
+
+impl Transfers {
+    pub(crate) fn new(
+        send: Arc<dyn Fn(Packet) + Send + Sync>,
+        view: watch::Receiver<Arc<ClusterView>>,
+    ) -> Self {
+        let open = Mutex::default();
+        Self { send, view, open }
+    }
+
+    /// Never blocks. A request for a new backup starts a task on the caller's runtime.
+    pub(crate) fn on_packet(self: &Arc<Self>, shard: &Shard, packet: BackupPacket) {
+        let (view, key) = (self.view(), (packet.from, packet.id));
+        if packet.cluster_id != view.cluster_id || view.node(packet.from).is_none() {
+            return;
+        }
+        let known = self.lock().get(&key).cloned();
+        if let Some(sender) = known {
+            drop(sender.try_send(packet.step));
+        } else if let BackupStep::Fetch(group, number) = packet.step {
+            let problem = if number > 0 {
+                "it has ended the backup, or has restarted"
+            } else if self.lock().len() >= OPEN_MAX {
+                "it has too many backups in progress"
+            } else {
+                tokio::spawn(export::run(self.open(key), shard.clone(), group));
+                return;
+            };
+            self.send(key, BackupStep::Failed(problem.to_owned()));
+        }
+    }
+
+    pub(super) fn open(self: &Arc<Self>, key: Key) -> Channel {
+        let (sender, steps) = mpsc::channel(QUEUED_MAX);
+        self.lock().insert(key, sender);
+        Channel {
+            transfers: Arc::clone(self),
+            key,
+            steps,
+        }
+    }
+
+    pub(super) fn send(&self, (to, id): Key, step: BackupStep) {
+        let view = self.view();
+        if let Some((node, from)) = view.node(to).zip(view.own_id) {
+            let packet = BackupPacket {
+                cluster_id: view.cluster_id,
+                from,
+                id,
+                step,
+            };
+            (self.send)(packet.encode(node.info.address.as_str().into()));
+        }
+    }
+
+    pub(super) fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.view.borrow())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, mpsc::Sender<BackupStep>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Transfers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Transfers").finish_non_exhaustive()
+    }
+}
+
+impl Channel {
+    pub(super) fn send(&self, step: BackupStep) {
+        self.transfers.send(self.key, step);
+    }
+}
+
+impl Drop for Channel {
+    fn drop(&mut self) {
+        self.transfers.lock().remove(&self.key);
+    }
+}
