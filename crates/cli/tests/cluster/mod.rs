@@ -1,6 +1,7 @@
 //! Clusters of real processes.
 
 mod across_nodes;
+mod backup;
 mod chaos;
 mod damage;
 mod failover;
