@@ -20,6 +20,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A member of the cluster is missing. Start it, or remove it.
+      - alert: TandaGroupWithoutLeader
+        expr: tanda_cluster_group_leader_id == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The queues of a group stand still. Run `tanda cluster status --queues`.
       - alert: TandaAlarm
         expr: tanda_alarm == 1
         for: 1m

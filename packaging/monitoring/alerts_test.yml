@@ -192,3 +192,15 @@ tests:
           - exp_labels: {severity: warning, node: "2"}
             exp_annotations:
               summary: A member of the cluster is missing. Start it, or remove it.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_cluster_group_leader_id{group="2"}'
+        values: 3x20 0x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaGroupWithoutLeader}
+      - eval_time: 60m
+        alertname: TandaGroupWithoutLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, group: "2"}
+            exp_annotations:
+              summary: The queues of a group stand still. Run `tanda cluster status --queues`.

@@ -285,6 +285,7 @@ impl<D: Disk> Leadership<D> {
                 .roster
                 .plans()
                 .any(|(id, plan)| id == it.id && plan.is_founded)
+                && has_majority_of_plan(it)
                 && it.leader.is_some_and(|id| !members.roster.is_draining(id)),
         };
         let is_calm = members.groups.iter().all(GroupView::is_settled);
@@ -325,6 +326,12 @@ impl<D: Disk> Leadership<D> {
             .flatten()
             .min()
     }
+}
+
+/// A new group begins with one voter, which alone would confirm the messages of a new queue.
+fn has_majority_of_plan(group: &GroupView) -> bool {
+    let votes = |it: &&tanda_engine::ReplicaView| it.membership == tanda_engine::Membership::Voter;
+    2 * group.replicas.iter().filter(votes).count() > group.planned.len()
 }
 
 /// The change that must answer a request to move a queue, if the engine could not.

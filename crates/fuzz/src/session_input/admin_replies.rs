@@ -91,7 +91,7 @@ const QUEUES: Generator = |script| {
     AdminReply::Queues(vec![summary; script.pick(LIST_MAX)])
 };
 const HOMES: Generator = |script| {
-    let home = (text(script), tanda_engine::GroupId(script.u8()));
+    let home = (text(script).into(), tanda_engine::GroupId(script.byte()));
     tanda_engine::GroupReply::Homes(vec![home; script.pick(LIST_MAX)]).into()
 };
 const REDRIVEN: Generator = |script| {
@@ -114,7 +114,7 @@ const CLUSTER_STATUS: Generator = |script| {
     AdminReply::ClusterStatus(ClusterStatus {
         rebalancing: Rebalancing::Disabled,
         pause_ends_at: Millis(script.u64()),
-        queues: vec![u32::from(script.u8()); script.pick(4)],
+        queues: vec![u32::from(script.byte()); script.pick(4)],
     })
 };
 const CLUSTER_CHANGED: Generator = |_| AdminReply::ClusterChanged(Ok(()));

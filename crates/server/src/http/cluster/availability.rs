@@ -130,7 +130,10 @@ fn has_majority(view: &ClusterView, group: &GroupView, without: Option<NodeId>) 
     }
     let is_reached =
         |id: &&NodeId| Some(**id) != without && view.node(**id).is_some_and(|it| it.is_reachable);
-    2 * voters.iter().filter(is_reached).count() > voters.len()
+    // A replica that is still recovering cannot stand in for this node's.
+    let is_down = |id: &NodeId| group.replicas.iter().any(|it| it.node == *id && !it.is_up);
+    let counts = |id: &&NodeId| is_reached(id) && !(without.is_some() && is_down(id));
+    2 * voters.iter().filter(counts).count() > voters.len()
 }
 
 /// Whether any group would lose its quorum without this node.

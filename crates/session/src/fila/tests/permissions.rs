@@ -331,7 +331,7 @@ fn lists_show_only_permitted_queues() {
         let request = peer.request();
         let token = super::token(&request);
         let reply = Box::new(match request {
-            tanda_engine::Request::Admin {
+            Request::Admin {
                 request: tanda_engine::AdminRequest::Group(_),
                 ..
             } => {
