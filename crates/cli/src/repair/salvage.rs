@@ -34,9 +34,9 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
         grouped(salvaged.bytes),
         args.to.display()
     ))?;
-    if salvaged.is_whole() {
+    if salvaged.is_whole() && salvaged.absent_queues.is_empty() {
         line("nothing was damaged: the broker can also use the old directory".to_owned())?;
-    } else {
+    } else if !salvaged.is_whole() {
         line("lost:".to_owned())?;
         for text in losses(&salvaged) {
             line(format!("  {text}"))?;

@@ -1,6 +1,6 @@
 //! Backups, salvage and forced recovery with queues in several data groups.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use serde_json::Value;
 
@@ -35,21 +35,26 @@ fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
         };
         (all.iter().filter(is_settled).count() == groups).then_some(())
     });
-    for number in 0..groups {
-        let name = format!("jobs{number}");
+    // A group gets no queues until its replicas vote.
+    let (mut filled, mut number) = (BTreeMap::new(), 0);
+    wait_for("a queue in each group", || {
+        let name = format!("jobs{number:04}");
+        number += 1;
         node.ok(&format!("queue create {name}"));
-        node.ok_with(&format!("send {name}"), &bodies(&name));
-    }
-    let placed = wait_for("a queue in each group", || {
         let queues = array(node, "/api/tanda/cluster/queues", "queues")?;
-        let place = |it: &Value| Some((it["name"].as_str()?.to_owned(), it["group"].as_u64()?));
-        let mut placed: Vec<_> = queues.iter().filter_map(place).collect();
-        placed.retain(|it| !it.0.ends_with(".dlq"));
-        let used: BTreeSet<_> = placed.iter().map(|it| it.1).filter(|it| *it > 0).collect();
-        (used.len() == groups).then_some(placed)
+        let group = queues.iter().find(|it| it["name"] == name)?["group"].as_u64()?;
+        if group == 0 || filled.contains_key(&group) {
+            node.ok(&format!("queue delete {name} --yes"));
+        } else {
+            node.ok_with(&format!("send {name}"), &bodies(&name));
+            filled.insert(group, name);
+        }
+        (filled.len() == groups).then_some(())
     });
-    assert_eq!(placed.len(), groups);
-    placed
+    filled
+        .into_iter()
+        .map(|(group, name)| (name, group))
+        .collect()
 }
 
 fn depth(node: &Broker, queue: &str) -> Value {
