@@ -40,7 +40,7 @@ pub(super) async fn backup(
     auth.require_superadmin("backup")?;
     // The task continues if the client disconnects.
     let capturing = tokio::spawn(capture(state.shard.clone(), state.admin.clone()));
-    let answer = capturing.await.map_err(|_| Problem::stopped())?;
+    let answer = capturing.await.ok().ok_or_else(Problem::stopped)?;
     let source = answer.map_err(|refused| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
