@@ -80,7 +80,7 @@ impl ClusterPlan {
             }
         }
         if has_groups && !random.one_in(4) {
-            rates.push((ClusterFault::MoveQueue, random.between(30, 400)));
+            rates.push((ClusterFault::MoveQueue, random.between(10, 200)));
         }
         // The other groups notice when one engine's clock makes the time of the run jump.
         let skews: &[u64] = if has_groups {

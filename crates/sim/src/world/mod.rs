@@ -288,6 +288,8 @@ impl World {
     }
 
     fn run_faults(&mut self, steps: u64) -> Check {
+// A request takes more steps with data groups, so some of those runs have more per fault.
+let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
         for _ in 0..steps {
             if let Some(strike) = self.plan.next() {
                 self.strike(strike)?;
@@ -295,7 +297,7 @@ impl World {
             if self.history.leaders.exist {
                 self.strike_cluster()?;
             }
-            self.run_steps(1)?;
+            self.run_steps(if is_long { 5 } else { 1 })?;
         }
         Ok(())
     }
