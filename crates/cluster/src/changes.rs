@@ -350,12 +350,12 @@ impl Cluster<'_> {
             return Some(Action::HandOver(id));
         }
         let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());
-        let (id, _) = nodes.iter().find(|(id, it)| {
+        let mut unplanned = nodes.iter().filter(|(id, it)| {
             **id != self.own_id
                 && !self.is_planned(&it.info)
                 && (is_complete || it.membership == Membership::Learner)
-        })?;
-        self.without(*id).ok().map(Action::Commit)
+        });
+        unplanned.find_map(|(id, _)| self.without(*id).ok().map(Action::Commit))
     }
 
     /// False for a node on which this data group should have no replica.
@@ -370,8 +370,7 @@ impl Cluster<'_> {
             .nodes
             .values()
             .map(|it| it.info.replication as usize);
-        self.plan
-            .map_or_else(|| asked.max().unwrap_or(1), |it| it.replicas.len())
+        asked.max().unwrap_or(1)
     }
 
     /// The roster with the newest cluster version, unless it has that already.
@@ -482,10 +481,22 @@ impl Cluster<'_> {
         (roster != *self.roster).then_some(roster)
     }
 
+    /// In a data group, the roster in which one more planned member votes. The other members
+    /// leave once all planned ones do.
+    fn with_planned_voter(&self) -> Option<Roster> {
+        let (plan, mut roster) = (self.plan?, self.roster.clone());
+        let (_, node) = roster.nodes.iter_mut().find(|(id, it)| {
+            let is_planned = plan.replicas.contains(&it.info.host);
+            is_planned && it.membership == Membership::Learner && self.is_up(**id)
+        })?;
+        node.membership = Membership::Voter;
+        Some(roster)
+    }
+
     /// The roster with one voter more or less, if that is due.
     fn with_moved_vote(&self, config: &MemberConfig) -> Option<Roster> {
-        if !config.group().is_meta() && self.plan.is_none() {
-            return None;
+        if !config.group().is_meta() {
+            return self.with_planned_voter();
         }
         let nodes = &self.roster.nodes;
         let seats = nodes.iter().map(|(id, node)| Seat {
@@ -493,19 +504,12 @@ impl Cluster<'_> {
             zone: &node.info.zone,
             is_voter: node.membership == Membership::Voter,
             is_draining: node.is_draining || node.is_retiring,
-            health: match self.is_planned(&node.info) || *id == self.own_id {
-                true => self.health(*id, config),
-                false => Health::Lost,
-            },
+            health: self.health(*id, config),
         });
-        // A leader that must leave the group needs one more voter, to which it can hand over.
-        let is_leaving = nodes
-            .get(&self.own_id)
-            .is_some_and(|it| !self.is_planned(&it.info));
         let placement = Placement {
             seats: seats.collect(),
             leader: self.own_id,
-            replication: self.replication() + usize::from(is_leaving),
+            replication: self.replication(),
             is_rebalancing: self.is_rebalancing,
         };
         let (id, membership) = match placement.next()? {
