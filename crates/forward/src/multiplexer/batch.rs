@@ -58,8 +58,8 @@ struct Part {
     targets: Vec<Span>,
     routes: Vec<QueueId>,
     settlements: Vec<u32>,
-    /// The meta group has named other groups for some items.
-    has_routed: bool,
+    /// For each copy that the group has left to another, the part's index of its item. Sorted.
+    routed: Vec<u32>,
 }
 
 impl Batch {
@@ -282,7 +282,7 @@ impl Batch {
             return;
         };
         if let QueueEvent::Routed(routed) = event {
-            part.has_routed = true;
+            part.routed.extend(routed.iter().map(|it| it.0));
             let copy = |(at, id): (u32, QueueId)| Some((*part.items.get(at as usize)?, Some(id)));
             self.copies.extend(routed.into_iter().filter_map(copy));
         } else if let QueueEvent::Reasons(reasons) = event {
@@ -296,7 +296,7 @@ impl Batch {
             return false;
         };
         let unsent = self.copies.len() + self.settlements.len();
-        let is_routed = part.has_routed;
+        let is_routed = !part.routed.is_empty();
         match event {
             Event::Queue(_, QueueEvent::Published(results)) => self.add_published(&part, results),
             Event::Queue(_, QueueEvent::Settled(results)) => self.add_settled(&part, results),
@@ -313,7 +313,7 @@ impl Batch {
                 self.fail(Failure::Storage);
             }
         }
-        self.copies.len() + self.settlements.len() > unsent
+        self.copies.len() + self.settlements.len() > unsent || is_routed && !part.targets.is_empty()
     }
 
     fn add_published(&mut self, part: &Part, results: Vec<PublishResult>) {
@@ -332,7 +332,7 @@ impl Batch {
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,
-                    count => joined(*known, result, is_topic.then_some(count)),
+                    _ => joined(*known, result, is_topic.then(|| part.served(number))),
                 };
             }
         }
@@ -454,6 +454,13 @@ impl Part {
             }
         }
         self.routes.push(id);
+    }
+
+    /// The number of an item's queues that the group has.
+    fn served(&self, number: usize) -> usize {
+        let before = |end: usize| self.routed.partition_point(|it| (*it as usize) < end);
+        let routed = before(number + 1) - before(number);
+        self.queues_of(number).len().saturating_sub(routed)
     }
 
     fn queues_of(&self, number: usize) -> &[QueueId] {

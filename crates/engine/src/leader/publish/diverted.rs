@@ -43,7 +43,8 @@ impl Engine {
         }
     }
 
-    /// Stores a message that has been routed, unless one of its queues is not here.
+    /// Stores a message that has been routed. The queues that are here get it even if others are
+    /// not, or a later message for only one of them could overtake it.
     pub(super) fn store_placed(
         &mut self,
         cx: &mut Cx<'_>,
@@ -55,8 +56,18 @@ impl Engine {
             let index = self.placed(*id, as_of)?;
             return self.store_routed(cx, &[index], new, answer);
         }
-        let queues = ids.iter().map(|id| self.placed(*id, as_of));
-        let queues = queues.collect::<Result<Vec<_>, _>>()?;
+        let (mut queues, mut missing) = (Vec::with_capacity(ids.len()), Vec::new());
+        for id in ids {
+            match self.placed(*id, as_of) {
+                Err(PublishError::QueueNotFound) => missing.push(*id),
+                found => queues.push(found?),
+            }
+        }
+        if queues.is_empty() {
+            return Err(PublishError::QueueNotFound);
+        }
+        let item = u32::try_from(new.at).unwrap_or(u32::MAX);
+        (self.routes.diverted).extend(missing.into_iter().map(|id| (item, id)));
         self.routes.charge_copies(queues.len());
         self.store_routed(cx, &queues, new, answer)
     }
