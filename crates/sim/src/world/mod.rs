@@ -288,8 +288,8 @@ impl World {
     }
 
     fn run_faults(&mut self, steps: u64) -> Check {
-// A request takes more steps with data groups, so some of those runs have more per fault.
-let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
+        // A request takes more steps with data groups, so some of those runs have more per fault.
+        let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
         for _ in 0..steps {
             if let Some(strike) = self.plan.next() {
                 self.strike(strike)?;
