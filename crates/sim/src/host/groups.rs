@@ -57,15 +57,14 @@ impl Host {
         replica.map_or(&mut self.served_term, |it| &mut it.served_term)
     }
 
-    /// Sends SIGTERM. Returns `false` if the process is down.
-    pub(crate) fn begin_leaving(&mut self, now: Millis) -> bool {
+    /// Sends SIGTERM.
+    pub(crate) fn begin_leaving(&mut self, now: Millis) {
         for group in self.groups() {
             let now = self.clock_of(group).local(now);
             if let Some(member) = self.member_of_mut(group) {
                 member.begin_leaving(now);
             }
         }
-        self.process.is_some()
     }
 
     /// Does what the meta group's member asks. The error is that of a replica that did not start.

@@ -81,7 +81,7 @@ impl World {
             && !self.plan.has_rot()
             && (0..count).all(|it| it == target || !is_damaged(it));
         let host = &mut self.hosts[target];
-        let local = host.clock.local(self.now);
+        let (local, is_up) = (host.clock.local(self.now), host.process.is_some());
         let id = host.member().and_then(|it| it.view().own_id);
         let mut change = |change| cluster.operator.change(&mut self.hosts, change);
         match (fault, id) {
@@ -96,10 +96,9 @@ impl World {
             (ClusterFault::Wipe, _) if may_wipe => cluster.operator.stop(target, now_ms, 0, true),
             (ClusterFault::Damage, _) if may_wipe => self.damage(target),
             (ClusterFault::Resize, _) if count >= 5 => self.resize(),
-            (ClusterFault::Leave, _) => {
-                if self.hosts[target].begin_leaving(self.now) {
-                    cluster.operator.stop(target, now_ms, ms, false);
-                }
+            (ClusterFault::Leave, _) if is_up => {
+                self.hosts[target].begin_leaving(self.now);
+                cluster.operator.stop(target, now_ms, ms, false);
             }
             (ClusterFault::Pause, Some(_)) => {
                 self.hosts[target].paused_until = Some(local.after_ms(ms))
