@@ -1,6 +1,7 @@
 //! Runs simulator seeds and reports those that fail.
 //!
-//! `tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
+//! `tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
+//! [--canary NAME]`
 
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 

@@ -71,7 +71,7 @@ impl Trace {
             })
             .collect();
         let text = format!(
-            "  h{host}.{group} is {id:?}, {state:?} in term {term} of {leader:?}: {nodes:?} {groups:?}"
+            "  h{host}.{group} is {id:?}, {state:?}, term {term} of {leader:?}: {nodes:?} {groups:?}"
         );
         if self.views.insert((host, group), text.clone()).as_ref() != Some(&text) {
             self.note(now, || text);

@@ -134,7 +134,7 @@ impl World {
             .move_queue(&mut self.hosts, &names, to);
     }
 
-    /// Flips bits in some files of one disk. At the end of the log, that would look like a torn write.
+    /// Flips bits on one disk. At the end of the log, that would look like a torn write.
     fn damage(&mut self, index: usize) {
         let now_ms = self.cluster.elapsed_ms(self.now);
         let (host, random) = (&mut self.hosts[index], &mut self.cluster.plan.random);

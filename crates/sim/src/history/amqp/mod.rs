@@ -286,7 +286,7 @@ impl Amqp {
         let is_taken = match (message.outcome, message.tx) {
             (Outcome::Confirmed(_), _) => true,
             (Outcome::Unknown, Some(tx)) => self.txs.get(tx).is_some_and(|tx| {
-                // A transaction is atomic only within a group, and any two queues may be in different ones.
+                // A transaction is atomic only within a group, and queues may be in any groups.
                 tx.seen_in.contains(queue) || !self.has_groups && !tx.seen_in.is_empty()
             }),
             _ => false,
