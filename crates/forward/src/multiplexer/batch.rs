@@ -60,6 +60,8 @@ struct Part {
     settlements: Vec<u32>,
     /// For each copy that the group has left to another, the part's index of its item. Sorted.
     routed: Vec<u32>,
+    /// The queues whose consumers the group has released while the part was in flight.
+    left: Vec<QueueId>,
 }
 
 impl Batch {
@@ -290,6 +292,15 @@ impl Batch {
         }
     }
 
+    /// A group has released a consumer of this queue. If the queue is back before a settlement
+    /// arrives, the group does not know the lease until it has adopted the consumer again.
+    pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
+        let part = self.parts.get_mut(&group);
+        if let Some(part) = part.filter(|it| !it.left.contains(&queue)) {
+            part.left.push(queue);
+        }
+    }
+
     /// Takes the reply of a part. Returns whether the group lacked one of its queues.
     pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> bool {
         let Some(part) = self.parts.remove(&group) else {
@@ -341,8 +352,17 @@ impl Batch {
     fn add_settled(&mut self, part: &Part, results: Vec<SettleResult>) {
         for (at, result) in part.settlements.iter().zip(results) {
             self.has_effect |= result.is_ok();
+            let queue = self
+                .settle
+                .items
+                .get(*at as usize)
+                .and_then(|it| it.queue.id());
+            let has_left =
+                self.kind == Kind::Settle && queue.is_some_and(|it| part.left.contains(&it));
+            let is_misdirected = result == Err(SettleError::Elsewhere)
+                || has_left && result == Err(SettleError::MessageNotFound);
             match self.settled.get_mut(*at as usize) {
-                Some(_) if result == Err(SettleError::Elsewhere) => self.settlements.push(*at),
+                Some(_) if is_misdirected => self.settlements.push(*at),
                 Some(known) => *known = result,
                 None => {}
             }

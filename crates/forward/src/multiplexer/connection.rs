@@ -509,6 +509,9 @@ impl Connection {
             let router = cx.links.existing(group);
             let taken = router.and_then(|it| it.take_consumer(cx.conn, consumer));
             self.forget_group(cx, group);
+            if let Some(queue) = taken.as_ref().and_then(|it| it.queue) {
+                self.pipeline.on_left(group, queue);
+            }
             taken.into_iter().for_each(|it| self.on_left(cx, it));
         } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
             let found = self

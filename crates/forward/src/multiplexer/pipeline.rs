@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{GroupId, Millis};
+use tanda_engine::{GroupId, Millis, QueueId};
 
 use super::operation::{Kind, Operation, Work};
 
@@ -71,6 +71,15 @@ impl Pipeline {
         self.waiting
             .iter()
             .filter_map(|number| self.all.get(number))
+    }
+
+    /// See [`super::batch::Batch::on_left`].
+    pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
+        for operation in self.all.values_mut() {
+            if let Work::Batch(batch) = &mut operation.work {
+                batch.on_left(group, queue);
+            }
+        }
     }
 
     pub(super) fn on_sent(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {

@@ -147,6 +147,7 @@ impl Connection {
             Event::Queue(token, QueueEvent::SubscriptionEnded(_)) => {
                 self.consumers.on_ended(*token);
             }
+            Event::Queue(_, QueueEvent::Left(number)) => self.consumers.on_left(*number),
             Event::Watch(token, WatchEvent::Message(message)) => {
                 self.outbound_bytes = self.outbound_bytes.saturating_add(message.budget_bytes());
                 if let Some(watch) = self.watches.get_mut(token) {
@@ -180,12 +181,15 @@ impl Connection {
             (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
                 // These are sent again to the queue's new group, which needs their consumers.
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event {
-                    let refused = batch
-                        .items
-                        .iter()
-                        .zip(results)
-                        .filter(|it| *it.1 == Err(SettleError::Elsewhere));
-                    refused.for_each(|(item, _)| self.consumers.on_rolled_back(&[*item]));
+                    for (item, result) in batch.items.iter().zip(results) {
+                        let is_missing = *result == Err(SettleError::MessageNotFound);
+                        if is_missing && self.consumers.has_left(item) {
+                            *result = Err(SettleError::Elsewhere);
+                        }
+                        if *result == Err(SettleError::Elsewhere) {
+                            self.consumers.on_rolled_back(&[*item]);
+                        }
+                    }
                 }
                 self.consumers.on_settled(&batch.items);
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event

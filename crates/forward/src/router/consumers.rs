@@ -33,6 +33,8 @@ struct Consumer {
     spec: SubscribeSpec,
     credit: Option<u32>,
     held: BTreeMap<MessageId, Hold>,
+    /// The engine has released the consumer, and the multiplexer has yet to take it.
+    has_left: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +94,18 @@ impl Consumers {
         if it.state == ConsumerState::Live {
             self.subscriptions.insert(it.token, holder_of(it.number));
         }
+    }
+
+    pub(super) fn on_left(&mut self, number: u64) {
+        if let Some(it) = self.by_holder.get_mut(&holder_of(number)) {
+            it.has_left = true;
+        }
+    }
+
+    /// Whether a settlement names a consumer that the engine has released.
+    pub(super) fn has_left(&self, item: &SettleItem) -> bool {
+        let consumer = ending_hold(item).and_then(|(holder, _)| self.by_holder.get(&holder));
+        consumer.is_some_and(|it| it.has_left)
     }
 
     /// The token of a live subscription.
@@ -259,6 +273,7 @@ impl Consumer {
             credit: spec.credit,
             spec,
             held: BTreeMap::new(),
+            has_left: false,
         }
     }
 
