@@ -204,12 +204,7 @@ impl Engine {
 fn numbers_used(config: &EngineConfig, now: Millis, journal: &dyn Journal) -> u64 {
     const PER_MS_OR_ENTRY: u64 = 1021;
     let steps = now.0.saturating_add(journal.order().0);
-    // A consumer keeps its number when its queue moves, so the groups start far apart.
-    let of_group = u64::from(config.group.0) << 26;
-    u64::from(config.is_replicated)
-        * steps
-            .saturating_mul(PER_MS_OR_ENTRY)
-            .saturating_add(of_group)
+    u64::from(config.is_replicated) * steps.saturating_mul(PER_MS_OR_ENTRY)
 }
 
 /// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get

@@ -104,12 +104,20 @@ pub(crate) struct Consumers {
     by_number: HashMap<u64, u32, RandomState>,
     by_sub: HashMap<SubId, u32, RandomState>,
     next_number: u64,
+    /// The distance between this engine's numbers. A consumer keeps its number when its queue
+    /// moves, so each group has its own remainder.
+    number_step: u64,
     pub(crate) budgets: Budgets,
 }
 
 impl Consumers {
     pub(crate) fn new(config: &EngineConfig, numbers_used: u64) -> Self {
         let hasher = config.hasher();
+        let number_step = match config.has_groups {
+            true => crate::GroupId::COUNT_MAX as u64,
+            false => 1,
+        };
+        let first_number = (numbers_used.min(NUMBER_MAX) + 1).next_multiple_of(number_step);
         Self {
             by_conn: HashMap::with_hasher(hasher.clone()),
             by_origin: BTreeMap::new(),
@@ -119,7 +127,8 @@ impl Consumers {
             free: Vec::new(),
             by_number: HashMap::with_hasher(hasher.clone()),
             by_sub: HashMap::with_hasher(hasher),
-            next_number: numbers_used.min(NUMBER_MAX) + 1,
+            next_number: first_number + u64::from(config.group.0),
+            number_step,
             budgets: Budgets::new(config),
         }
     }
@@ -303,7 +312,7 @@ impl Consumers {
         state: ConsumerState,
     ) -> (u32, u64) {
         let number = self.next_number;
-        self.next_number += 1;
+        self.next_number += self.number_step;
         (
             self.insert_numbered(sub, queue, options, state, number),
             number,
@@ -313,8 +322,8 @@ impl Consumers {
     /// Reserves the number of an attached consumer. Returns false if it is in use or invalid.
     pub(crate) fn reserve_number(&mut self, number: u64) -> bool {
         let is_free = (1..NUMBER_MAX).contains(&number) && !self.by_number.contains_key(&number);
-        if is_free {
-            self.next_number = self.next_number.max(number + 1);
+        if is_free && number % self.number_step == self.next_number % self.number_step {
+            self.next_number = self.next_number.max(number + self.number_step);
         }
         is_free
     }
