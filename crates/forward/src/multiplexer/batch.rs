@@ -58,8 +58,10 @@ struct Part {
     targets: Vec<Span>,
     routes: Vec<QueueId>,
     settlements: Vec<u32>,
-    /// The meta group has named other groups for some items.
-    has_routed: bool,
+    /// For each copy that the group has left to another, the part's index of its item. Sorted.
+    routed: Vec<u32>,
+    /// The queues whose consumers the group has released while the part was in flight.
+    left: Vec<QueueId>,
 }
 
 impl Batch {
@@ -282,11 +284,20 @@ impl Batch {
             return;
         };
         if let QueueEvent::Routed(routed) = event {
-            part.has_routed = true;
+            part.routed.extend(routed.iter().map(|it| it.0));
             let copy = |(at, id): (u32, QueueId)| Some((*part.items.get(at as usize)?, Some(id)));
             self.copies.extend(routed.into_iter().filter_map(copy));
         } else if let QueueEvent::Reasons(reasons) = event {
             self.reasons.add_part(reasons, &part.items);
+        }
+    }
+
+    /// A group has released a consumer of this queue. If the queue is back before a settlement
+    /// arrives, the group does not know the lease until it has adopted the consumer again.
+    pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
+        let part = self.parts.get_mut(&group);
+        if let Some(part) = part.filter(|it| !it.left.contains(&queue)) {
+            part.left.push(queue);
         }
     }
 
@@ -296,7 +307,7 @@ impl Batch {
             return false;
         };
         let unsent = self.copies.len() + self.settlements.len();
-        let is_routed = part.has_routed;
+        let is_routed = !part.routed.is_empty();
         match event {
             Event::Queue(_, QueueEvent::Published(results)) => self.add_published(&part, results),
             Event::Queue(_, QueueEvent::Settled(results)) => self.add_settled(&part, results),
@@ -313,7 +324,7 @@ impl Batch {
                 self.fail(Failure::Storage);
             }
         }
-        self.copies.len() + self.settlements.len() > unsent
+        self.copies.len() + self.settlements.len() > unsent || is_routed && !part.targets.is_empty()
     }
 
     fn add_published(&mut self, part: &Part, results: Vec<PublishResult>) {
@@ -332,7 +343,7 @@ impl Batch {
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,
-                    count => joined(*known, result, is_topic.then_some(count)),
+                    _ => joined(*known, result, is_topic.then(|| part.served(number))),
                 };
             }
         }
@@ -341,8 +352,17 @@ impl Batch {
     fn add_settled(&mut self, part: &Part, results: Vec<SettleResult>) {
         for (at, result) in part.settlements.iter().zip(results) {
             self.has_effect |= result.is_ok();
+            let queue = self
+                .settle
+                .items
+                .get(*at as usize)
+                .and_then(|it| it.queue.id());
+            let has_left =
+                self.kind == Kind::Settle && queue.is_some_and(|it| part.left.contains(&it));
+            let is_misdirected = result == Err(SettleError::Elsewhere)
+                || has_left && result == Err(SettleError::MessageNotFound);
             match self.settled.get_mut(*at as usize) {
-                Some(_) if result == Err(SettleError::Elsewhere) => self.settlements.push(*at),
+                Some(_) if is_misdirected => self.settlements.push(*at),
                 Some(known) => *known = result,
                 None => {}
             }
@@ -454,6 +474,13 @@ impl Part {
             }
         }
         self.routes.push(id);
+    }
+
+    /// The number of an item's queues that the group has.
+    fn served(&self, number: usize) -> usize {
+        let before = |end: usize| self.routed.partition_point(|it| (*it as usize) < end);
+        let routed = before(number + 1) - before(number);
+        self.queues_of(number).len().saturating_sub(routed)
     }
 
     fn queues_of(&self, number: usize) -> &[QueueId] {
