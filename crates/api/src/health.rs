@@ -27,7 +27,8 @@ pub struct Health {
 #[serde(default)]
 pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
-    /// virtual host; `cluster` if the node cannot serve requests, and `peer` if it misses others.
+    /// virtual host; `cluster` if the node cannot serve requests, `group` if a data group has lost
+    /// its quorum, and `peer` if the node misses others.
     pub resource: String,
     pub cause: String,
     pub advice: String,

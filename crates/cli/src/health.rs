@@ -54,7 +54,7 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
         for alert in health
             .alerts
             .iter()
-            .filter(|it| matches!(it.resource.as_str(), "memory_share" | "peer"))
+            .filter(|it| matches!(it.resource.as_str(), "memory_share" | "peer" | "group"))
         {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }

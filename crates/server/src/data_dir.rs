@@ -171,6 +171,16 @@ impl DataDir {
         Ok(volume.layout(stored_segment_bytes(&disk, self.log_id)))
     }
 
+    /// The segment size of the log, if this is the directory of a data group.
+    pub(crate) fn group_segment_bytes(&self) -> Result<u64, DataDirError> {
+        let disk = self.shard()?;
+        let volume = disk.volume().map_err(failed(&self.path, "measure"))?;
+        Ok(
+            stored_segment_bytes(&disk, self.log_id)
+                .unwrap_or_else(|| volume.group_segment_bytes()),
+        )
+    }
+
     /// The node settings for a restore or a repair.
     pub(crate) fn node_config(&self) -> Result<NodeConfig, DataDirError> {
         let mut config = NodeConfig::new(self.log_id);

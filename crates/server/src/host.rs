@@ -91,7 +91,13 @@ impl Host {
                 2 * links
             ));
         }
-        let limits = ConnectionLimits::within(files - links, wanted, self.layout.segments_max())?;
+        let has_groups = links > 0 || config.shards > 1;
+        let segments = self.layout.segments_max().saturating_mul(if has_groups {
+            crate::volume::GROUP_SEGMENT_DIVISOR
+        } else {
+            1
+        });
+        let limits = ConnectionLimits::within(files - links, wanted, segments)?;
         if limits.messaging < wanted {
             warn(format!(
                 "the process may open only {files} files, so limits.connections_max is lowered \

@@ -6,6 +6,8 @@ const SEGMENT_BYTES_MIN: u64 = 2 * MIB;
 const SEGMENT_BYTES_MAX: u64 = 64 * MIB;
 /// A new log can grow to at least this many segments.
 const SEGMENTS_MIN: u64 = 32;
+/// The segments of a data group are this much smaller than those of a node's first log.
+pub(crate) const GROUP_SEGMENT_DIVISOR: u64 = 4;
 /// An empty log holds its newest segment, the next one, and a reserve of two.
 const EMPTY_SEGMENTS: u64 = 4;
 /// Thresholds assume this much space if the volume is large enough, because another program may
@@ -36,6 +38,11 @@ impl Volume {
         total_bytes: u64::MAX,
         usable_bytes: u64::MAX,
     };
+
+    /// The segment size of a data group's new log. A node has several, each with its own reserve.
+    pub(crate) fn group_segment_bytes(self) -> u64 {
+        (self.layout(None).segment_bytes / GROUP_SEGMENT_DIVISOR).max(SEGMENT_BYTES_MIN)
+    }
 
     /// The layout of a log whose segments have `stored_segment_bytes`, or of a new log.
     pub(crate) fn layout(self, stored_segment_bytes: Option<u64>) -> Layout {

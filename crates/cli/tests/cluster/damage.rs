@@ -6,12 +6,16 @@ use super::harness::{Cluster, wait_for};
 use crate::cli::broker::{run, tanda};
 
 const BODY: &str = "the-body-that-the-test-damages";
+/// The directory of the first data group, which node 0 leads, and which gets the first queue.
+const GROUP: &str = "groups/1";
 
-/// A cluster with a message that is not at the end of the log, where damage looks like a crash.
+/// A cluster with the body in the logs of the meta group and a data group, but not at their end,
+/// where damage looks like a crash.
 fn with_messages() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.options = vec!["--memory-log-cache=1MiB".to_owned()];
     cluster.start_all();
+    cluster.node(0).ok(&format!("exchange declare {BODY}"));
     cluster
         .node(0)
         .ok("queue create orders --visibility-timeout 2s");
@@ -82,13 +86,23 @@ fn a_node_whose_log_is_damaged_or_lost_returns_as_a_new_node() {
 }
 
 #[test]
-fn a_running_leader_that_finds_damage_is_rebuilt() {
+fn a_damaged_replica_of_a_data_group_is_copied_again() {
     let mut cluster = with_messages();
-    // These push the message out of the cache.
-    cluster.node(0).ok("queue create filler");
+    let id = cluster.id(0);
+    assert!(cluster.terminate(0).success());
+    damage(&cluster.data_dir(0).join(GROUP));
+    cluster.start_node(0, &[]);
+    cluster.wait_for_log(0, "deleted this node's replica");
+    cluster.wait_until_formed();
+    assert_eq!(cluster.id(0), id);
+    assert_delivers(&cluster, 0);
+}
+
+/// Pushes the body out of the cache of a node's log, damages it, and has a consumer ask for it.
+fn damage_while_running(cluster: &Cluster, dir: &Path) {
     let lines = format!("{}\n", "x".repeat(100_000)).repeat(80);
-    cluster.node(0).ok_with("send filler", &lines);
-    damage(&cluster.data_dir(0));
+    cluster.node(0).ok_with("send orders", &lines);
+    damage(dir);
     let mut consume = tanda();
     let addresses = [1, 2].map(|index| cluster.node(index).address("fila"));
     consume.args([
@@ -100,12 +114,40 @@ fn a_running_leader_that_finds_damage_is_rebuilt() {
         &addresses.join(","),
     ]);
     let _consumer = std::thread::spawn(move || run(consume, b""));
+}
+
+#[test]
+fn a_leader_that_finds_damage_in_its_data_group_replaces_that_replica() {
+    let cluster = with_messages();
+    assert_eq!(cluster.leader_of("orders"), 0);
+    damage_while_running(&cluster, &cluster.data_dir(0).join(GROUP));
+    cluster.wait_for_log(0, "deleted this node's replica");
+    cluster.wait_until_formed();
+    assert_delivers(&cluster, 0);
+}
+
+#[test]
+fn a_meta_leader_that_finds_damage_is_rebuilt() {
+    let mut cluster = Cluster::new(3);
+    cluster.options = vec!["--memory-log-cache=1MiB".to_owned()];
+    cluster.start_all();
+    // The meta group holds the messages of a temporary queue.
+    cluster.node(0).ok("queue declare orders --transient");
+    cluster.node(0).ok(&format!("send orders {BODY}"));
+    damage_while_running(&cluster, &cluster.data_dir(0));
     cluster.wait_for_log(0, "data is damaged");
     // The restarted server has other ports, which the harness learns only from a new process.
     cluster.wait_for_log(0, "has lost its data");
     cluster.kill(0);
     cluster.start_all();
-    assert_delivers(&cluster, 0);
+    // The first consumer may hold the lease for 30 seconds.
+    wait_for("the body", || {
+        cluster
+            .node(0)
+            .ok("queue peek orders --count 100")
+            .contains(BODY)
+            .then_some(())
+    });
 }
 
 #[test]

@@ -121,6 +121,7 @@ impl Link {
         let mut buffer = vec![0; 64 << 10];
         loop {
             let count = from.read(&mut buffer).unwrap_or(0);
+            self.identify_dialer();
             let state = self.shared.state.lock().unwrap();
             drop(self.shared.changed.wait_while(state, |it| self.is_cut(it)));
             if count == 0 || to.write_all(&buffer[..count]).is_err() {
@@ -129,16 +130,26 @@ impl Link {
         }
     }
 
+    /// The lookup can take a second, so it must not hold the lock that all links need.
+    fn identify_dialer(&self) {
+        let state = self.shared.state.lock().unwrap();
+        if state.cut.is_some() && self.from.get().is_none() {
+            let nodes = state.nodes.clone();
+            drop(state);
+            self.from.get_or_init(|| self.find_dialer(&nodes));
+        }
+    }
+
     fn is_cut(&self, state: &State) -> bool {
         let Some((node, cut)) = state.cut else {
             return false;
         };
-        let from = || *self.from.get_or_init(|| self.find_dialer(state));
+        let from = || self.from.get().copied().flatten();
         (cut != Cut::Outbound && self.to == node) || (cut != Cut::Inbound && from() == Some(node))
     }
 
     /// The traffic is encrypted, so only the socket's owner shows which node dialed.
-    fn find_dialer(&self, state: &State) -> Option<usize> {
+    fn find_dialer(&self, nodes: &[Option<(u32, String)>]) -> Option<usize> {
         let local = format!(":{:04X}", self.dialer_port);
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
         let rows = table
@@ -153,9 +164,6 @@ impl Link {
             let mut targets = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
             targets.any(|target| sockets.iter().any(|it| target.as_os_str() == it.as_str()))
         };
-        state
-            .nodes
-            .iter()
-            .position(|it| it.as_ref().is_some_and(owns))
+        nodes.iter().position(|it| it.as_ref().is_some_and(owns))
     }
 }

@@ -55,7 +55,7 @@ impl GroupDirs {
         config
             .node
             .log
-            .set_segment_bytes(dir.layout()?.segment_bytes);
+            .set_segment_bytes(dir.group_segment_bytes()?);
         [config.seed, ..] = random::seed();
         config.node.engine.seed = random::seed();
         let member = Member::open(Arc::new(dir.shard()?), config, now, &mut |_| ())?;

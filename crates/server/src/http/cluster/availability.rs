@@ -79,7 +79,7 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     let (resource, cause, advice) = match Outage::of(view) {
         Some(outage) => ("cluster", outage.cause, outage.advice),
         None if let Some(group) = view.groups.iter().find(|it| has_lost_quorum(view, it)) => (
-            "cluster",
+            "group",
             format!(
                 "group {} has lost its quorum, so its queues stand still; this node does not reach {}",
                 group.id,

@@ -152,6 +152,7 @@ fn credit_applies_only_when_both_sides_support_it() {
                 queue,
                 credit,
                 lease: LeaseMode::Timed,
+                needs_leader: true,
                 throttles: Vec::new(),
                 ..SubscribeSpec::default()
             }
