@@ -505,6 +505,10 @@ impl Connection {
         if let QueueEvent::Delivery(batch) = event {
             let pool = self.subscriptions.pool(token);
             self.outlet.on_delivery(cx, (group, token, batch), pool);
+            // Otherwise the group would deliver the returned messages again until the disconnect.
+            if self.outlet.is_closed {
+                self.send_change(cx, token, SubRequest::Unsubscribe(Held::Keep));
+            }
         } else if let QueueEvent::Left(consumer) = event {
             let router = cx.links.existing(group);
             let taken = router.and_then(|it| it.take_consumer(cx.conn, consumer));
