@@ -4,42 +4,29 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_engine::{
-    ApiKeyTable, ClusterView, ConnId, Event, Millis, QuotaTable, ReplyTo, Request, ScriptJob,
-    UserTable, VhostId,
+    ApiKeyTable, ClusterView, ConnId, Event, GroupId, Millis, QuotaTable, ReplyTo, Request,
+    ScriptJob, UserTable, VhostId,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Follower, Node,
-    NodeStats, RecoveryProgress, Store,
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Node, NodeStats,
+    RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::backup::Backup;
 use crate::forwarding::Forwarding;
-use crate::groups::{self, Handoff, Hosting, ReplicaCommand, Report};
-use crate::joining::{HAS_DATA, recover_single_node};
+use crate::groups::{self, Handoff, ReplicaCommand, Report};
 use crate::membership::Cx;
+use crate::opening::{OpenError, Opened};
 use crate::packet::Outbox;
 use crate::probe::Probe;
 use crate::published::Published;
 use crate::role::Role;
 use crate::stage::{Receipt, Stage};
 use crate::{MemberConfig, Packet, PeerAlarms};
-use tanda_engine::GroupId;
 
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
     delete its data directory, so that it copies the state again";
-
-/// Why a member cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The data directory cannot be recovered.
-    #[error(transparent)]
-    Node(#[from] tanda_node::OpenError),
-    /// The data directory does not fit the settings, or cannot be converted. The text says why,
-    /// and what to do.
-    #[error("{0}")]
-    Refused(String),
-}
 
 /// One node of a cluster.
 ///
@@ -72,47 +59,15 @@ impl<D: Disk> Member<D> {
         now: Millis,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
-        let has_groups = config.info.shards > 0;
-        config.node.engine.has_groups = has_groups;
-        let mut follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
-        if follower.has_single_node_data() {
-            if !config.init {
-                return Err(OpenError::Refused(HAS_DATA.to_owned()));
-            }
-            drop(follower);
-            recover_single_node(&disk, &config, now)?;
-            follower = Follower::open(Arc::clone(&disk), config.node.clone(), now, progress)?;
-        }
-        if follower.store().entries().is_none() && !config.init && config.join.is_empty() {
-            let problem = "the data directory belongs to no cluster; pass --cluster-init to \
-                found one, or --cluster-join with the address of a member";
-            return Err(OpenError::Refused(problem.to_owned()));
-        }
-        let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
-        out.group = config.group();
-        let mut published = Published::default();
-        if out.group.is_meta() {
-            published.hosting = Hosting::new(&config.stored_groups);
-        }
-        let stage = Stage::of(&mut Cx {
-            now,
-            role: &mut role,
-            config: &config,
-            out: &mut out,
-            published: &published,
-            plan: None,
-        });
-        if let Stage::Stopped(problem) = stage {
-            return Err(OpenError::Refused(problem));
-        }
+        let opened = Opened::recover(&disk, &mut config, now, progress)?;
         let mut member = Self {
             disk,
             forwarding: Forwarding::new(&config),
             config,
-            role,
-            stage,
-            out,
-            published,
+            role: opened.role,
+            stage: opened.stage,
+            out: opened.out,
+            published: opened.published,
             started_at: now,
             now,
             backup: Backup::None,

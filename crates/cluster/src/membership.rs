@@ -1,5 +1,6 @@
 //! A node that belongs to a cluster: elections, changes of role, and catching up.
 
+mod context;
 mod report;
 mod retention;
 
@@ -10,14 +11,13 @@ use tanda_forward::Gateway;
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
+pub(crate) use self::context::Cx;
 use self::report::Reporter;
-use crate::groups::GroupPlan;
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
-use crate::packet::{Body, Outbox, Transfer};
+use crate::packet::{Body, Transfer};
 use crate::peers::{EngineClock, Peers, Status};
-use crate::published::Published;
-use crate::replication::{Io, Replication};
+use crate::replication::Replication;
 use crate::role::Role;
 use crate::roster::{Roster, check_version};
 use crate::transfer::{CatchUp, Sender};
@@ -33,29 +33,6 @@ const BUSY_MS_MAX: u32 = 120_000;
 /// The reason for which a removed member stops.
 pub const REMOVED: &str =
     "this node was removed from its cluster; to add it again, delete its data directory first";
-
-/// The parts of the member that outlast its membership.
-pub(crate) struct Cx<'a, D: Disk> {
-    pub(crate) now: Millis,
-    pub(crate) role: &'a mut Role<D>,
-    pub(crate) config: &'a MemberConfig,
-    pub(crate) out: &'a mut Outbox,
-    pub(crate) published: &'a Published,
-    /// In a data group, where the meta group wants it.
-    pub(crate) plan: Option<&'a GroupPlan>,
-}
-
-impl<D: Disk> Cx<'_, D> {
-    /// `None` while the log is closed.
-    fn io<'a>(&'a mut self, peers: &'a Peers) -> Option<Io<'a, D>> {
-        Some(Io {
-            now: self.now,
-            store: self.role.store_mut()?,
-            peers,
-            out: self.out,
-        })
-    }
-}
 
 /// An error is the reason for which the member stops.
 pub(crate) struct Membership<D: Disk> {
@@ -446,17 +423,7 @@ impl<D: Disk> Membership<D> {
             wants_reply,
             ..view::status(cx.now, self, cx.role, cx.config, cx.published)
         };
-        for id in self.peers.ids() {
-            self.peers
-                .send(cx.out, id, Body::Status(Box::new(status.clone())), &[]);
-        }
-        // A missing node may have a new address, or the listed ones may belong to another cluster.
-        for address in self.peers.unexplained(cx.now, &cx.config.join) {
-            if *address != cx.config.info.address {
-                cx.out
-                    .send_to_address(address, Body::Status(Box::new(status.clone())));
-            }
-        }
+        cx.send_status(&self.peers, &status);
     }
 
     pub(crate) fn next_deadline(&self) -> Millis {

@@ -229,9 +229,11 @@ pub(crate) fn needs_barrier(event: &Event) -> bool {
     let is_monitoring =
         matches!(event, Event::Admin { reply, .. } if matches!(**reply, AdminReply::Manage(_)));
     let is_plain_call = matches!(event, Event::Admin { reply, .. }
-        if matches!(&**reply, AdminReply::Group(it) if matches!(&**it, GroupReply::Call(_, call) if !call.needs_leadership())));
+        if matches!(&**reply, AdminReply::Group(it)
+            if matches!(&**it, GroupReply::Call(_, call) if !call.needs_leadership())));
     let is_survey = matches!(event, Event::Admin { reply, .. }
-        if matches!(&**reply, AdminReply::Group(it) if matches!(&**it, GroupReply::Return(result) if !result.needs_leadership())));
+        if matches!(&**reply, AdminReply::Group(it)
+            if matches!(&**it, GroupReply::Return(result) if !result.needs_leadership())));
     !is_plain_call && !is_survey && !is_monitoring && failed_answer(ConnId(0), event).is_some()
 }
 

@@ -122,8 +122,12 @@ impl<D: Disk> Node<D> {
 impl NodeStats {
     /// Adds the amounts and errors of another group on the same node. Positions stay as they are.
     pub fn add(&mut self, other: Self) {
-        macro_rules! sum { ($($($field:ident).+),*) => { $(self.$($field).+ += other.$($field).+;)* }; }
-        macro_rules! first { ($($field:ident),*) => { $(self.$field = self.$field.take().or(other.$field);)* }; }
+        macro_rules! sum {
+            ($($($field:ident).+),*) => { $(self.$($field).+ += other.$($field).+;)* };
+        }
+        macro_rules! first {
+            ($($field:ident),*) => { $(self.$field = self.$field.take().or(other.$field);)* };
+        }
         // Every engine counts the buffers of the node's connections.
         self.memory_bytes = (self.memory_bytes + other.memory_bytes)
             .saturating_sub(self.connection_bytes.min(other.connection_bytes));

@@ -176,7 +176,8 @@ fn a_group_without_a_quorum_stops_only_its_own_queues() {
         .for_each(|it| drop(node.ok(&format!("queue create {it}"))));
     let status = node.json("cluster status");
     let is_lost = |queue: &&String| {
-        let planned = &status["groups"][usize::try_from(group_of(node, queue)).unwrap() - 1]["planned_replicas"];
+        let group = usize::try_from(group_of(node, queue)).unwrap();
+        let planned = &status["groups"][group - 1]["planned_replicas"];
         last.iter()
             .all(|id| planned.as_array().unwrap().contains(&(*id).into()))
     };

@@ -1,21 +1,24 @@
 //! The I/O-free logic of the connection task: request order, batching, retries, and the
 //! state that survives a reconnect.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_wire::fila::Opcode;
 use tokio::sync::oneshot;
 
+use super::backlog::Backlog;
+use super::batches::Batches;
 use super::endpoint::Drive;
-use super::gather::{Gathering, write_body};
+use super::gather::write_body;
 use super::handle::Command;
-use super::job::{EnqueueJob, Group, Job, Loss, SettleJob, SettleKind};
+use super::job::{Group, Job, Loss};
 use super::nodes::Redirect;
 use super::results::{answer_enqueue, answer_settle};
 use super::retry::{Failover, Retry};
 use super::siblings::Siblings;
+use super::subscription_errors::{resubscribe_error, subscription_error};
 use super::subscriptions::{Delivered, SlotId, Subscriptions};
 use crate::core::{Connection, Event, Failure};
 use crate::error::{Rejection, RequestError, SubscriptionError};
@@ -24,7 +27,7 @@ use crate::policy::OverloadRetry;
 /// Encoding pauses while this much output is unsent.
 const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
 
-/// How long a client stays on a node after following a route hint, and after a batch that needed none.
+/// How long a client stays on a node after following a route hint, and after a batch without one.
 const STAY_AFTER_HINT_MS: u64 = 10_000;
 const STAY_AFTER_LOCAL_MS: u64 = 1_000;
 
@@ -40,11 +43,7 @@ pub(crate) enum Role {
 #[derive(Debug)]
 pub(crate) struct Driver {
     connection: Option<Connection<Group>>,
-    /// Requests not yet encoded, in submission order.
-    ready: VecDeque<Job>,
-    /// Requests awaiting a retry, by (due time in ms, sequence number).
-    delayed: BTreeMap<(u64, u64), Job>,
-    delayed_count: u64,
+    backlog: Backlog,
     subscriptions: Subscriptions,
     overload: OverloadRetry,
     failover: Failover,
@@ -69,9 +68,7 @@ impl Driver {
     pub(crate) fn new(overload: OverloadRetry, failover: Failover, role: Role) -> Self {
         Self {
             connection: None,
-            ready: VecDeque::new(),
-            delayed: BTreeMap::new(),
-            delayed_count: 0,
+            backlog: Backlog::default(),
             subscriptions: Subscriptions::default(),
             overload,
             failover,
@@ -99,7 +96,7 @@ impl Drive for Driver {
         self.refusing = None;
         let retry = Retry::new(self.overload);
         for slot in self.subscriptions.slots() {
-            self.ready.push_back(Job::Resubscribe(slot, retry));
+            self.backlog.push(Job::Resubscribe(slot, retry));
         }
     }
 
@@ -116,7 +113,7 @@ impl Drive for Driver {
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        let own = self.delayed.keys().next().map(|(due_ms, _)| *due_ms);
+        let own = self.backlog.next_due_ms();
         let connection = self.connection.as_ref().map(Connection::next_deadline_ms);
         own.into_iter().chain(connection).min()
     }
@@ -135,7 +132,7 @@ impl Drive for Driver {
                     if let Job::Subscribe(it) = &job {
                         self.opening.insert(it.new.slot);
                     }
-                    self.ready.push_back(job);
+                    self.backlog.push(job);
                 }
             },
             // `attach` reopens it.
@@ -166,49 +163,31 @@ impl Drive for Driver {
     }
 
     fn flush(&mut self, now_ms: u64) {
-        self.wake_delayed(now_ms);
+        self.backlog.wake_delayed(now_ms);
         if self.connection.as_ref().is_none_or(|it| !it.is_open()) {
             return;
         }
-        let mut sends = Gathering::<EnqueueJob>::default();
-        let mut settles = <[Gathering<SettleJob>; 3]>::default();
+        let mut batches = Batches::default();
         while !self.is_congested()
-            && let Some(job) = self.ready.pop_front()
+            && let Some(job) = self.backlog.pop()
         {
-            match job {
-                Job::Enqueue(job) => {
-                    if let Some(full) = sends.push(job) {
-                        self.request(Opcode::Enqueue, Group::Enqueue(full));
-                    }
+            let request = match job {
+                Job::Enqueue(job) => batches.push_enqueue(job),
+                Job::Settle(job) => batches.push_settle(job),
+                Job::Call(job) => Some((job.opcode, Group::Call(job))),
+                Job::Subscribe(job) => Some((Opcode::Consume, Group::Subscribe(job))),
+                // It may have been cancelled while queued.
+                Job::Resubscribe(slot, _) if !self.subscriptions.contains(slot) => None,
+                Job::Resubscribe(slot, retry) => {
+                    Some((Opcode::Consume, Group::Resubscribe(slot, retry)))
                 }
-                Job::Settle(job) => {
-                    let [acks, nacks, extensions] = &mut settles;
-                    let gathering = match job.kind {
-                        SettleKind::Ack => acks,
-                        SettleKind::Nack => nacks,
-                        SettleKind::Extend => extensions,
-                    };
-                    let opcode = job.kind.opcode();
-                    if let Some(full) = gathering.push(job) {
-                        self.request(opcode, Group::Settle(full));
-                    }
-                }
-                Job::Call(job) => self.request(job.opcode, Group::Call(job)),
-                Job::Subscribe(job) => self.request(Opcode::Consume, Group::Subscribe(job)),
-                Job::Resubscribe(slot, retry) => self.resubscribe(slot, retry),
+            };
+            if let Some((opcode, group)) = request {
+                self.request(opcode, group);
             }
         }
-        if let Some(jobs) = sends.take() {
-            self.request(Opcode::Enqueue, Group::Enqueue(jobs));
-        }
-        for (mut gathering, kind) in
-            settles
-                .into_iter()
-                .zip([SettleKind::Ack, SettleKind::Nack, SettleKind::Extend])
-        {
-            if let Some(jobs) = gathering.take() {
-                self.request(kind.opcode(), Group::Settle(jobs));
-            }
+        for (opcode, group) in batches.finish() {
+            self.request(opcode, group);
         }
         self.disconnect_when_idle();
     }
@@ -280,23 +259,13 @@ impl Drive for Driver {
                 self.fail(job, &loss.error(true));
             }
         }
-        // `attach` resubscribes everything, so drop these to avoid duplicates.
-        let waiting = std::mem::take(&mut self.ready).into_iter();
-        repeated.extend(waiting.filter(|job| !matches!(job, Job::Resubscribe(..))));
-        self.ready = repeated;
-        self.delayed
-            .retain(|_, job| !matches!(job, Job::Resubscribe(..)));
+        self.backlog.requeue(repeated);
         loss
     }
 
     fn refuse(&mut self, loss: &Loss) {
         self.refusing.get_or_insert_with(|| loss.clone());
-        let delayed = std::mem::take(&mut self.delayed).into_values();
-        let waiting: Vec<Job> = std::mem::take(&mut self.ready)
-            .into_iter()
-            .chain(delayed)
-            .collect();
-        for job in waiting {
+        for job in self.backlog.take_all() {
             self.fail(job, &loss.error(false));
         }
     }
@@ -310,18 +279,9 @@ impl Drive for Driver {
 }
 
 impl Driver {
-    fn wake_delayed(&mut self, now_ms: u64) {
-        while let Some(entry) = self.delayed.first_entry() {
-            if entry.key().0 > now_ms {
-                return;
-            }
-            self.ready.push_back(entry.remove());
-        }
-    }
-
     fn disconnect_when_idle(&mut self) {
         self.is_closing |= matches!(self.role, Role::Sibling) && self.slots().next().is_none();
-        if self.is_closing && self.ready.is_empty() && self.delayed.is_empty() {
+        if self.is_closing && self.backlog.is_empty() {
             self.subscriptions = Subscriptions::default();
             if let Some(connection) = &mut self.connection {
                 connection.disconnect();
@@ -354,13 +314,6 @@ impl Driver {
             for job in group.into_jobs() {
                 self.fail(job, &RequestError::Unencodable(error));
             }
-        }
-    }
-
-    fn resubscribe(&mut self, slot: SlotId, retry: Retry) {
-        // It may have been cancelled while queued.
-        if self.subscriptions.contains(slot) {
-            self.request(Opcode::Consume, Group::Resubscribe(slot, retry));
         }
     }
 
@@ -417,7 +370,7 @@ impl Driver {
                     }
                     self.redirect = redirect.or_else(|| self.redirect.take());
                     if let Some(delay_ms) = self.failover.delay_ms(&mut job, rejection, now_ms) {
-                        self.delay(now_ms.saturating_add(delay_ms), job);
+                        self.backlog.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
                     }
                     RequestError::rejected(rejection.clone(), self.unreachable.as_deref())
@@ -488,11 +441,6 @@ impl Driver {
             .end_request(request_id, subscription_error(failure));
     }
 
-    fn delay(&mut self, due_ms: u64, job: Job) {
-        self.delayed_count += 1;
-        self.delayed.insert((due_ms, self.delayed_count), job);
-    }
-
     /// Reports a failure to the job's caller, if it is still waiting.
     fn fail(&mut self, job: Job, error: &RequestError) {
         match job {
@@ -503,29 +451,7 @@ impl Driver {
                 self.opening.remove(&job.new.slot);
                 drop(job.reply.send(Err(error.clone())));
             }
-            Job::Resubscribe(slot, _) => {
-                let error = match error {
-                    RequestError::Rejected(rejection) | RequestError::OutcomeUnknown(rejection) => {
-                        SubscriptionError::Rejected(rejection.clone())
-                    }
-                    RequestError::ConnectionLost { .. }
-                    | RequestError::InvalidReply { .. }
-                    | RequestError::Unencodable(_)
-                    | RequestError::InvalidThrottle(_) => SubscriptionError::ConnectionLost {
-                        reason: Arc::from(error.to_string()),
-                    },
-                };
-                self.subscriptions.end(slot, error);
-            }
+            Job::Resubscribe(slot, _) => self.subscriptions.end(slot, resubscribe_error(error)),
         }
-    }
-}
-
-fn subscription_error(failure: Failure) -> SubscriptionError {
-    match failure {
-        Failure::Rejected(rejection) => SubscriptionError::Rejected(rejection),
-        Failure::InvalidFrame(reason) => SubscriptionError::InvalidDelivery {
-            reason: Arc::from(reason),
-        },
     }
 }

@@ -11,6 +11,8 @@
 //! Commands queued together go out in one write, and their sends, acks, nacks and extensions share
 //! frames. Each request holds a permit (see [`handle`]), so the channel needs no bound of its own.
 
+mod backlog;
+mod batches;
 pub(crate) mod budget;
 mod connection;
 pub(crate) mod connector;
@@ -27,6 +29,7 @@ pub(crate) mod pipe;
 mod results;
 pub(crate) mod retry;
 pub(crate) mod siblings;
+mod subscription_errors;
 pub(crate) mod subscriptions;
 mod task;
 

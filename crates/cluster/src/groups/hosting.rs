@@ -133,7 +133,8 @@ impl Hosting {
                 continue;
             }
             let it = self.hosted.entry(group).or_default();
-            // Data goes only while the group has a leader elsewhere, which proves that it can spare it.
+            // Data is deleted only while the group has a leader elsewhere, which proves that the
+            // group can spare it.
             let is_spare = is_current && seen.leader.is_some_and(|it| it != own_id);
             let is_listed = seen.replicas.iter().any(|it| it.node == own_id);
             let is_useless = match &it.report.stopped {

@@ -95,8 +95,8 @@ pub enum QueueEvent {
     Published(Vec<PublishResult>),
     /// Precedes a `Published` or `Committed` whose rejected messages have a text.
     Reasons(Reasons),
-    /// Precedes a `Published` or `Committed` of the meta group: the queues in other groups that must
-    /// get each item. Sessions never see this.
+    /// Precedes a `Published` or `Committed` of the meta group: the queues in other groups that
+    /// must get each item. Sessions never see this.
     Routed(Vec<(u32, QueueId)>),
     /// Precedes a `Published`: the groups of the queues that the batch names.
     Placed(Vec<(Arc<str>, crate::GroupId)>),

@@ -14,6 +14,7 @@ pub(crate) mod delivery;
 mod emptied;
 pub(crate) mod groups;
 pub(crate) mod inspect;
+mod invariants;
 pub(crate) mod kv;
 pub(crate) mod manage;
 pub(crate) mod monitor;
@@ -409,68 +410,6 @@ impl Engine {
     /// # Panics
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
-        self.state.assert_invariants();
-        self.quotas
-            .assert_invariants(&self.state, self.is_data_group());
-        self.watches.assert_invariants(&self.state.topology);
-        self.routes.traffic.assert_invariants(&self.state.topology);
-        let mut needed = self
-            .deleted_queues
-            .queues()
-            .map(|queue| queue.segment_refs())
-            .sum::<u64>();
-        for (index, queue) in self.state.queues.iter() {
-            needed += queue.segment_refs();
-            if !queue.home().is_here() {
-                assert!(
-                    queue.home().is_frozen() || queue.messages() == 0,
-                    "messages of another group"
-                );
-                continue;
-            }
-            queue.assert_invariants();
-            self.inspector().assert_consumers(index, queue);
-            let waiting = queue.can_deliver();
-            let name = &queue.identity().name;
-            assert!(
-                queue.runnable || !waiting,
-                "{name} can deliver but is not scheduled"
-            );
-            assert_eq!(
-                queue.runnable,
-                self.agenda.runnable.contains(&index),
-                "{name}: scheduling state"
-            );
-            let awaits_page = queue.awaits_page || !queue.groups.wants_page();
-            assert!(awaits_page, "{name} needs a page but is not listed");
-            let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
-            assert!(
-                listed || !queue.wants_script(),
-                "{name} has script work but is not listed"
-            );
-            let armed = queue.next_deadline().is_none_or(|next| {
-                queue
-                    .armed
-                    .is_some_and(|at| at <= next && self.agenda.timers.contains(&(at, index)))
-            });
-            assert!(armed, "{name} has a deadline without a timer");
-        }
-        self.inspector().assert_waiters();
-        let all = self.state.queues.iter().map(|(_, queue)| queue);
-        self.consumers
-            .assert_invariants(all.chain(self.deleted_queues.queues()));
-        assert_eq!(
-            needed,
-            self.storage.segments.total(),
-            "references to the log"
-        );
-        let all = self.state.queues.iter().map(|(_, queue)| queue);
-        let counted = all
-            .chain(self.deleted_queues.queues())
-            .map(|it| it.memory_counted);
-        assert_eq!(counted.sum::<usize>(), self.queue_bytes, "memory of queues");
-        self.pressure.usage.assert_invariants(&self.state.queues);
-        let left = (self.pass.positions.len(), self.pass.untimed.len());
-        assert_eq!(left, (0, 0), "unwritten leases remain after a turn");
+        invariants::check(self);
     }
 }

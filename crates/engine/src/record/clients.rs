@@ -1,4 +1,5 @@
-//! The part of a queue's record that only a cluster writes: the clients that the next leader waits for, and the queue's group.
+//! The part of a queue's record that only a cluster writes: the clients that the next leader
+//! waits for, and the queue's group.
 
 use super::reader::Reader;
 use crate::api::group::{GroupId, Home};

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_engine::{
-    Content, Event, GroupId, Millis, Outcome, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueEvent, QueueId, QueueKey, QueueRequest, Reasons,
-    SettleBatch, SettleError, SettleQueue, SettleResult, Settlement, Span,
+    Event, GroupId, Millis, Outcome, PublishBatch, PublishError, PublishResult, PublishTarget,
+    QueueEvent, QueueId, QueueKey, QueueRequest, Reasons, SettleBatch, SettleError, SettleResult,
+    Settlement, Span,
 };
 
+use super::item_queues::{is_same_queue, queue_name, settle_key};
 use super::operation::Kind;
+use super::part::{Failure, Part, compact, joined};
 use super::places::Places;
 
 /// The result of an item that no group has stored yet.
@@ -39,29 +41,6 @@ pub(super) struct Batch {
     failure: Option<Failure>,
     /// The groups of the queues that the batch names.
     placed: BTreeMap<Arc<str>, GroupId>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Failure {
-    /// A group has rolled its part of a transaction back.
-    Refused,
-    Unavailable(Outcome),
-    Storage,
-}
-
-/// What one group gets.
-#[derive(Debug, Default)]
-struct Part {
-    /// The batch's index of each item.
-    items: Vec<u32>,
-    /// The queues of each item; empty if the meta group is to route the items.
-    targets: Vec<Span>,
-    routes: Vec<QueueId>,
-    settlements: Vec<u32>,
-    /// For each copy that the group has left to another, the part's index of its item. Sorted.
-    routed: Vec<u32>,
-    /// The queues whose consumers the group has released while the part was in flight.
-    left: Vec<QueueId>,
 }
 
 impl Batch {
@@ -461,94 +440,4 @@ impl Batch {
             .map(move |it| Event::Queue(token, it))
             .chain([reply])
     }
-}
-
-impl Part {
-    fn add(&mut self, at: u32, id: QueueId) {
-        let end = u32::try_from(self.routes.len()).unwrap_or(u32::MAX);
-        match self.targets.last_mut() {
-            Some(last) if self.items.last() == Some(&at) => last.len += 1,
-            _ => {
-                self.items.push(at);
-                self.targets.push(Span { start: end, len: 1 });
-            }
-        }
-        self.routes.push(id);
-    }
-
-    /// The number of an item's queues that the group has.
-    fn served(&self, number: usize) -> usize {
-        let before = |end: usize| self.routed.partition_point(|it| (*it as usize) < end);
-        let routed = before(number + 1) - before(number);
-        self.queues_of(number).len().saturating_sub(routed)
-    }
-
-    fn queues_of(&self, number: usize) -> &[QueueId] {
-        let span = self.targets.get(number).copied().unwrap_or_default();
-        let range = span.start as usize..(span.start + span.len) as usize;
-        self.routes.get(range).unwrap_or_default()
-    }
-}
-
-/// The result of an item that several groups store. `topic` is the number of queues in the last.
-fn joined(known: PublishResult, new: PublishResult, topic: Option<usize>) -> PublishResult {
-    use PublishResult::{Duplicate, Refused, Sent, Stored};
-    match (known, new, topic.and_then(|it| u32::try_from(it).ok())) {
-        (Refused(_), ..) => known,
-        (_, Refused(_), _) => new,
-        (Sent { receivers }, Stored(_), Some(queues)) => Sent {
-            receivers: receivers + queues,
-        },
-        (_, _, Some(_)) | (Stored(_), ..) | (Duplicate(_), Duplicate(_), _) => known,
-        _ => new,
-    }
-}
-
-/// The name of an item's only queue, if no exchange is needed to find it.
-fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Option<&'a str> {
-    if let PublishTarget::Name(name) = item.target {
-        return Some(name.text(&batch.data));
-    }
-    let (exchange, key) = Content::new(item.form, item.content.of(&batch.data)).address();
-    let is_direct = item.target == PublishTarget::Route && item.extra_keys.len == 0;
-
-    (is_direct && exchange.is_empty()).then_some(key)
-}
-
-fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
-    match queue {
-        SettleQueue::Name(name) => QueueKey::Name(batch.vhost, name.text(&batch.data).into()),
-        SettleQueue::Id(id)
-        | SettleQueue::Held { queue: id, .. }
-        | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
-    }
-}
-
-fn is_same_queue(batch: &SettleBatch, a: SettleQueue, b: SettleQueue) -> bool {
-    match (a, b) {
-        (SettleQueue::Name(a), SettleQueue::Name(b)) => a.of(&batch.data) == b.of(&batch.data),
-        (a, b) => a.id().is_some() && a.id() == b.id(),
-    }
-}
-
-/// Leaves out the bytes of other groups' items, if they are most of the data.
-fn compact(batch: &mut PublishBatch) {
-    let own: usize = batch.items.iter().map(|it| it.content.len as usize).sum();
-    if 2 * own + 4096 >= batch.data.len() {
-        return;
-    }
-    let mut data = Vec::with_capacity(own);
-    for item in &mut batch.items {
-        let spans = [
-            Some(&mut item.content),
-            Some(&mut item.fairness_key),
-            item.idempotency_key.as_mut(),
-        ];
-        for span in spans.into_iter().flatten() {
-            let start = u32::try_from(data.len()).unwrap_or(u32::MAX);
-            data.extend_from_slice(span.of(&batch.data));
-            span.start = start;
-        }
-    }
-    batch.data = data.into();
 }

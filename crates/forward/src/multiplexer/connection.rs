@@ -6,32 +6,22 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    AdminRequest, AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, GroupId,
-    GroupRequest, Held, Located, Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId,
-    SubRequest, SubscribeError, SubscriptionEnd,
+    AdminRequest, ConnLimits, ConnRequest, Event, GroupId, Located, ReplyTo, Request, SubId,
+    SubRequest,
 };
 
 use super::batch::Batch;
+use super::dispatcher::Dispatcher;
 use super::gather;
-use super::links::{Asker, Cx};
-use super::operation::{Gather, Kind, Single, Work, is_deletion};
-use super::outlet::Outlet;
-use super::pipeline::Pipeline;
-use super::places::Places;
-use super::subscriptions::Subscriptions;
-use crate::undo::batch_of;
+use super::links::Cx;
+use super::operation::{Gather, Kind, Single, Work};
 
 /// The pause after a lookup has failed.
 const RETRY_MS: u64 = 100;
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    outlet: Outlet,
-    places: Places,
-    pipeline: Pipeline,
-    subscriptions: Subscriptions,
-    /// The unanswered gets and subscribes, by token.
-    opening: BTreeMap<u32, u64>,
+    dispatcher: Dispatcher,
     /// A declaration or deletion that later requests wait for, and those requests.
     barrier: Option<u64>,
     held: VecDeque<Request>,
@@ -40,11 +30,7 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
-            outlet: Outlet::new(limits),
-            places: Places::default(),
-            pipeline: Pipeline::default(),
-            subscriptions: Subscriptions::default(),
-            opening: BTreeMap::new(),
+            dispatcher: Dispatcher::new(limits),
             barrier: None,
             held: VecDeque::new(),
         }
@@ -52,7 +38,7 @@ impl Connection {
 
     pub(super) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) {
         if let Request::Conn(_, ConnRequest::Disconnect) = request {
-            self.outlet.is_closed = true;
+            self.dispatcher.outlet.is_closed = true;
         } else {
             self.held.push_back(request);
             self.advance(cx);
@@ -60,14 +46,14 @@ impl Connection {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.held.is_empty() && self.pipeline.is_idle()
+        self.held.is_empty() && self.dispatcher.pipeline.is_idle()
     }
 
     /// Disconnects once the groups have every request of a closed connection. Returns true then.
     pub(super) fn finish_closing(&mut self, cx: &mut Cx<'_>) -> bool {
-        let is_done = self.outlet.is_closed && self.is_idle();
+        let is_done = self.dispatcher.outlet.is_closed && self.is_idle();
         if is_done {
-            self.outlet.disconnect(cx);
+            self.dispatcher.outlet.disconnect(cx);
         }
         is_done
     }
@@ -75,20 +61,21 @@ impl Connection {
     /// Sends what may be sent.
     pub(super) fn advance(&mut self, cx: &mut Cx<'_>) {
         loop {
-            while let Some(number) = self.pipeline.next() {
-                match self.send_next(cx, number) {
+            while let Some(number) = self.dispatcher.pipeline.next() {
+                match self.dispatcher.send_next(cx, number) {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(keys) => {
-                        self.look_up(cx, keys);
+                        self.dispatcher.look_up(cx, keys);
                         break;
                     }
                 }
             }
-            if self.pipeline.waiting().next().is_none() {
-                self.places.expire_fresh();
+            if self.dispatcher.pipeline.waiting().next().is_none() {
+                self.dispatcher.places.expire_fresh();
             }
-            self.barrier.take_if(|it| self.pipeline.get(*it).is_none());
+            self.barrier
+                .take_if(|it| self.dispatcher.pipeline.get(*it).is_none());
             match self.held.pop_front_if(|_| self.barrier.is_none()) {
                 Some(request) => self.accept(cx, request),
                 None => return,
@@ -104,16 +91,17 @@ impl Connection {
         match request {
             Request::Conn(_, request) => self.accept_conn(cx, request),
             Request::Queue(reply, request) => {
-                let Some((batch, first)) = Batch::start(request, &self.places) else {
+                let Some((batch, first)) = Batch::start(request, &self.dispatcher.places) else {
                     return;
                 };
                 let (kind, is_waiting) = (batch.kind, batch.is_waiting());
-                let number = self
-                    .pipeline
-                    .add(cx.now, token, Work::Batch(Box::new(batch)));
-                self.pipeline.set_waiting(number, is_waiting);
+                let number =
+                    self.dispatcher
+                        .pipeline
+                        .add(cx.now, token, Work::Batch(Box::new(batch)));
+                self.dispatcher.pipeline.set_waiting(number, is_waiting);
                 if let Some(request) = first {
-                    self.send(
+                    self.dispatcher.send(
                         cx,
                         GroupId::META,
                         (kind, number),
@@ -124,7 +112,7 @@ impl Connection {
             Request::Sub(sub, change) => self.accept_change(cx, sub, change),
             Request::Admin { reply, request } => self.accept_admin(cx, reply, request),
             Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
-                self.outlet.send(cx, GroupId::META, request);
+                self.dispatcher.outlet.send(cx, GroupId::META, request);
             }
         }
     }
@@ -132,19 +120,21 @@ impl Connection {
     fn accept_conn(&mut self, cx: &mut Cx<'_>, request: ConnRequest) {
         let conn = cx.conn;
         match request {
-            ConnRequest::Connect(_) => self.outlet.attach(cx, GroupId::META),
-            ConnRequest::Drained(bytes) => self.outlet.on_drained(cx, bytes),
-            ConnRequest::Pool(pool, change) => self.outlet.on_pool(cx, pool, change),
+            ConnRequest::Connect(_) => self.dispatcher.outlet.attach(cx, GroupId::META),
+            ConnRequest::Drained(bytes) => self.dispatcher.outlet.on_drained(cx, bytes),
+            ConnRequest::Pool(pool, change) => self.dispatcher.outlet.on_pool(cx, pool, change),
             ConnRequest::CancelWait(token) => {
                 if let Some(request) = self.follow(cx, token, Request::Conn(conn, request)) {
-                    self.outlet.send(cx, GroupId::META, request);
+                    self.dispatcher.outlet.send(cx, GroupId::META, request);
                 }
             }
             // Only the group that has the queue acts on it.
             ConnRequest::GotUndelivered(ref batch) => {
-                let found = self.places.of_id(batch.queue_id);
+                let found = self.dispatcher.places.of_id(batch.queue_id);
                 let group = found.map_or(GroupId::META, |it| it.1);
-                self.outlet.send(cx, group, Request::Conn(conn, request));
+                self.dispatcher
+                    .outlet
+                    .send(cx, group, Request::Conn(conn, request));
             }
             ConnRequest::Disconnect
             | ConnRequest::Attach(_)
@@ -155,21 +145,23 @@ impl Connection {
 
     fn accept_single(&mut self, cx: &mut Cx<'_>, token: u32, single: Single) {
         let group = self
+            .dispatcher
             .places
             .of_key(&single.key)
             .map_or(GroupId::META, |it| it.1);
         let (is_barrier, is_admin) = (single.changes_name(group), single.kind == Kind::Admin);
         let is_direct = group.is_meta() && !single.needs_leader();
         let number = self
+            .dispatcher
             .pipeline
             .add(cx.now, token, Work::Single(Box::new(single)));
         self.barrier = is_barrier.then_some(number);
         if !is_admin {
-            self.opening.insert(token, number);
+            self.dispatcher.opening.insert(token, number);
         }
         match is_direct {
-            true => self.send_single(cx, number, None),
-            false => self.pipeline.set_waiting(number, true),
+            true => self.dispatcher.send_single(cx, number, None),
+            false => self.dispatcher.pipeline.set_waiting(number, true),
         }
     }
 
@@ -177,26 +169,29 @@ impl Connection {
         let is_end = matches!(change, SubRequest::Unsubscribe(_));
         let request = self.follow(cx, sub.token, Request::Sub(sub, change));
         let (Some(Request::Sub(_, change)), Some(it)) =
-            (request, self.subscriptions.get(sub.token))
+            (request, self.dispatcher.subscriptions.get(sub.token))
         else {
             return;
         };
         if let Some(pool) = it.pool.filter(|_| is_end) {
-            self.outlet.release(cx, pool, Some(sub.token));
+            self.dispatcher.outlet.release(cx, pool, Some(sub.token));
         }
         if it.group == Some(GroupId::META) {
-            self.send_change(cx, sub.token, change);
+            self.dispatcher.send_change(cx, sub.token, change);
         } else {
-            let number = self.pipeline.add(cx.now, sub.token, Work::Change(change));
-            self.pipeline.set_waiting(number, true);
+            let number = self
+                .dispatcher
+                .pipeline
+                .add(cx.now, sub.token, Work::Change(change));
+            self.dispatcher.pipeline.set_waiting(number, true);
         }
     }
 
     /// Sends a request after the unanswered get or subscribe that it refers to. Returns the request
     /// if there is none.
     fn follow(&mut self, cx: &mut Cx<'_>, token: u32, request: Request) -> Option<Request> {
-        let number = self.opening.get(&token).copied();
-        let operation = number.and_then(|it| self.pipeline.get(it));
+        let number = self.dispatcher.opening.get(&token).copied();
+        let operation = number.and_then(|it| self.dispatcher.pipeline.get(it));
         let (Some(number), Some(Work::Single(it))) = (number, operation.map(|it| &mut it.work))
         else {
             return Some(request);
@@ -207,12 +202,16 @@ impl Connection {
         it.followers.push(request.clone());
         let group = it.sent_to;
         if let Some(group) = group {
-            self.outlet.send(cx, group, request);
+            self.dispatcher.outlet.send(cx, group, request);
         }
         if ends {
-            self.opening.remove(&token);
-            self.pipeline.remove(number);
-            group.inspect(|it| self.pipeline.on_answered(*it, (token, Kind::Get), number));
+            self.dispatcher.opening.remove(&token);
+            self.dispatcher.pipeline.remove(number);
+            group.inspect(|it| {
+                self.dispatcher
+                    .pipeline
+                    .on_answered(*it, (token, Kind::Get), number)
+            });
         }
         None
     }
@@ -220,8 +219,8 @@ impl Connection {
     fn accept_admin(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, mut request: AdminRequest) {
         let token = reply.token;
         if let Some(group) = gather::take_group(&mut request) {
-            let number = self.pipeline.add(cx.now, token, Work::Slice);
-            return self.send(
+            let number = self.dispatcher.pipeline.add(cx.now, token, Work::Slice);
+            return self.dispatcher.send(
                 cx,
                 group,
                 (Kind::Admin, number),
@@ -229,9 +228,11 @@ impl Connection {
             );
         }
         let Some(needs_all) = gather::needs_all(&request) else {
-            return self
-                .outlet
-                .send(cx, GroupId::META, Request::Admin { reply, request });
+            return self.dispatcher.outlet.send(
+                cx,
+                GroupId::META,
+                Request::Admin { reply, request },
+            );
         };
         let mut groups = cx.links.groups();
         groups.retain(|it| needs_all || it.is_meta() || cx.links.leader(*it).is_some());
@@ -242,10 +243,10 @@ impl Connection {
             unanswered: groups.len(),
             failure: None,
         }));
-        let number = self.pipeline.add(cx.now, token, work);
+        let number = self.dispatcher.pipeline.add(cx.now, token, work);
         for group in groups {
             let request = request.clone();
-            self.send(
+            self.dispatcher.send(
                 cx,
                 group,
                 (Kind::Admin, number),
@@ -254,371 +255,21 @@ impl Connection {
         }
     }
 
-    fn send(
-        &mut self,
-        cx: &mut Cx<'_>,
-        group: GroupId,
-        (kind, number): (Kind, u64),
-        request: Request,
-    ) {
-        let token = request.reply_to().map_or(0, |it| it.token);
-        self.pipeline.on_sent(group, (token, kind), number);
-        self.outlet.send(cx, group, request);
-    }
-
-    /// Lets the first waiting operation send. Returns whether it has stopped waiting, or the queues
-    /// that it must look up.
-    fn send_next(&mut self, cx: &mut Cx<'_>, number: u64) -> Result<bool, Vec<QueueKey>> {
-        let Some(operation) = self.pipeline.get(number) else {
-            return Ok(false);
-        };
-        let (token, conn, places) = (operation.token, cx.conn, &self.places);
-        let is_overdue = operation.deadline <= cx.now && !places.is_asking();
-        let resolve = |key: &QueueKey, must_ask: bool| {
-            let found = if must_ask {
-                places.fresh(key)
-            } else {
-                places.resolve(key)
-            };
-            found.ok_or_else(|| vec![key.clone()])
-        };
-        match &mut operation.work {
-            Work::Batch(batch) if batch.is_in_flight() => return Ok(false),
-            Work::Batch(batch) => {
-                let (kind, mut parts) = (batch.kind, batch.next_parts(places));
-                if parts.is_err() && is_overdue {
-                    batch.abandon();
-                    parts = Ok(Vec::new());
-                }
-                for (group, part) in parts? {
-                    self.send(
-                        cx,
-                        group,
-                        (kind, number),
-                        Request::Queue(ReplyTo { conn, token }, part),
-                    );
-                }
-                self.follow_batch(cx, number);
-            }
-            Work::Single(it) => match resolve(&it.key, it.needs_leader()) {
-                Err(_) if is_overdue => self.answer(cx, number, unavailable(token)),
-                found => self.send_single(cx, number, found?.map(|it| it.1)),
-            },
-            Work::Adopt(it) => {
-                let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
-                let found = resolve(&it.queue.map_or_else(name, QueueKey::Id), false);
-                // The meta group ends the subscription of a queue that it does not have.
-                let found = found.or_else(|keys| {
-                    (is_overdue && self.outlet.is_closed)
-                        .then_some(None)
-                        .ok_or(keys)
-                })?;
-                self.finish(cx, number, found.map_or(GroupId::META, |it| it.1));
-            }
-            Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
-                return Err(vec![key.clone()]);
-            }
-            Work::Deleted(..) | Work::Change(_) | Work::Gather(_) | Work::Slice => {
-                self.finish(cx, number, GroupId::META)
-            }
-        }
-        Ok(true)
-    }
-
-    /// Ends an operation that waits for no reply. `group` is that of an adopted consumer.
-    fn finish(&mut self, cx: &mut Cx<'_>, number: u64, group: GroupId) {
-        let Some(operation) = self.pipeline.remove(number) else {
-            return;
-        };
-        let token = operation.token;
-        match operation.work {
-            Work::Change(change) => self.send_change(cx, token, change),
-            Work::Deleted(_, reply) => self.outlet.emit(cx, group, Event::Admin { token, reply }),
-            Work::Adopt(it) => {
-                if it.state == ConsumerState::Live {
-                    self.subscriptions.set_group(token, Some(group));
-                }
-                let conn = cx.conn;
-                self.outlet
-                    .send(cx, group, Request::Conn(conn, ConnRequest::Adopt(it)));
-                self.on_leader_changed(cx, group);
-            }
-            Work::Batch(_) | Work::Single(_) | Work::Gather(_) | Work::Slice => {}
-        }
-    }
-
-    fn send_change(&mut self, cx: &mut Cx<'_>, token: u32, change: SubRequest) {
-        let Some(group) = self.subscriptions.get(token).and_then(|it| it.group) else {
-            return;
-        };
-        if let SubRequest::Unsubscribe(_) = change {
-            self.end_subscription(cx, token);
-        }
-        let conn = cx.conn;
-        self.outlet
-            .send(cx, group, Request::Sub(SubId { conn, token }, change));
-    }
-
-    fn end_subscription(&mut self, cx: &mut Cx<'_>, token: u32) {
-        if let Some((pool, _)) = self.subscriptions.pool(token) {
-            self.outlet.release(cx, pool, Some(token));
-        }
-        self.subscriptions.remove(token);
-    }
-
-    /// `group` is `None` if the queue does not exist, which the meta group then says.
-    fn send_single(&mut self, cx: &mut Cx<'_>, number: u64, group: Option<GroupId>) {
-        let Some((token, Work::Single(it))) =
-            self.pipeline.get(number).map(|it| (it.token, &mut it.work))
-        else {
-            return;
-        };
-        match group
-            .filter(|_| it.needs_leader())
-            .map(|it| cx.links.leader(it))
-        {
-            Some(Some(leader)) if !leader.is_local => {
-                let error = SubscribeError::NotLeader(leader.id);
-                return self.answer(
-                    cx,
-                    number,
-                    Event::Queue(token, QueueEvent::SubscribeFailed(error)),
-                );
-            }
-            // Without a leader, the request waits in the router. The reply checks the next leader.
-            Some(_) | None => {}
-        }
-        let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
-        let (kind, request, followers) = (it.kind, it.request.clone(), it.followers.clone());
-        self.pipeline.set_waiting(number, false);
-        self.send(cx, group, (kind, number), request);
-        for request in followers {
-            self.outlet.send(cx, group, request);
-        }
-    }
-
-    fn answer(&mut self, cx: &mut Cx<'_>, number: u64, event: Event) {
-        if let Some(operation) = self.pipeline.remove(number) {
-            self.opening
-                .extract_if(operation.token..=operation.token, |_, it| *it == number)
-                .next();
-        }
-        self.outlet.emit(cx, GroupId::META, event);
-    }
-
-    /// Answers a batch that is complete.
-    fn follow_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
-        let Some(Work::Batch(batch)) = self.pipeline.get(number).map(|it| &it.work) else {
-            return;
-        };
-        let is_waiting = batch.is_waiting();
-        if is_waiting || batch.is_in_flight() {
-            return self.pipeline.set_waiting(number, is_waiting);
-        }
-        if let Some((token, Work::Batch(batch))) =
-            self.pipeline.remove(number).map(|it| (it.token, it.work))
-        {
-            batch
-                .finish(token)
-                .for_each(|event| self.outlet.emit(cx, GroupId::META, event));
-        }
-    }
-
-    fn look_up(&mut self, cx: &mut Cx<'_>, mut keys: Vec<QueueKey>) {
-        if self.places.is_asking() {
-            return;
-        }
-        if self.places.is_full() {
-            return cx
-                .links
-                .groups()
-                .into_iter()
-                .for_each(|it| self.forget_group(cx, it));
-        }
-        // The requests behind the first usually need the same lookup.
-        let singles = self.pipeline.waiting().take(256).filter_map(|it| {
-            let Work::Single(single) = &it.work else {
-                return None;
-            };
-            Some(&single.key).filter(|key| self.places.of_key(key).is_none())
-        });
-        keys.extend(singles.cloned());
-        let request = GroupRequest::Locate(self.places.ask(keys));
-        cx.links
-            .ask(cx.now, GroupId::META, request, Asker::Connection(cx.conn));
-    }
-
-    fn forget_group(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        self.places.on_refused(group);
-        self.pipeline.on_refused(group);
-        cx.retries.insert((cx.now, cx.conn));
-    }
-
     pub(super) fn on_located(&mut self, cx: &mut Cx<'_>, located: Option<Located>) {
         let has_failed = located.is_none();
-        self.places.on_located(located);
+        self.dispatcher.places.on_located(located);
         match has_failed {
             true => _ = cx.retries.insert((cx.now.after_ms(RETRY_MS), cx.conn)),
             false => self.advance(cx),
         }
     }
 
-    /// Ends the subscriptions that only the node of a group's leader may serve, if another leads.
     pub(super) fn on_leader_changed(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        let Some(leader) = cx.links.leader(group).filter(|it| !it.is_local) else {
-            return;
-        };
-        for token in self.subscriptions.bound_to(group) {
-            self.send_change(cx, token, SubRequest::Unsubscribe(Held::Requeue));
-            let ended = QueueEvent::SubscriptionEnded(SubscriptionEnd::NotLeader(leader.id));
-            self.outlet.emit(cx, group, Event::Queue(token, ended));
-        }
+        self.dispatcher.on_leader_changed(cx, group);
     }
 
     pub(super) fn on_event(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
-        if let Some(batch) = batch_of(&event) {
-            self.places.on_delivery(batch.queue_id, group);
-        }
-        let reply = Kind::of_reply(&event);
-        match (
-            reply.and_then(|it| Some((it.0, self.pipeline.find_sent(group, it)?))),
-            event,
-        ) {
-            (Some((token, (kind, number))), event) => {
-                self.pipeline.on_answered(group, (token, kind), number);
-                self.on_reply(cx, group, number, event);
-            }
-            (None, Event::Queue(token, event)) => self.on_queue_event(cx, group, token, event),
-            (
-                None,
-                Event::Unavailable {
-                    outcome: Outcome::Elsewhere,
-                    ..
-                },
-            ) => {}
-            (None, event) => self.outlet.emit(cx, group, event),
-        }
+        self.dispatcher.on_event(cx, group, event);
         self.advance(cx);
-    }
-
-    fn on_queue_event(&mut self, cx: &mut Cx<'_>, group: GroupId, token: u32, event: QueueEvent) {
-        if let QueueEvent::Delivery(batch) = event {
-            let pool = self.subscriptions.pool(token);
-            self.outlet.on_delivery(cx, (group, token, batch), pool);
-        } else if let QueueEvent::Left(consumer) = event {
-            let router = cx.links.existing(group);
-            let taken = router.and_then(|it| it.take_consumer(cx.conn, consumer));
-            self.forget_group(cx, group);
-            if let Some(queue) = taken.as_ref().and_then(|it| it.queue) {
-                self.pipeline.on_left(group, queue);
-            }
-            taken.into_iter().for_each(|it| self.on_left(cx, it));
-        } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
-            let found = self
-                .pipeline
-                .find_sent(group, (token, Kind::Publish, Kind::Transaction));
-            if let Some(Work::Batch(batch)) = found
-                .and_then(|it| self.pipeline.get(it.1))
-                .map(|it| &mut it.work)
-            {
-                batch.on_preamble(group, event);
-            }
-        } else {
-            if let QueueEvent::SubscriptionEnded(_) = event {
-                self.end_subscription(cx, token);
-            }
-            self.outlet.emit(cx, group, Event::Queue(token, event));
-        }
-    }
-
-    fn on_left(&mut self, cx: &Cx<'_>, consumer: AttachedConsumer) {
-        if consumer.state == ConsumerState::Live {
-            self.subscriptions.set_group(consumer.token, None);
-        }
-        let number = self
-            .pipeline
-            .add(cx.now, consumer.token, Work::Adopt(Box::new(consumer)));
-        self.pipeline.set_waiting(number, true);
-    }
-
-    fn on_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, mut event: Event) {
-        match self.pipeline.get(number).map(|it| &mut it.work) {
-            Some(Work::Batch(batch)) => {
-                if batch.on_reply(group, event) {
-                    self.forget_group(cx, group);
-                }
-                self.follow_batch(cx, number);
-            }
-            Some(Work::Single(it))
-                if matches!(
-                    event,
-                    Event::Unavailable {
-                        outcome: Outcome::Elsewhere,
-                        ..
-                    }
-                ) =>
-            {
-                it.sent_to = None;
-                self.pipeline.set_waiting(number, true);
-                self.forget_group(cx, group);
-            }
-            Some(Work::Single(_)) => self.on_single_reply(cx, group, number, event),
-            Some(Work::Gather(it)) => {
-                if let Some(event) = it.on_reply(group, event) {
-                    self.answer(cx, number, event);
-                }
-            }
-            Some(Work::Slice) => {
-                if let Event::Admin { reply, .. } = &mut event {
-                    // A list leaves out the groups that have no leader.
-                    let mut later = cx.links.groups().into_iter().filter(|it| *it > group);
-                    gather::continue_list(
-                        reply,
-                        group,
-                        later.find(|it| cx.links.leader(*it).is_some()),
-                    );
-                }
-                self.answer(cx, number, event);
-            }
-            Some(Work::Change(_) | Work::Adopt(_) | Work::Deleted(..)) | None => {}
-        }
-    }
-
-    fn on_single_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, event: Event) {
-        let Some(operation) = self.pipeline.get(number) else {
-            return;
-        };
-        let (token, Work::Single(it)) = (operation.token, &operation.work) else {
-            return;
-        };
-        let is_ended = |it: &Request| matches!(it, Request::Sub(_, SubRequest::Unsubscribe(_)));
-        if let Request::Sub(_, SubRequest::Subscribe(spec)) = &it.request
-            && let Event::Queue(_, QueueEvent::Subscribed(_)) = event
-        {
-            self.subscriptions.add(token, group, spec);
-            if it.followers.iter().any(is_ended) {
-                self.subscriptions.remove(token);
-            }
-        } else if is_deletion(&it.request)
-            && !group.is_meta()
-            && let Event::Admin { reply, .. } = event
-        {
-            operation.work = Work::Deleted(it.key.clone(), reply);
-            self.pipeline.set_waiting(number, true);
-            return self.forget_group(cx, group);
-        }
-        self.pipeline.remove(number);
-        self.opening
-            .extract_if(token..=token, |_, it| *it == number)
-            .next();
-        self.outlet.emit(cx, group, event);
-        self.on_leader_changed(cx, group);
-    }
-}
-
-const fn unavailable(token: u32) -> Event {
-    Event::Unavailable {
-        token,
-        outcome: Outcome::NotExecuted,
     }
 }

@@ -7,10 +7,13 @@
 
 mod batch;
 mod connection;
+mod dispatcher;
 mod gather;
+mod item_queues;
 mod links;
 mod operation;
 mod outlet;
+mod part;
 mod pipeline;
 mod places;
 mod pools;

@@ -2,12 +2,11 @@
 
 use tanda_engine::manage::{self, browse, policy, quotas};
 use tanda_engine::{
-    AdminRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError, SettleItem,
-    SettleQueue, SettleResult, Settlement, Take,
+    AdminRequest, GroupRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError,
+    SettleItem, SettleQueue, SettleResult, Settlement, Take,
 };
 
 use super::backlog::Unsent;
-use tanda_engine::GroupRequest;
 
 /// How a session ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +45,8 @@ impl Retry {
                 is_idempotent(request),
                 // The next leader answers a change that moves the leadership.
                 matches!(request, AdminRequest::ChangeCluster(_))
-                    || matches!(request, AdminRequest::Group(it) if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
+                    || matches!(request, AdminRequest::Group(it)
+                        if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
             ),
             Request::Queue(_, QueueRequest::Settle(_)) | Request::Sub(..) | Request::Watch(..) => {
                 (true, false)

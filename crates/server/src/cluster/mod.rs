@@ -318,7 +318,8 @@ pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
         "it belongs to a cluster of several nodes; set cluster.listen".to_owned()
     } else if groups > config.shards as usize {
         format!(
-            "it has {groups} shards, and shards = {}; set shards to at least {groups}, or restore a backup into a new directory",
+            "it has {groups} shards, and shards = {}; set shards to at least {groups}, \
+             or restore a backup into a new directory",
             config.shards
         )
     } else {

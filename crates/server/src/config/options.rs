@@ -207,8 +207,9 @@ options! {
     /// Format of the log on standard error. `json` writes one object per line.
     log_format: LogFormat = "log.format", "text";
 
-    /// Number of engine threads, each with its own log and its own share of the durable queues. In a
-    /// cluster, the number of groups that this node leads. A data directory cannot return to fewer.
+    /// Number of engine threads, each with its own log and its own share of the durable queues. In
+    /// a cluster, the number of groups that this node leads. A data directory cannot return to
+    /// fewer.
     shards: u32 = "shards", "1", "1" ..= "16";
     /// Address of the listener for the other nodes of a cluster, such as 10.0.0.1:5560. Port 0
     /// picks a free port. Empty: the broker is a single node.

@@ -13,20 +13,18 @@ use std::{
 };
 
 use tanda_cluster::{Handoff, Member, Packet};
-use tanda_engine::{
-    ClusterView, ConnId, ConnRequest, Event, GroupId, Millis, PublishBatch, PublishItem,
-    QueueRequest, Request, ScriptJob, VhostId,
-};
-use tanda_node::{Node, Tables};
+use tanda_engine::{ClusterView, ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
+use tanda_node::Tables;
 use tokio::sync::watch;
 
 use super::{
     BackupReply, Control, DeletedVhosts, InboxLimits, ShardInbox, ShardStatus, ShardTaken,
     dead_letter_log::DeadLetterLog,
-    deferred::{Deferred, Handler},
-    dispatch::{SLICE_TIME, handle_slice},
+    deferred::Deferred,
+    dispatch::handle_slice,
     driver::Helpers,
     inbox::{Wait, Want},
+    member_dispatch::Dispatch,
     members::{Members, Seat},
     memory_report::MemoryReport,
     outboxes::Outboxes,
@@ -37,8 +35,7 @@ use super::{
     sync::Finished,
     watches::{Watches, note_memory},
 };
-use crate::disk::RealDisk;
-use crate::{alarms::Alarms, clock::Clock, script::ScriptHost};
+use crate::{alarms::Alarms, clock::Clock, disk::RealDisk, script::ScriptHost};
 
 /// How long a stopping node waits for the leader to take its connections' last requests.
 const STOP_GRACE: Duration = Duration::from_secs(1);
@@ -427,55 +424,5 @@ impl EngineWork {
             deferred: Deferred::new(inbox.paused_max()),
             has_run_scripts: false,
         }
-    }
-}
-
-/// Passes one slice of requests to a member that leads.
-struct Dispatch<'a> {
-    member: &'a mut Member<RealDisk>,
-    now: Millis,
-    began: Instant,
-}
-
-impl Dispatch<'_> {
-    /// Other nodes' inboxes do not count what is deferred here, so the leader refuses the excess.
-    fn next_request(&mut self, overloaded: &[VhostId]) -> Option<Request> {
-        loop {
-            let request = self.member.next_request()?;
-            let Request::Queue(reply, QueueRequest::Publish(batch)) = &request else {
-                return Some(request);
-            };
-            if !overloaded.contains(&batch.vhost) {
-                return Some(request);
-            }
-            self.member.refuse_publish(*reply, batch.items.len());
-        }
-    }
-}
-
-impl Handler for Dispatch<'_> {
-    fn items_within(&mut self, batch: &PublishBatch, items: &[PublishItem], steps: usize) -> usize {
-        let node = self.member.node_mut();
-        node.map_or(items.len(), |node| node.items_within(batch, items, steps))
-    }
-
-    fn routing_steps(&self) -> u64 {
-        self.member.node().map_or(0, Node::routing_steps)
-    }
-
-    fn handle(&mut self, request: Request) {
-        self.member.handle(self.now, request);
-    }
-
-    fn is_blocked(&self, conn: ConnId) -> bool {
-        self.member.node().is_some_and(|node| node.is_blocked(conn))
-    }
-
-    fn restart_clock(&mut self) {
-        self.began = Instant::now();
-    }
-
-    fn is_late(&self) -> bool {
-        self.began.elapsed() >= SLICE_TIME
     }
 }

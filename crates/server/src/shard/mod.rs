@@ -17,6 +17,7 @@ mod gather;
 mod guard;
 mod inbox;
 mod mailbox;
+mod member_dispatch;
 mod member_driver;
 mod members;
 mod memory_report;
@@ -337,7 +338,8 @@ impl Shard {
         gather::run(&self.inbox).await;
     }
 
-    /// The status of all groups on this node; `None` if one does not reply within [`STATUS_TIMEOUT`].
+    /// The status of all groups on this node; `None` if one does not reply within
+    /// [`STATUS_TIMEOUT`].
     pub(crate) async fn snapshot(&self) -> Option<ShardStatus> {
         let ask = |inbox: &Arc<ShardInbox<RealDisk>>| {
             let (reply, answer) = oneshot::channel();

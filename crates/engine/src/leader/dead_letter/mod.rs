@@ -11,6 +11,7 @@
 
 pub(crate) mod address;
 pub(crate) mod amqp;
+pub(crate) mod backlog;
 pub(crate) mod causes;
 pub(crate) mod copies;
 pub(crate) mod death;

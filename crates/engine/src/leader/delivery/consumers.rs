@@ -1,7 +1,6 @@
 //! Connections and their subscriptions.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
@@ -10,13 +9,13 @@ use super::Recipient;
 use super::budget::outbound::{Body, Outbound};
 use super::budget::waiters::Place;
 use super::budget::{Budgets, Shortage};
+pub(crate) use super::consumer_options::ConsumerOptions;
 use super::unacked::Unacked;
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 use crate::{
-    ConnId, ConnLimits, ConsumerState, EngineConfig, FrameLimit, LeaseMode, Millis, Origin,
-    PoolChange, QueueId, SubId, ThrottleSpec,
+    ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, QueueId, SubId,
 };
 
 /// An attached consumer's number is below this, so that the next numbers cannot overflow.
@@ -407,33 +406,6 @@ impl Consumers {
         }
         Some(it)
     }
-}
-
-/// Subscription options.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ConsumerOptions {
-    /// Initial credit; `None` = unlimited.
-    pub(crate) credit: Option<u32>,
-    pub(crate) lease: LeaseMode,
-    /// Set for a one-shot consumer.
-    pub(crate) once: Option<Once>,
-    /// The prefetch pool shared with other consumers of the connection.
-    pub(crate) pool: Option<u32>,
-    /// Higher priorities are served first.
-    pub(crate) priority: i32,
-    /// The largest message the consumer can receive.
-    pub(crate) frame_limit: FrameLimit,
-    /// The consumer is cancelled if a delivery stays unacknowledged this long.
-    pub(crate) ack_timeout_ms: Option<u64>,
-    /// Set if the queue's timeout applies: the timeout while the queue has none.
-    pub(crate) default_ack_timeout_ms: Option<Option<u64>>,
-    pub(crate) throttles: Box<[ThrottleSpec]>,
-    /// `None` in protocols without consumer tags.
-    pub(crate) tag: Option<Arc<str>>,
-    /// The AMQP channel; 0 in other protocols.
-    pub(crate) channel: u16,
-    /// The initial credit, if the client set it.
-    pub(crate) prefetch: Option<u32>,
 }
 
 impl Consumer {

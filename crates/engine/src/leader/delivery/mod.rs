@@ -6,6 +6,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod budget;
+mod consumer_options;
 pub(crate) mod consumers;
 pub(crate) mod describe;
 pub(crate) mod expire;

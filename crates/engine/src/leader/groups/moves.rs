@@ -241,7 +241,8 @@ impl Engine {
         if winner.is_meta() {
             self.activate(cx, index, self.stamp(cx));
         } else {
-            // The home is logged first, so that no crash leaves the queue here without its messages.
+            // The home is logged first, so that no crash leaves the queue here without its
+            // messages.
             self.set_home(cx, index, Home::Activating(winner));
             self.groups.directory.schedule(cx.now, id);
         }

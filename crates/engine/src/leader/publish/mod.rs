@@ -5,6 +5,7 @@ pub(crate) mod diverted;
 pub(crate) mod incoming;
 pub(crate) mod key_hash;
 pub(crate) mod key_limits;
+mod last_target;
 pub(crate) mod limits;
 pub(crate) mod message_ids;
 pub(crate) mod routed;
@@ -16,6 +17,7 @@ use std::borrow::Cow;
 
 use self::diverted::DIVERTED;
 use self::incoming::{Incoming, Intake, MessageKeys};
+pub(crate) use self::last_target::LastTarget;
 use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
 use super::queue::Queue;
@@ -133,31 +135,6 @@ impl Engine {
         self.scripts
             .deferred_replies
             .reply_to_publish(cx, answer, results, after);
-    }
-
-    pub(crate) fn publish_target(
-        &self,
-        last: &mut LastTarget,
-        name: Span,
-        batch: &PublishBatch,
-    ) -> Result<QueueIndex, PublishError> {
-        if last.is(name, &batch.data) {
-            return last.index;
-        }
-        let found = self
-            .state
-            .queues
-            .find_in(batch.vhost, name.text(&batch.data));
-        last.name = Some(name);
-        last.index = match found {
-            _ if self.space.is_full => Err(PublishError::Storage),
-            None => Err(PublishError::QueueNotFound),
-            Some(index) if self.state.queues.at(index).is_dead_letter() => {
-                Err(PublishError::ReservedQueueName)
-            }
-            Some(index) => Ok(index),
-        };
-        last.index
     }
 
     /// Stores a message with a shared body in all queues or none. Queues with scripts decide later
@@ -359,28 +336,6 @@ pub(crate) fn routes_of(batch: &PublishBatch, routes: Span) -> &[QueueId] {
         .routes
         .get(start..start + routes.len as usize)
         .unwrap_or_default()
-}
-
-/// Caches the previous item's queue, since most batches target only one.
-#[derive(Debug)]
-pub(crate) struct LastTarget {
-    name: Option<Span>,
-    index: Result<QueueIndex, PublishError>,
-}
-
-impl Default for LastTarget {
-    fn default() -> Self {
-        Self {
-            name: None,
-            index: Err(PublishError::QueueNotFound),
-        }
-    }
-}
-
-impl LastTarget {
-    fn is(&self, name: Span, data: &[u8]) -> bool {
-        self.name.is_some_and(|last| last.of(data) == name.of(data))
-    }
 }
 
 /// Whether a queue or a watch got the message.

@@ -17,7 +17,7 @@ use super::throttled::Throttled;
 use super::turns::Turns;
 use super::windows::Windows;
 use crate::Millis;
-use crate::leader::dead_letter::pending::PendingDeadLetters;
+use crate::leader::dead_letter::backlog::PendingDeadLetters;
 use crate::state::lazy::part;
 use crate::state::queue::entries::Slot;
 

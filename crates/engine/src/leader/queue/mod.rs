@@ -56,7 +56,7 @@ use windows::Windows;
 use tanda_base::collections::IncrementalMap;
 
 use super::attach::grace::Awaited;
-use super::dead_letter::pending::PendingDeadLetters;
+use super::dead_letter::backlog::PendingDeadLetters;
 use super::dead_letter::rules::DeadLetterRules;
 use super::monitor::activity::Activity;
 use super::policy::queue::QueuePolicy;

@@ -81,7 +81,8 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
         None if let Some(group) = view.groups.iter().find(|it| has_lost_quorum(view, it)) => (
             "cluster",
             format!(
-                "group {} has lost its quorum, so its queues stand still; this node does not reach {}",
+                "group {} has lost its quorum, so its queues stand still; \
+                 this node does not reach {}",
                 group.id,
                 missing(view.nodes.iter()).unwrap_or_default()
             ),

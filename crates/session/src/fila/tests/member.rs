@@ -280,9 +280,8 @@ fn drains_and_moves_reach_the_leader() {
     let Request::Admin { reply, request } = peer.request() else {
         panic!("no change");
     };
-    assert!(
-        matches!(request, AdminRequest::Group(it) if matches!(*it, tanda_engine::GroupRequest::Move { to: NodeId(9), .. }))
-    );
+    assert!(matches!(request, AdminRequest::Group(it)
+            if matches!(*it, tanda_engine::GroupRequest::Move { to: NodeId(9), .. })));
     let missing = AdminReply::ClusterChanged(Err(ClusterChangeError::NodeNotFound));
     let result: MoveQueueLeaderResult = peer.replied(reply.token, missing).decode();
     assert_eq!(result.error_code, ErrorCode::NodeNotFound);

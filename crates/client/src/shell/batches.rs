@@ -1,0 +1,46 @@
+//! The enqueues and settlements of one flush, combined into requests.
+
+use tanda_wire::fila::Opcode;
+
+use super::gather::Gathering;
+use super::job::{EnqueueJob, Group, SettleJob, SettleKind};
+
+#[derive(Default)]
+pub(super) struct Batches {
+    sends: Gathering<EnqueueJob>,
+    settles: [Gathering<SettleJob>; 3],
+}
+
+impl Batches {
+    /// Returns a request if one is full.
+    pub(super) fn push_enqueue(&mut self, job: EnqueueJob) -> Option<(Opcode, Group)> {
+        Some((Opcode::Enqueue, Group::Enqueue(self.sends.push(job)?)))
+    }
+
+    /// Returns a request if one is full.
+    pub(super) fn push_settle(&mut self, job: SettleJob) -> Option<(Opcode, Group)> {
+        let [acks, nacks, extensions] = &mut self.settles;
+        let gathering = match job.kind {
+            SettleKind::Ack => acks,
+            SettleKind::Nack => nacks,
+            SettleKind::Extend => extensions,
+        };
+        let opcode = job.kind.opcode();
+        Some((opcode, Group::Settle(gathering.push(job)?)))
+    }
+
+    /// The requests for the remaining jobs, enqueues first.
+    pub(super) fn finish(mut self) -> impl Iterator<Item = (Opcode, Group)> {
+        let sends = self
+            .sends
+            .take()
+            .map(|jobs| (Opcode::Enqueue, Group::Enqueue(jobs)));
+        let kinds = [SettleKind::Ack, SettleKind::Nack, SettleKind::Extend];
+        let settles = self
+            .settles
+            .into_iter()
+            .zip(kinds)
+            .filter_map(|(mut it, kind)| Some((kind.opcode(), Group::Settle(it.take()?))));
+        sends.into_iter().chain(settles)
+    }
+}

@@ -1,0 +1,442 @@
+//! The next step toward a change of the members, given the state of the cluster.
+
+use tanda_consensus::Group;
+use tanda_engine::{
+    ClusterChange, ClusterChangeError, GroupId, GroupView, Membership, Millis, NodeId, NodeInfo,
+    NodeRole,
+};
+use tanda_node::Entries;
+
+use super::refused;
+use crate::MemberConfig;
+use crate::groups::{GroupPlan, Host, Planner};
+use crate::packet::{Applicant, Outbox};
+use crate::peers::{Peers, Status};
+use crate::placement::{Health, Move, Placement, Seat};
+use crate::roster::{NODES_MAX, Node, Roster};
+
+/// A member that lacks no more of the log than this may vote or lead.
+const LAG_BYTES_MAX: u64 = 64 << 20;
+
+/// The cluster as its leader sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a> {
+    pub(crate) now: Millis,
+    pub(crate) own_id: NodeId,
+    /// When this node began to lead.
+    pub(crate) since: Millis,
+    pub(crate) is_rebalancing: bool,
+    /// This node is neither stopping nor damaged.
+    pub(crate) is_intact: bool,
+    pub(crate) roster: &'a Roster,
+    pub(crate) peers: &'a Peers,
+    pub(crate) group: &'a Group,
+    pub(crate) entries: &'a Entries,
+    pub(crate) groups: &'a [GroupView],
+    pub(crate) plan: Option<&'a GroupPlan>,
+}
+
+/// The next step toward a change.
+pub(crate) enum Action {
+    Commit(Roster),
+    HandOver(NodeId),
+    /// A data group must act.
+    Wait,
+}
+
+impl Cluster<'_> {
+    /// The voter that should lead in place of this node.
+    pub(crate) fn successor(&self) -> Option<NodeId> {
+        let able = self
+            .roster
+            .voters()
+            .filter(|id| self.can_lead(*id) && !self.roster.is_draining(*id));
+        let has_space = |id: NodeId| self.peers.status(id).is_some_and(|it| !it.alarms.disk);
+        able.max_by_key(|id| {
+            (
+                has_space(*id),
+                self.group.matched(id.0),
+                core::cmp::Reverse(*id),
+            )
+        })
+    }
+
+    pub(crate) fn has_intact_majority(&self) -> bool {
+        let is_intact = |id: &NodeId| *id == self.own_id && self.is_intact || self.can_lead(*id);
+        2 * self.roster.voters().filter(is_intact).count() > self.roster.voters().count()
+    }
+
+    fn can_lead(&self, id: NodeId) -> bool {
+        self.is_caught_up(id)
+            && self
+                .peers
+                .status(id)
+                .is_some_and(|it| !it.is_leaving && !it.is_damaged)
+    }
+
+    fn is_caught_up(&self, id: NodeId) -> bool {
+        let (status, matched) = (
+            self.peers.live_status(self.now, id),
+            self.group.matched(id.0),
+        );
+        status.is_some_and(|it| it.role == NodeRole::Follower)
+            && matched >= self.entries.base().1
+            && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
+    }
+
+    /// `None` if the change has taken effect.
+    pub(super) fn step_toward(
+        &self,
+        change: ClusterChange,
+    ) -> Result<Option<Action>, ClusterChangeError> {
+        use ClusterChange::{CancelDrain, Drain, Finalize, MoveGroup, MoveLeader, Remove};
+        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | MoveGroup(_, id) | Remove(id)) = change
+        else {
+            return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
+        };
+        let mut roster = self.roster.clone();
+        let Some(node) = roster.nodes.get_mut(&id) else {
+            let is_done = change == Remove(id) && self.roster.was_removed(id);
+            return is_done
+                .then_some(None)
+                .ok_or(ClusterChangeError::NodeNotFound);
+        };
+        let hand_over = || {
+            let problem = format!(
+                "no other node can lead in place of node {id}; start another voter, or \
+                 cancel its drain"
+            );
+            self.successor()
+                .map(Action::HandOver)
+                .ok_or_else(|| refused(problem))
+        };
+        match change {
+            Drain(_) if id == self.own_id && node.is_draining => return hand_over().map(Some),
+            Drain(_) if id == self.own_id => node.is_draining = hand_over().map(|_| true)?,
+            Drain(_) if node.is_draining && self.groups.iter().any(|it| it.leader == Some(id)) => {
+                return Ok(Some(Action::Wait));
+            }
+            Drain(_) => node.is_draining = true,
+            CancelDrain(_) => (node.is_draining, node.is_retiring) = (false, false),
+            MoveGroup(group, _) => return self.move_group(group, id),
+            MoveLeader(_) if id == self.own_id => {}
+            Finalize => {}
+            // Fila calls a node that is not a member of the queue's group not found.
+            MoveLeader(_) if node.membership == Membership::Learner => {
+                return Err(ClusterChangeError::NodeNotFound);
+            }
+            MoveLeader(_) if node.is_draining => {
+                return Err(refused(format!(
+                    "node {id} is drained; cancel its drain first"
+                )));
+            }
+            MoveLeader(_) if self.can_lead(id) => return Ok(Some(Action::HandOver(id))),
+            MoveLeader(_) => {
+                return Err(refused(format!(
+                    "node {id} is unreachable or catching up; try again once it is up"
+                )));
+            }
+            Remove(_) if self.must_retire(id)? => {
+                self.without(id).map_err(refused)?;
+                if core::mem::replace(&mut node.is_retiring, true) {
+                    return Ok(Some(Action::Wait));
+                }
+            }
+            Remove(_) => {
+                roster = self.without(id).map_err(refused)?;
+                if id == self.own_id {
+                    return hand_over().map(Some);
+                }
+            }
+        }
+        Ok((roster != *self.roster).then_some(Action::Commit(roster)))
+    }
+
+    fn move_group(&self, group: GroupId, id: NodeId) -> Result<Option<Action>, ClusterChangeError> {
+        let mut roster = self.roster.clone();
+        let at = usize::from(group.0).wrapping_sub(1);
+        let found = roster.groups.get_mut(at).zip(self.groups.get(at));
+        // Fila calls a node that is not a member of the queue's group not found.
+        let (plan, seen) = found
+            .filter(|it| it.0.replicas.contains(&id))
+            .ok_or(ClusterChangeError::NodeNotFound)?;
+        // The planner would undo a move to a node that is not up.
+        let is_up = self.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
+        if self.roster.is_draining(id) || !is_up {
+            return Err(refused(format!(
+                "node {id} is drained, unreachable or catching up; try again once it is up"
+            )));
+        }
+        Ok(match core::mem::replace(&mut plan.leader, id) == id {
+            true => (seen.leader != Some(id)).then_some(Action::Wait),
+            false => Some(Action::Commit(roster)),
+        })
+    }
+
+    /// Whether data groups must move their replicas off a node before it is removed.
+    fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
+        let has_replica = |it: &&GroupView| {
+            it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id)
+        };
+        let mut groups = self.groups.iter().filter(has_replica);
+        if id == self.own_id || self.peers.is_reachable(self.now, id) {
+            return Ok(groups.next().is_some());
+        }
+        groups
+            .find(|it| it.leader.is_none() && it.planned.len() > 1)
+            .map_or(Ok(false), |it| {
+                let group = it.id;
+                Err(refused(format!(
+                    "group {group} has no leader, and may need the replica on node {id}; \
+                     start its nodes first"
+                )))
+            })
+    }
+
+    /// The next step in the removal of a node whose replicas have moved.
+    pub(super) fn retire(&self) -> Option<Action> {
+        let (id, _) = self.roster.nodes.iter().find(|(_, it)| it.is_retiring)?;
+        let action = self.step_toward(ClusterChange::Remove(*id)).ok()?;
+        action.filter(|it| !matches!(it, Action::Wait))
+    }
+
+    /// In the meta group, the roster with other plans for the data groups, if any is due.
+    pub(super) fn with_next_plans(
+        &self,
+        config: &MemberConfig,
+        may_balance: bool,
+    ) -> Option<Roster> {
+        let staying = self.roster.nodes.iter().filter(|it| !it.1.is_retiring);
+        let hosts = staying.map(|(id, node)| Host {
+            id: *id,
+            zone: &node.info.zone,
+            shards: node.info.shards,
+            is_draining: node.is_draining,
+            health: self.health(*id, config),
+        });
+        // The view follows the roster a moment later.
+        let is_seen = |((_, plan), seen): ((_, &GroupPlan), &GroupView)| {
+            (plan.leader, &plan.replicas) == (seen.planned_leader, &seen.planned)
+        };
+        let is_current = self.roster.groups.len() == self.groups.len()
+            && self.roster.plans().zip(self.groups).all(is_seen);
+        let planner = (config.group().is_meta() && is_current).then(|| Planner {
+            hosts: hosts.collect(),
+            plans: self.roster.groups.clone(),
+            seen: self.groups,
+            replication: self.replication(),
+            is_rebalancing: self.is_rebalancing,
+            may_balance: may_balance && self.is_rebalancing,
+        });
+        let groups = planner
+            .map(Planner::next)
+            .filter(|it| *it != self.roster.groups)?;
+        Some(Roster {
+            groups,
+            ..self.roster.clone()
+        })
+    }
+
+    /// In a data group, the next step toward its planned leader, or away from unplanned members.
+    pub(super) fn toward_plan(&self) -> Option<Action> {
+        let (plan, nodes) = (self.plan?, &self.roster.nodes);
+        let voter_on = |host: NodeId| {
+            self.roster
+                .voters()
+                .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
+        };
+        if let Some(id) =
+            voter_on(plan.leader).filter(|id| *id != self.own_id && self.can_lead(*id))
+        {
+            return Some(Action::HandOver(id));
+        }
+        let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());
+        let mut unplanned = nodes.iter().filter(|(id, it)| {
+            **id != self.own_id
+                && !self.is_planned(&it.info)
+                && (is_complete || it.membership == Membership::Learner)
+        });
+        unplanned.find_map(|(id, _)| self.without(*id).ok().map(Action::Commit))
+    }
+
+    /// False for a node on which this data group should have no replica.
+    fn is_planned(&self, info: &NodeInfo) -> bool {
+        self.plan.is_none_or(|it| it.replicas.contains(&info.host))
+    }
+
+    /// The number of voters to reach. One node with a wrong setting cannot lower it.
+    fn replication(&self) -> usize {
+        let asked = self
+            .roster
+            .nodes
+            .values()
+            .map(|it| it.info.replication as usize);
+        asked.max().unwrap_or(1)
+    }
+
+    /// The roster with the newest cluster version, unless it has that already.
+    fn finalized(&self) -> Result<Option<Roster>, String> {
+        let versions = self.roster.nodes.values().map(|it| it.info.version);
+        let Some(version) = versions.max().filter(|it| *it > self.roster.version) else {
+            return Ok(None);
+        };
+        for (id, Node { info, .. }) in &self.roster.nodes {
+            if *id != self.own_id && self.peers.live_status(self.now, *id).is_none() {
+                return Err(format!(
+                    "node {id} is unreachable; start or remove it first"
+                ));
+            }
+            if !info.supports(version) {
+                return Err(format!(
+                    "node {id} runs release {}, which lacks cluster version {version}; upgrade it \
+                     first",
+                    info.release
+                ));
+            }
+        }
+        Ok(Some(Roster {
+            version,
+            ..self.roster.clone()
+        }))
+    }
+
+    /// The roster without a node, unless the rest would have no quorum.
+    fn without(&self, id: NodeId) -> Result<Roster, String> {
+        let mut roster = self.roster.clone();
+        roster.nodes.remove(&id);
+        let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
+        let (up, voters) = (
+            roster.voters().filter(is_up).count(),
+            roster.voters().count(),
+        );
+        if 2 * up <= voters {
+            return Err(format!(
+                "without node {id}, {up} of {voters} voters would be up, which is no majority; \
+                 start the missing nodes, or add one first"
+            ));
+        }
+        Ok(roster)
+    }
+
+    /// The roster without a damaged node, if the intact voters are a majority even with it. The
+    /// cluster thus rebuilds one of three nodes at a time.
+    pub(super) fn without_damaged(&self, out: &mut Outbox) -> Option<Roster> {
+        let is_damaged = |id: &NodeId| {
+            self.peers
+                .live_status(self.now, *id)
+                .is_some_and(|it| it.is_damaged)
+        };
+        let id = self.roster.nodes.keys().copied().find(is_damaged)?;
+        // The node's replicas of data groups are rebuilt with it.
+        if !self.has_intact_majority() || self.groups.iter().any(|it| it.leader.is_none()) {
+            return None;
+        }
+        out.note(format!(
+            "the data of node {id} is damaged; it is removed, and joins again as a new node"
+        ));
+        self.without(id).ok()
+    }
+
+    pub(super) fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {
+        let mut roster = self.roster.clone();
+        // The version may have been raised since the applicant asked.
+        if roster.id_of(applicant.instance).is_some()
+            || !self.is_planned(&applicant.info)
+            || !applicant.info.supports(roster.version)
+        {
+            return Ok(None);
+        }
+        // A new directory at a member's address means that the member has lost its disk.
+        let mut nodes = self.roster.nodes.iter();
+        if let Some((id, _)) = nodes.find(|(_, node)| node.info.address == applicant.info.address) {
+            if *id == self.own_id || self.peers.is_reachable(self.now, *id) {
+                return Err(format!(
+                    "node {id} was heard at that address just now; if it still runs, give each \
+                     node its own --cluster-advertise"
+                ));
+            }
+            return self.without(*id).map(Some);
+        }
+        if roster.nodes.len() >= NODES_MAX {
+            return Err(format!(
+                "the cluster has {NODES_MAX} nodes already; remove one"
+            ));
+        }
+        roster.add(
+            applicant.instance,
+            applicant.info.clone(),
+            Membership::Learner,
+        );
+        Ok(Some(roster))
+    }
+
+    /// The roster with what the members announce now, if that has changed.
+    pub(super) fn with_newest_info(&self, config: &MemberConfig) -> Option<Roster> {
+        let mut roster = self.roster.clone();
+        for (id, node) in &mut roster.nodes {
+            let reported = self.peers.status(*id).map(|status| &status.info);
+            if let Some(info) = reported.or_else(|| (*id == self.own_id).then_some(&config.info)) {
+                node.info.clone_from(info);
+            }
+        }
+        (roster != *self.roster).then_some(roster)
+    }
+
+    /// In a data group, the roster in which one more planned member votes. The other members
+    /// leave once all planned ones do.
+    fn with_planned_voter(&self) -> Option<Roster> {
+        let (plan, mut roster) = (self.plan?, self.roster.clone());
+        let (_, node) = roster.nodes.iter_mut().find(|(id, it)| {
+            let is_planned = plan.replicas.contains(&it.info.host);
+            is_planned && it.membership == Membership::Learner && self.is_up(**id)
+        })?;
+        node.membership = Membership::Voter;
+        Some(roster)
+    }
+
+    /// The roster with one voter more or less, if that is due.
+    pub(super) fn with_moved_vote(&self, config: &MemberConfig) -> Option<Roster> {
+        if !config.group().is_meta() {
+            return self.with_planned_voter();
+        }
+        let nodes = &self.roster.nodes;
+        let seats = nodes.iter().map(|(id, node)| Seat {
+            id: *id,
+            zone: &node.info.zone,
+            is_voter: node.membership == Membership::Voter,
+            is_draining: node.is_draining || node.is_retiring,
+            health: self.health(*id, config),
+        });
+        let placement = Placement {
+            seats: seats.collect(),
+            leader: self.own_id,
+            replication: self.replication(),
+            is_rebalancing: self.is_rebalancing,
+        };
+        let (id, membership) = match placement.next()? {
+            Move::Promote(id) => (id, Membership::Voter),
+            Move::Demote(id) => (id, Membership::Learner),
+        };
+        let mut roster = self.roster.clone();
+        roster.nodes.get_mut(&id)?.membership = membership;
+        Some(roster)
+    }
+
+    fn is_up(&self, id: NodeId) -> bool {
+        // A voter that cannot store entries would raise the quorum without counting toward it.
+        let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
+        id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space)
+    }
+
+    fn health(&self, id: NodeId, config: &MemberConfig) -> Health {
+        let heard_at = self.peers.get(id).and_then(|it| it.heard_at);
+        let silent_since = heard_at.map_or(self.since, |it| it.max(self.since));
+        if self.is_up(id) {
+            Health::Up
+        } else if silent_since.after_ms(config.replace_after_ms) <= self.now {
+            Health::Lost
+        } else {
+            Health::Down
+        }
+    }
+}

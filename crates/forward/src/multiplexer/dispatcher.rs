@@ -1,0 +1,402 @@
+//! Sends a connection's accepted operations to their groups, and handles the groups' events.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{
+    AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, GroupId, GroupRequest, Held,
+    Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest, SubscribeError,
+    SubscriptionEnd,
+};
+
+use super::gather;
+use super::links::{Asker, Cx};
+use super::operation::{Kind, Work, is_deletion};
+use super::outlet::Outlet;
+use super::pipeline::Pipeline;
+use super::places::Places;
+use super::subscriptions::Subscriptions;
+use crate::undo::batch_of;
+
+#[derive(Debug)]
+pub(super) struct Dispatcher {
+    pub(super) outlet: Outlet,
+    pub(super) places: Places,
+    pub(super) pipeline: Pipeline,
+    pub(super) subscriptions: Subscriptions,
+    /// The unanswered gets and subscribes, by token.
+    pub(super) opening: BTreeMap<u32, u64>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(limits: ConnLimits) -> Self {
+        Self {
+            outlet: Outlet::new(limits),
+            places: Places::default(),
+            pipeline: Pipeline::default(),
+            subscriptions: Subscriptions::default(),
+            opening: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn send(
+        &mut self,
+        cx: &mut Cx<'_>,
+        group: GroupId,
+        (kind, number): (Kind, u64),
+        request: Request,
+    ) {
+        let token = request.reply_to().map_or(0, |it| it.token);
+        self.pipeline.on_sent(group, (token, kind), number);
+        self.outlet.send(cx, group, request);
+    }
+
+    /// Lets the first waiting operation send. Returns whether it has stopped waiting, or the queues
+    /// that it must look up.
+    pub(super) fn send_next(
+        &mut self,
+        cx: &mut Cx<'_>,
+        number: u64,
+    ) -> Result<bool, Vec<QueueKey>> {
+        let Some(operation) = self.pipeline.get(number) else {
+            return Ok(false);
+        };
+        let (token, conn, places) = (operation.token, cx.conn, &self.places);
+        let is_overdue = operation.deadline <= cx.now && !places.is_asking();
+        let resolve = |key: &QueueKey, must_ask: bool| {
+            let found = if must_ask {
+                places.fresh(key)
+            } else {
+                places.resolve(key)
+            };
+            found.ok_or_else(|| vec![key.clone()])
+        };
+        match &mut operation.work {
+            Work::Batch(batch) if batch.is_in_flight() => return Ok(false),
+            Work::Batch(batch) => {
+                let (kind, mut parts) = (batch.kind, batch.next_parts(places));
+                if parts.is_err() && is_overdue {
+                    batch.abandon();
+                    parts = Ok(Vec::new());
+                }
+                for (group, part) in parts? {
+                    self.send(
+                        cx,
+                        group,
+                        (kind, number),
+                        Request::Queue(ReplyTo { conn, token }, part),
+                    );
+                }
+                self.follow_batch(cx, number);
+            }
+            Work::Single(it) => match resolve(&it.key, it.needs_leader()) {
+                Err(_) if is_overdue => self.answer(cx, number, unavailable(token)),
+                found => self.send_single(cx, number, found?.map(|it| it.1)),
+            },
+            Work::Adopt(it) => {
+                let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
+                let found = resolve(&it.queue.map_or_else(name, QueueKey::Id), false);
+                // The meta group ends the subscription of a queue that it does not have.
+                let found = found.or_else(|keys| {
+                    (is_overdue && self.outlet.is_closed)
+                        .then_some(None)
+                        .ok_or(keys)
+                })?;
+                self.finish(cx, number, found.map_or(GroupId::META, |it| it.1));
+            }
+            Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
+                return Err(vec![key.clone()]);
+            }
+            Work::Deleted(..) | Work::Change(_) | Work::Gather(_) | Work::Slice => {
+                self.finish(cx, number, GroupId::META)
+            }
+        }
+        Ok(true)
+    }
+
+    /// Ends an operation that waits for no reply. `group` is that of an adopted consumer.
+    fn finish(&mut self, cx: &mut Cx<'_>, number: u64, group: GroupId) {
+        let Some(operation) = self.pipeline.remove(number) else {
+            return;
+        };
+        let token = operation.token;
+        match operation.work {
+            Work::Change(change) => self.send_change(cx, token, change),
+            Work::Deleted(_, reply) => self.outlet.emit(cx, group, Event::Admin { token, reply }),
+            Work::Adopt(it) => {
+                if it.state == ConsumerState::Live {
+                    self.subscriptions.set_group(token, Some(group));
+                }
+                let conn = cx.conn;
+                self.outlet
+                    .send(cx, group, Request::Conn(conn, ConnRequest::Adopt(it)));
+                self.on_leader_changed(cx, group);
+            }
+            Work::Batch(_) | Work::Single(_) | Work::Gather(_) | Work::Slice => {}
+        }
+    }
+
+    pub(super) fn send_change(&mut self, cx: &mut Cx<'_>, token: u32, change: SubRequest) {
+        let Some(group) = self.subscriptions.get(token).and_then(|it| it.group) else {
+            return;
+        };
+        if let SubRequest::Unsubscribe(_) = change {
+            self.end_subscription(cx, token);
+        }
+        let conn = cx.conn;
+        self.outlet
+            .send(cx, group, Request::Sub(SubId { conn, token }, change));
+    }
+
+    fn end_subscription(&mut self, cx: &mut Cx<'_>, token: u32) {
+        if let Some((pool, _)) = self.subscriptions.pool(token) {
+            self.outlet.release(cx, pool, Some(token));
+        }
+        self.subscriptions.remove(token);
+    }
+
+    /// `group` is `None` if the queue does not exist, which the meta group then says.
+    pub(super) fn send_single(&mut self, cx: &mut Cx<'_>, number: u64, group: Option<GroupId>) {
+        let Some((token, Work::Single(it))) =
+            self.pipeline.get(number).map(|it| (it.token, &mut it.work))
+        else {
+            return;
+        };
+        match group
+            .filter(|_| it.needs_leader())
+            .map(|it| cx.links.leader(it))
+        {
+            Some(Some(leader)) if !leader.is_local => {
+                let error = SubscribeError::NotLeader(leader.id);
+                return self.answer(
+                    cx,
+                    number,
+                    Event::Queue(token, QueueEvent::SubscribeFailed(error)),
+                );
+            }
+            // Without a leader, the request waits in the router. The reply checks the next leader.
+            Some(_) | None => {}
+        }
+        let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
+        let (kind, request, followers) = (it.kind, it.request.clone(), it.followers.clone());
+        self.pipeline.set_waiting(number, false);
+        self.send(cx, group, (kind, number), request);
+        for request in followers {
+            self.outlet.send(cx, group, request);
+        }
+    }
+
+    fn answer(&mut self, cx: &mut Cx<'_>, number: u64, event: Event) {
+        if let Some(operation) = self.pipeline.remove(number) {
+            self.opening
+                .extract_if(operation.token..=operation.token, |_, it| *it == number)
+                .next();
+        }
+        self.outlet.emit(cx, GroupId::META, event);
+    }
+
+    /// Answers a batch that is complete.
+    fn follow_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
+        let Some(Work::Batch(batch)) = self.pipeline.get(number).map(|it| &it.work) else {
+            return;
+        };
+        let is_waiting = batch.is_waiting();
+        if is_waiting || batch.is_in_flight() {
+            return self.pipeline.set_waiting(number, is_waiting);
+        }
+        if let Some((token, Work::Batch(batch))) =
+            self.pipeline.remove(number).map(|it| (it.token, it.work))
+        {
+            batch
+                .finish(token)
+                .for_each(|event| self.outlet.emit(cx, GroupId::META, event));
+        }
+    }
+
+    pub(super) fn look_up(&mut self, cx: &mut Cx<'_>, mut keys: Vec<QueueKey>) {
+        if self.places.is_asking() {
+            return;
+        }
+        if self.places.is_full() {
+            return cx
+                .links
+                .groups()
+                .into_iter()
+                .for_each(|it| self.forget_group(cx, it));
+        }
+        // The requests behind the first usually need the same lookup.
+        let singles = self.pipeline.waiting().take(256).filter_map(|it| {
+            let Work::Single(single) = &it.work else {
+                return None;
+            };
+            Some(&single.key).filter(|key| self.places.of_key(key).is_none())
+        });
+        keys.extend(singles.cloned());
+        let request = GroupRequest::Locate(self.places.ask(keys));
+        cx.links
+            .ask(cx.now, GroupId::META, request, Asker::Connection(cx.conn));
+    }
+
+    fn forget_group(&mut self, cx: &mut Cx<'_>, group: GroupId) {
+        self.places.on_refused(group);
+        self.pipeline.on_refused(group);
+        cx.retries.insert((cx.now, cx.conn));
+    }
+
+    /// Ends the subscriptions that only the node of a group's leader may serve, if another leads.
+    pub(super) fn on_leader_changed(&mut self, cx: &mut Cx<'_>, group: GroupId) {
+        let Some(leader) = cx.links.leader(group).filter(|it| !it.is_local) else {
+            return;
+        };
+        for token in self.subscriptions.bound_to(group) {
+            self.send_change(cx, token, SubRequest::Unsubscribe(Held::Requeue));
+            let ended = QueueEvent::SubscriptionEnded(SubscriptionEnd::NotLeader(leader.id));
+            self.outlet.emit(cx, group, Event::Queue(token, ended));
+        }
+    }
+
+    pub(super) fn on_event(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
+        if let Some(batch) = batch_of(&event) {
+            self.places.on_delivery(batch.queue_id, group);
+        }
+        let reply = Kind::of_reply(&event);
+        match (
+            reply.and_then(|it| Some((it.0, self.pipeline.find_sent(group, it)?))),
+            event,
+        ) {
+            (Some((token, (kind, number))), event) => {
+                self.pipeline.on_answered(group, (token, kind), number);
+                self.on_reply(cx, group, number, event);
+            }
+            (None, Event::Queue(token, event)) => self.on_queue_event(cx, group, token, event),
+            (
+                None,
+                Event::Unavailable {
+                    outcome: Outcome::Elsewhere,
+                    ..
+                },
+            ) => {}
+            (None, event) => self.outlet.emit(cx, group, event),
+        }
+    }
+
+    fn on_queue_event(&mut self, cx: &mut Cx<'_>, group: GroupId, token: u32, event: QueueEvent) {
+        if let QueueEvent::Delivery(batch) = event {
+            let pool = self.subscriptions.pool(token);
+            self.outlet.on_delivery(cx, (group, token, batch), pool);
+        } else if let QueueEvent::Left(consumer) = event {
+            let router = cx.links.existing(group);
+            let taken = router.and_then(|it| it.take_consumer(cx.conn, consumer));
+            self.forget_group(cx, group);
+            if let Some(queue) = taken.as_ref().and_then(|it| it.queue) {
+                self.pipeline.on_left(group, queue);
+            }
+            taken.into_iter().for_each(|it| self.on_left(cx, it));
+        } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
+            let found = self
+                .pipeline
+                .find_sent(group, (token, Kind::Publish, Kind::Transaction));
+            if let Some(Work::Batch(batch)) = found
+                .and_then(|it| self.pipeline.get(it.1))
+                .map(|it| &mut it.work)
+            {
+                batch.on_preamble(group, event);
+            }
+        } else {
+            if let QueueEvent::SubscriptionEnded(_) = event {
+                self.end_subscription(cx, token);
+            }
+            self.outlet.emit(cx, group, Event::Queue(token, event));
+        }
+    }
+
+    fn on_left(&mut self, cx: &Cx<'_>, consumer: AttachedConsumer) {
+        if consumer.state == ConsumerState::Live {
+            self.subscriptions.set_group(consumer.token, None);
+        }
+        let number = self
+            .pipeline
+            .add(cx.now, consumer.token, Work::Adopt(Box::new(consumer)));
+        self.pipeline.set_waiting(number, true);
+    }
+
+    fn on_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, mut event: Event) {
+        match self.pipeline.get(number).map(|it| &mut it.work) {
+            Some(Work::Batch(batch)) => {
+                if batch.on_reply(group, event) {
+                    self.forget_group(cx, group);
+                }
+                self.follow_batch(cx, number);
+            }
+            Some(Work::Single(it))
+                if matches!(
+                    event,
+                    Event::Unavailable {
+                        outcome: Outcome::Elsewhere,
+                        ..
+                    }
+                ) =>
+            {
+                it.sent_to = None;
+                self.pipeline.set_waiting(number, true);
+                self.forget_group(cx, group);
+            }
+            Some(Work::Single(_)) => self.on_single_reply(cx, group, number, event),
+            Some(Work::Gather(it)) => {
+                if let Some(event) = it.on_reply(group, event) {
+                    self.answer(cx, number, event);
+                }
+            }
+            Some(Work::Slice) => {
+                if let Event::Admin { reply, .. } = &mut event {
+                    // A list leaves out the groups that have no leader.
+                    let mut later = cx.links.groups().into_iter().filter(|it| *it > group);
+                    gather::continue_list(
+                        reply,
+                        group,
+                        later.find(|it| cx.links.leader(*it).is_some()),
+                    );
+                }
+                self.answer(cx, number, event);
+            }
+            Some(Work::Change(_) | Work::Adopt(_) | Work::Deleted(..)) | None => {}
+        }
+    }
+
+    fn on_single_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, event: Event) {
+        let Some(operation) = self.pipeline.get(number) else {
+            return;
+        };
+        let (token, Work::Single(it)) = (operation.token, &operation.work) else {
+            return;
+        };
+        let is_ended = |it: &Request| matches!(it, Request::Sub(_, SubRequest::Unsubscribe(_)));
+        if let Request::Sub(_, SubRequest::Subscribe(spec)) = &it.request
+            && let Event::Queue(_, QueueEvent::Subscribed(_)) = event
+        {
+            self.subscriptions.add(token, group, spec);
+            if it.followers.iter().any(is_ended) {
+                self.subscriptions.remove(token);
+            }
+        } else if is_deletion(&it.request)
+            && !group.is_meta()
+            && let Event::Admin { reply, .. } = event
+        {
+            operation.work = Work::Deleted(it.key.clone(), reply);
+            self.pipeline.set_waiting(number, true);
+            return self.forget_group(cx, group);
+        }
+        self.pipeline.remove(number);
+        self.opening
+            .extract_if(token..=token, |_, it| *it == number)
+            .next();
+        self.outlet.emit(cx, group, event);
+        self.on_leader_changed(cx, group);
+    }
+}
+
+const fn unavailable(token: u32) -> Event {
+    Event::Unavailable {
+        token,
+        outcome: Outcome::NotExecuted,
+    }
+}

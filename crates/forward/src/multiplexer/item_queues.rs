@@ -1,0 +1,32 @@
+//! The queues that the items of a batch refer to.
+
+use tanda_engine::{
+    Content, PublishBatch, PublishItem, PublishTarget, QueueKey, SettleBatch, SettleQueue,
+};
+
+/// The name of an item's only queue, if no exchange is needed to find it.
+pub(super) fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Option<&'a str> {
+    if let PublishTarget::Name(name) = item.target {
+        return Some(name.text(&batch.data));
+    }
+    let (exchange, key) = Content::new(item.form, item.content.of(&batch.data)).address();
+    let is_direct = item.target == PublishTarget::Route && item.extra_keys.len == 0;
+
+    (is_direct && exchange.is_empty()).then_some(key)
+}
+
+pub(super) fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
+    match queue {
+        SettleQueue::Name(name) => QueueKey::Name(batch.vhost, name.text(&batch.data).into()),
+        SettleQueue::Id(id)
+        | SettleQueue::Held { queue: id, .. }
+        | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
+    }
+}
+
+pub(super) fn is_same_queue(batch: &SettleBatch, a: SettleQueue, b: SettleQueue) -> bool {
+    match (a, b) {
+        (SettleQueue::Name(a), SettleQueue::Name(b)) => a.of(&batch.data) == b.of(&batch.data),
+        (a, b) => a.id().is_some() && a.id() == b.id(),
+    }
+}
