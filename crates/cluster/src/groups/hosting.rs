@@ -41,7 +41,7 @@ impl Hosting {
             return false;
         };
         let essence = |it: &Report| {
-            let seats = |it: &Led| {
+            let replicas = |it: &Led| {
                 it.replicas
                     .iter()
                     .map(|it| (it.node, it.membership))
@@ -49,7 +49,7 @@ impl Hosting {
             };
             it.led
                 .as_ref()
-                .map(|it| -> (_, Vec<_>) { (it.term, seats(it)) })
+                .map(|it| -> (_, Vec<_>) { (it.term, replicas(it)) })
         };
         let old = core::mem::replace(&mut it.report, report);
         essence(&old) != essence(&it.report)

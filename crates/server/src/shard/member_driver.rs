@@ -25,7 +25,7 @@ use super::{
     driver::Helpers,
     inbox::{Wait, Want},
     member_dispatch::Dispatch,
-    members::{Members, Seat},
+    members::{MemberHandle, Members},
     memory_report::MemoryReport,
     outboxes::Outboxes,
     pace::Pace,
@@ -89,7 +89,7 @@ pub(super) struct MemberDriver {
     member: Member<RealDisk>,
     node: NodeParts,
     part: Part,
-    seat: Arc<Seat>,
+    handle: Arc<MemberHandle>,
     /// The node's alarms for the meta group. A replica has its own, and reports them to that group.
     alarms: watch::Sender<Alarms>,
     helpers: Helpers<RealDisk>,
@@ -127,11 +127,11 @@ impl MemberDriver {
         member: Member<RealDisk>,
         node: NodeParts,
         part: Part,
-        seat: Arc<Seat>,
+        handle: Arc<MemberHandle>,
         helpers: Helpers<RealDisk>,
     ) -> Self {
         Self {
-            engine: EngineWork::new(&member, &seat.inbox),
+            engine: EngineWork::new(&member, &handle.inbox),
             alarms: match part {
                 Part::Meta(_) => node.alarms.clone(),
                 Part::Replica(_) => watch::Sender::default(),
@@ -139,7 +139,7 @@ impl MemberDriver {
             member,
             node,
             part,
-            seat,
+            handle,
             handoffs: Vec::new(),
             memory_at: Millis(0),
             helpers,
@@ -220,7 +220,7 @@ impl MemberDriver {
                     .min(),
             )
         };
-        self.seat
+        self.handle
             .inbox
             .take_with_deferred(&mut self.taken, &self.engine.deferred, want, wait);
         for (conn, mailbox) in self.taken.opened.drain(..) {
@@ -279,7 +279,7 @@ impl MemberDriver {
                 now,
                 began,
             };
-            let overloaded = self.engine.deferred.overloaded(self.seat.inbox.limits);
+            let overloaded = self.engine.deferred.overloaded(self.handle.inbox.limits);
             handle_slice(&mut dispatch, &mut self.engine.deferred, |it| {
                 it.next_request(&overloaded)
             });
@@ -302,7 +302,7 @@ impl MemberDriver {
         self.memory_at = now.after_ms(MEMORY_EVERY_MS);
         let stats = self.member.stats();
         let own = stats.memory_bytes.saturating_sub(stats.connection_bytes);
-        self.seat.memory_bytes.store(own, Ordering::Relaxed);
+        self.handle.memory_bytes.store(own, Ordering::Relaxed);
         let others = self.node.members.memory_beside(self.group());
         if let Some(node) = self.member.node_mut() {
             node.note_other_memory(others);
@@ -316,12 +316,12 @@ impl MemberDriver {
         }
         // The host keeps scripts by queue and version, which uncommitted records may have used up.
         if self.engine.has_run_scripts {
-            match ScriptHost::start(self.node.script_limits, &script_done(&self.seat.inbox)) {
+            match ScriptHost::start(self.node.script_limits, &script_done(&self.handle.inbox)) {
                 Ok((scripts, _threads)) => self.helpers.scripts = scripts,
                 Err(error) => tracing::error!(%error, "cannot restart the script threads"),
             }
         }
-        self.engine = EngineWork::new(&self.member, &self.seat.inbox);
+        self.engine = EngineWork::new(&self.member, &self.handle.inbox);
     }
 
     fn begin_jobs(&mut self) {
@@ -347,7 +347,7 @@ impl MemberDriver {
         self.member.drain_handoffs(&mut self.handoffs);
         self.node
             .members
-            .hand_over((self.group(), &self.seat), &mut self.handoffs);
+            .hand_over((self.group(), &self.handle), &mut self.handoffs);
         self.outboxes.deliver(&mut self.released);
     }
 

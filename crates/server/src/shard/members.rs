@@ -16,7 +16,7 @@ use crate::disk::RealDisk;
 
 /// One member, as the other threads see it.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct MemberHandle {
     pub(super) inbox: Arc<ShardInbox<RealDisk>>,
     /// False during recovery. Packets are dropped then, since they would hold up their link.
     pub(super) is_open: AtomicBool,
@@ -25,41 +25,45 @@ pub(super) struct Seat {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Members(RwLock<BTreeMap<GroupId, Arc<Seat>>>);
+pub(super) struct Members(RwLock<BTreeMap<GroupId, Arc<MemberHandle>>>);
 
 impl Members {
-    /// Creates the seat of a group. Handoffs wait in `inbox` until its member runs.
-    pub(super) fn add(&self, group: GroupId, inbox: Arc<ShardInbox<RealDisk>>) -> Arc<Seat> {
-        let seat = Arc::new(Seat {
+    /// Creates the handle of a group. Handoffs wait in `inbox` until its member runs.
+    pub(super) fn add(
+        &self,
+        group: GroupId,
+        inbox: Arc<ShardInbox<RealDisk>>,
+    ) -> Arc<MemberHandle> {
+        let handle = Arc::new(MemberHandle {
             inbox,
             is_open: AtomicBool::new(group.is_meta()),
             memory_bytes: AtomicU64::new(0),
         });
-        let mut seats = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        seats.insert(group, Arc::clone(&seat));
-        seat
+        let mut handles = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        handles.insert(group, Arc::clone(&handle));
+        handle
     }
 
     /// Stops a member. Nothing that it sends afterwards reaches the others.
     pub(super) fn remove(&self, group: GroupId) {
-        let mut seats = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if let Some(seat) = seats.remove(&group) {
-            seat.inbox.stop();
+        let mut handles = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(handle) = handles.remove(&group) {
+            handle.inbox.stop();
         }
     }
 
     /// The inbox of a group's member, if that runs.
     pub(super) fn inbox(&self, group: GroupId) -> Option<Arc<ShardInbox<RealDisk>>> {
-        let seats = self.seats();
-        let seat = seats
+        let handles = self.handles();
+        let handle = handles
             .get(&group)
             .filter(|it| it.is_open.load(Ordering::Acquire))?;
-        Some(Arc::clone(&seat.inbox))
+        Some(Arc::clone(&handle.inbox))
     }
 
     /// The inboxes of the data groups' members that run.
     pub(super) fn replicas(&self) -> Vec<Arc<ShardInbox<RealDisk>>> {
-        let groups: Vec<_> = self.seats().keys().copied().collect();
+        let groups: Vec<_> = self.handles().keys().copied().collect();
         let groups = groups.into_iter().filter(|it| !it.is_meta());
         groups.filter_map(|it| self.inbox(it)).collect()
     }
@@ -67,18 +71,18 @@ impl Members {
     /// Delivers the handoffs of one member, with one wakeup for each recipient.
     pub(super) fn hand_over(
         &self,
-        (group, from): (GroupId, &Arc<Seat>),
+        (group, from): (GroupId, &Arc<MemberHandle>),
         handoffs: &mut Vec<Handoff>,
     ) {
         if handoffs.is_empty() {
             return;
         }
-        let seats = self.seats();
-        if seats.get(&group).is_some_and(|it| Arc::ptr_eq(it, from)) {
-            for (id, seat) in seats.iter() {
+        let handles = self.handles();
+        if handles.get(&group).is_some_and(|it| Arc::ptr_eq(it, from)) {
+            for (id, handle) in handles.iter() {
                 let own: Vec<_> = handoffs.extract_if(.., |it| it.to == *id).collect();
                 if !own.is_empty() {
-                    seat.inbox.finished(Finished::Handoffs(own));
+                    handle.inbox.finished(Finished::Handoffs(own));
                 }
             }
         }
@@ -87,14 +91,14 @@ impl Members {
 
     /// The memory use of all members but that of `group`.
     pub(super) fn memory_beside(&self, group: GroupId) -> u64 {
-        let seats = self.seats();
-        let others = seats.iter().filter(|it| *it.0 != group);
+        let handles = self.handles();
+        let others = handles.iter().filter(|it| *it.0 != group);
         others
             .map(|it| it.1.memory_bytes.load(Ordering::Relaxed))
             .sum()
     }
 
-    fn seats(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<Seat>>> {
+    fn handles(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<MemberHandle>>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -202,9 +202,9 @@ impl Shard {
             deleted_vhosts: shard.deleted_vhosts.clone(),
             replicas: Replicas::new(node.clone(), groups),
         }));
-        let seat = shard.members.add(GroupId::META, Arc::clone(&shard.inbox));
+        let handle = shard.members.add(GroupId::META, Arc::clone(&shard.inbox));
         let threads = Threads::spawn(&shard.inbox, script_limits, move |_, helpers| {
-            MemberDriver::new(member, node, part, seat, helpers).run();
+            MemberDriver::new(member, node, part, handle, helpers).run();
         })?;
         Ok((shard, threads))
     }

@@ -14,7 +14,7 @@ use super::{
     ShardInbox, Threads,
     guard::abort_on_panic,
     member_driver::{MemberDriver, NodeParts, Part},
-    members::Seat,
+    members::MemberHandle,
     sync::Finished,
 };
 use crate::cluster::group_dirs::{GroupDirs, ReplicaFailure};
@@ -42,9 +42,9 @@ impl Replicas {
         match command {
             ReplicaCommand::Start(spec) => {
                 let inbox = Arc::new(ShardInbox::new(node.limits));
-                let (group, seat) = (spec.group, node.members.add(spec.group, inbox));
+                let (group, handle) = (spec.group, node.members.add(spec.group, inbox));
                 self.spawn(group, move || {
-                    if let Err(failure) = run(&node, &dirs, &spec, seat) {
+                    if let Err(failure) = run(&node, &dirs, &spec, handle) {
                         report(&node, group, failure);
                     }
                 });
@@ -86,14 +86,14 @@ fn run(
     node: &NodeParts,
     dirs: &GroupDirs,
     spec: &ReplicaSpec,
-    seat: Arc<Seat>,
+    handle: Arc<MemberHandle>,
 ) -> Result<(), ReplicaFailure> {
     let (dir, member): (_, Member<RealDisk>) = dirs.open(spec, node.clock.now())?;
-    let started = Threads::helpers(&seat.inbox, node.script_limits);
+    let started = Threads::helpers(&handle.inbox, node.script_limits);
     let (helpers, threads) = started.map_err(|error| no_thread(&error))?;
-    seat.is_open.store(true, Ordering::Release);
+    handle.is_open.store(true, Ordering::Release);
     let part = Part::Replica(spec.group);
-    MemberDriver::new(member, node.clone(), part, seat, helpers).run();
+    MemberDriver::new(member, node.clone(), part, handle, helpers).run();
     threads.join();
     drop(dir);
     Ok(())
