@@ -49,8 +49,12 @@ fn assert_delivers(cluster: &Cluster, index: usize) {
     wait_for("the move", || {
         (node.run(&format!("cluster move orders {id}")).code == 0).then_some(())
     });
-    let bodies = node.ok("consume orders --ack --raw --count 4");
-    assert!(bodies.contains(BODY), "{bodies}");
+    // An earlier consumer may still have the lease, so other messages may come first.
+    wait_for("the body", || {
+        node.ok("consume orders --ack --raw --count 1")
+            .contains(BODY)
+            .then_some(())
+    });
 }
 
 #[test]

@@ -315,7 +315,7 @@ pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
         // Recovery refuses the log of a cluster.
         return Ok(());
     } else if has_peers()? {
-        "it belongs to a cluster of several nodes; set cluster.listen".to_owned()
+        "it belongs to a cluster of several nodes; pass --cluster-listen".to_owned()
     } else if groups > config.shards as usize {
         format!(
             "it has {groups} shards, and shards = {}; set shards to at least {groups}, \
