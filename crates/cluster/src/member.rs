@@ -129,7 +129,9 @@ impl<D: Disk> Member<D> {
         self.out.note(format!(
             "the replica of group {group} cannot start: {problem}"
         ));
-        let stopped = Some((problem, is_damage));
+        // The group may have removed the replica just before the node stopped.
+        let is_useless = is_damage || problem == crate::REMOVED;
+        let stopped = Some((problem, is_useless));
         self.on_report(
             group,
             Report {

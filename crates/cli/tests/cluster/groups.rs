@@ -87,7 +87,7 @@ async fn a_move_takes_one_queue_and_keeps_its_leases() {
 #[test]
 fn a_growing_cluster_spreads_its_queues() {
     let mut cluster = Cluster::new(3);
-    cluster.start_node(0, &[]);
+    cluster.start_node(0, &["--cluster-join="]);
     cluster.wait_until_formed();
     let queues: Vec<_> = (0..6).map(|it| format!("q{it}")).collect();
     for queue in &queues {
