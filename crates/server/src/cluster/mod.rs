@@ -258,6 +258,31 @@ fn node_info(
     }
 }
 
+/// Checks that a broker without a cluster listener can use its data directory.
+pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
+    let groups = group_dirs::stored(&config.data_dir)?.len();
+    let has_peers =
+        || Ok(Belonging::read(&config.data_dir)?.is_some_and(|it| !it.peers.is_empty()));
+    let problem = if config.shards == 1 && groups <= 1 {
+        // Recovery refuses the log of a cluster.
+        return Ok(());
+    } else if has_peers()? {
+        "it belongs to a cluster of several nodes; pass --cluster-listen".to_owned()
+    } else if groups > config.shards as usize {
+        format!(
+            "it has {groups} shards, and shards = {}; set shards to at least {groups}, \
+             or restore a backup into a new directory",
+            config.shards
+        )
+    } else {
+        return Ok(());
+    };
+    Err(DataDirError::Identity {
+        path: config.data_dir.clone(),
+        problem,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -304,29 +329,4 @@ mod tests {
             "{error}"
         );
     }
-}
-
-/// Checks that a broker without a cluster listener can use its data directory.
-pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
-    let groups = group_dirs::stored(&config.data_dir)?.len();
-    let has_peers =
-        || Ok(Belonging::read(&config.data_dir)?.is_some_and(|it| !it.peers.is_empty()));
-    let problem = if config.shards == 1 && groups <= 1 {
-        // Recovery refuses the log of a cluster.
-        return Ok(());
-    } else if has_peers()? {
-        "it belongs to a cluster of several nodes; pass --cluster-listen".to_owned()
-    } else if groups > config.shards as usize {
-        format!(
-            "it has {groups} shards, and shards = {}; set shards to at least {groups}, \
-             or restore a backup into a new directory",
-            config.shards
-        )
-    } else {
-        return Ok(());
-    };
-    Err(DataDirError::Identity {
-        path: config.data_dir.clone(),
-        problem,
-    })
 }

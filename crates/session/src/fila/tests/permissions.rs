@@ -330,16 +330,18 @@ fn lists_show_only_permitted_queues() {
         peer.send(bytes);
         let request = peer.request();
         let token = super::token(&request);
-        let reply = Box::new(match request {
-            Request::Admin {
+        let reply = Box::new(
+            if let Request::Admin {
                 request: tanda_engine::AdminRequest::Group(_),
                 ..
-            } => {
+            } = request
+            {
                 let homes = all.iter().map(|it| (it.name.as_str().into(), it.group));
                 tanda_engine::GroupReply::Homes(homes.collect()).into()
-            }
-            _ => AdminReply::Queues(all.clone()),
-        });
+            } else {
+                AdminReply::Queues(all.clone())
+            },
+        );
         peer.event(Event::Admin { token, reply });
         peer.frame()
     };
