@@ -9,7 +9,7 @@ use tanda_engine::{
 };
 
 use super::gather;
-use super::links::{Asker, Cx};
+use super::links::{Cx, Requester};
 use super::operation::{Kind, Work, is_deletion};
 use super::outlet::Outlet;
 use super::pipeline::Pipeline;
@@ -232,8 +232,12 @@ impl Dispatcher {
         });
         keys.extend(singles.cloned());
         let request = GroupRequest::Locate(self.places.ask(keys));
-        cx.links
-            .ask(cx.now, GroupId::META, request, Asker::Connection(cx.conn));
+        cx.links.ask(
+            cx.now,
+            GroupId::META,
+            request,
+            Requester::Connection(cx.conn),
+        );
     }
 
     fn forget_group(&mut self, cx: &mut Cx<'_>, group: GroupId) {

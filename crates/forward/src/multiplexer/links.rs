@@ -14,7 +14,7 @@ pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
 
 /// Who waits for the reply to one of the node's own requests.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Asker {
+pub(super) enum Requester {
     Engine(Caller),
     Connection(ConnId),
 }
@@ -25,7 +25,7 @@ pub(super) struct Links {
     routers: BTreeMap<GroupId, (Router, Option<Leader>)>,
     /// The groups to which [`OWN`] is connected.
     connected: BTreeSet<GroupId>,
-    askers: BTreeMap<u32, Asker>,
+    requesters: BTreeMap<u32, Requester>,
     next_token: u32,
 }
 
@@ -44,7 +44,7 @@ impl Links {
             incarnation,
             routers: [(GroupId::META, (Router::new(incarnation), None))].into(),
             connected: BTreeSet::new(),
-            askers: BTreeMap::new(),
+            requesters: BTreeMap::new(),
             next_token: 0,
         }
     }
@@ -94,7 +94,13 @@ impl Links {
         }
     }
 
-    pub(super) fn ask(&mut self, now: Millis, group: GroupId, request: GroupRequest, asker: Asker) {
+    pub(super) fn ask(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        request: GroupRequest,
+        requester: Requester,
+    ) {
         if self.connected.insert(group) {
             let limits = ConnLimits {
                 outbound_bytes_max: 0,
@@ -104,13 +110,13 @@ impl Links {
         }
         let (token, request) = (self.next_token, request.into());
         self.next_token = token.wrapping_add(1);
-        self.askers.insert(token, asker);
+        self.requesters.insert(token, requester);
         let reply = ReplyTo { conn: OWN, token };
         self.send(now, group, Request::Admin { reply, request });
     }
 
-    pub(super) fn take_asker(&mut self, token: u32) -> Option<Asker> {
-        self.askers.remove(&token)
+    pub(super) fn take_requester(&mut self, token: u32) -> Option<Requester> {
+        self.requesters.remove(&token)
     }
 
     /// Moves the events of one router to `out`, and returns its group; `None` if no router has any.

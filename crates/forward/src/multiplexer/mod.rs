@@ -27,7 +27,7 @@ use tanda_engine::{
 };
 
 use self::connection::Connection;
-use self::links::{Asker, Cx, Links, OWN};
+use self::links::{Cx, Links, OWN, Requester};
 use crate::{Downstream, Leader, Upstream};
 
 /// The routers of one node, one for each group.
@@ -96,7 +96,7 @@ impl Multiplexer {
     /// Carries a call of an engine on this node. [`Self::take_returns`] has its result.
     pub fn call(&mut self, now: Millis, caller: Caller, to: GroupId, call: Call) {
         self.links
-            .ask(now, to, GroupRequest::Call(call), Asker::Engine(caller));
+            .ask(now, to, GroupRequest::Call(call), Requester::Engine(caller));
     }
 
     /// The results of calls; `None` if the outcome is unknown.
@@ -172,8 +172,8 @@ impl Multiplexer {
         } else {
             None
         };
-        match self.links.take_asker(token) {
-            Some(Asker::Engine(caller)) => {
+        match self.links.take_requester(token) {
+            Some(Requester::Engine(caller)) => {
                 let result = if let Some(GroupReply::Return(it)) = reply {
                     Some(it)
                 } else {
@@ -181,7 +181,7 @@ impl Multiplexer {
                 };
                 self.returns.push((caller, result));
             }
-            Some(Asker::Connection(conn)) => {
+            Some(Requester::Connection(conn)) => {
                 let located = if let Some(GroupReply::Located(it)) = reply {
                     Some(it)
                 } else {
