@@ -336,8 +336,7 @@ impl Batch {
                 .items
                 .get(*at as usize)
                 .and_then(|it| it.queue.id());
-            let has_left =
-                self.kind == Kind::Settle && queue.is_some_and(|it| part.left.contains(&it));
+            let has_left = queue.is_some_and(|it| part.left.contains(&it));
             let is_misdirected = result == Err(SettleError::Elsewhere)
                 || has_left && result == Err(SettleError::MessageNotFound);
             match self.settled.get_mut(*at as usize) {

@@ -6,17 +6,19 @@ use crate::api::group::Home;
 use crate::api::ids::QueueIndex;
 use crate::leader::script::replies::ReplyBuilder;
 use crate::leader::{Cx, Engine};
-use crate::{Event, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
+use crate::{Event, PublishBatch, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
 
 /// The result of a message that only other groups store.
 pub(crate) const DIVERTED: PublishResult = PublishResult::Sent { receivers: 0 };
 
 impl Engine {
     /// Notes that another group must store the item at index `at`, if that group has the queue.
-    pub(super) fn divert(&mut self, at: usize, index: QueueIndex) -> bool {
+    pub(super) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
+        // After a failed move, a publish that is stored at once could overtake a diverted one.
+        let has_returned = batch.as_of.is_none() && queue.home() != Home::default();
         // A publish to a dead-letter queue is refused here.
-        let is_elsewhere = !queue.home().is_here() && !queue.is_dead_letter();
+        let is_elsewhere = (has_returned || !queue.home().is_here()) && !queue.is_dead_letter();
         if is_elsewhere {
             let item = u32::try_from(at).unwrap_or(u32::MAX);
             self.routes.diverted.push((item, queue.identity().id));

@@ -88,7 +88,7 @@ impl Engine {
                 }
                 PublishTarget::Name(name) => {
                     let index = self.publish_target(&mut target, name, batch);
-                    if index.is_ok_and(|it| self.divert(at, it)) {
+                    if index.is_ok_and(|it| self.divert(batch, at, it)) {
                         results.push(DIVERTED);
                         continue;
                     }

@@ -35,7 +35,11 @@ impl Engine {
         }
         let (mut queues, own) = (route.queues()?, &mut Vec::new());
         if self.config.has_groups {
-            own.extend(queues.iter().filter(|index| !self.divert(at, **index)));
+            own.extend(
+                queues
+                    .iter()
+                    .filter(|index| !self.divert(batch, at, **index)),
+            );
             queues = own;
         }
         let stored = match self.store_routed(cx, queues, new, answer)? {

@@ -151,7 +151,7 @@ impl Engine {
     ) -> Checked {
         let mut indexes = self.transaction_targets(item, batch, last, route)?;
         let all = indexes.len();
-        indexes.retain(|index| !self.divert(*at, *index));
+        indexes.retain(|index| !self.divert(batch, *at, *index));
         let diverted = all - indexes.len();
         self.check_pressure(cx, batch, &indexes)?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
