@@ -23,12 +23,11 @@ impl Fixture {
     }
 
     /// Starts a broker on the data directory.
-    pub(super) fn open(&self) -> Broker {
+    pub(super) fn open(&self, options: &[&str]) -> Broker {
         let data_dir = new_dir();
         fs::rename(self.0.join("data"), &data_dir).unwrap();
-        let mut broker = Broker::start_in(data_dir);
         // The second start reads what the first one added.
-        broker.kill_and_restart();
+        let broker = Broker::start_with(data_dir, options).stop_and_start(options);
         self.assert_definitions(&broker);
         broker
     }

@@ -30,7 +30,7 @@ fn assert_contents(broker: &Broker) {
 
 #[test]
 fn a_format_1_data_directory_opens_intact() {
-    assert_contents(&Fixture::unpack(1).open());
+    assert_contents(&Fixture::unpack(1).open(&[]));
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn assert_contents(broker: &Broker) {
 
 #[test]
 fn a_format_2_data_directory_opens_intact() {
-    assert_contents(&Fixture::unpack(2).open());
+    assert_contents(&Fixture::unpack(2).open(&[]));
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod explain;
 mod fixture;
 mod format_1;
 mod format_2;
+mod format_3;
 mod keys;
 mod logins;
 mod pages;
