@@ -1,0 +1,154 @@
+"""Selects the combinations of scenario, SDK and transport, and provides the fixtures."""
+
+import uuid
+from collections.abc import Iterator
+
+import pytest
+
+from suite.broker import Broker, scenario_flags
+from suite.certificates import Certificates
+from suite.clients import FILA_LISTENERS, FIRE_LISTENERS, Connector, Fila, Fire
+from suite.cluster import Cluster
+from suite.driver import COMMANDS, WEBSOCKET_ONLY, Driver
+from suite.fila_peer import FilaPeer
+from suite.fire_peer import FirePeer
+from suite.proxy import Proxy
+
+# One process runs all scenarios that need one of these, because they are slow to start.
+STARTED_ONCE = ("cluster", "mutual_tls_broker", "typescript-chromium")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--sdk", action="append", choices=list(COMMANDS), help="a driver to run (default: all)")
+    parser.addoption("--full", action="store_true", help="run every scenario on every transport")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    cases = []
+    for sdk in metafunc.config.getoption("sdk") or COMMANDS:
+        costly = [it for it in (*metafunc.fixturenames, sdk) if it in STARTED_ONCE]
+        marks = [pytest.mark.xdist_group(costly[0])] if costly else []
+        cases += [pytest.param(sdk, it, marks=marks, id=f"{sdk}-{it}") for it in transports(metafunc, sdk)]
+    metafunc.parametrize(("sdk", "transport"), cases)
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    # pytest turns a scenario without a selected combination into a skipped test.
+    items[:] = [item for item in items if not item.name.endswith("[NOTSET]")]
+
+
+def transports(metafunc: pytest.Metafunc, sdk: str) -> list[str]:
+    is_fila = metafunc.definition.path.name.startswith("test_fila")
+    names = list(FILA_LISTENERS if is_fila else FIRE_LISTENERS)
+    if sdk in WEBSOCKET_ONLY:
+        names = [name for name in names if name.startswith("ws")]
+    is_full = metafunc.config.getoption("full")
+    if metafunc.definition.get_closest_marker("tls_options"):
+        secure = ("tls", "wss") if is_full else ("tls",)
+        return [name for name in names if name in secure and sdk not in WEBSOCKET_ONLY]
+    is_smoke = metafunc.definition.get_closest_marker("smoke") is not None
+    is_cluster = "cluster" in metafunc.fixturenames
+    if is_full or (is_smoke and not is_cluster):
+        return names
+    return [name for name in names if name == "tcp" and (is_smoke or not is_cluster)]
+
+
+@pytest.fixture(scope="session")
+def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
+    return Certificates(tmp_path_factory.mktemp("certificates"))
+
+
+def running(broker: Broker) -> Iterator[Broker]:
+    try:
+        broker.wait_until_listening()
+        yield broker
+    finally:
+        broker.remove()
+
+
+@pytest.fixture(scope="session")
+def broker(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Broker]:
+    """Scenarios of one process run in turn, so any of them may restart this broker."""
+    yield from running(Broker(tmp_path_factory.mktemp("broker"), scenario_flags(certificates)))
+
+
+@pytest.fixture(scope="session")
+def mutual_tls_broker(
+    tmp_path_factory: pytest.TempPathFactory, certificates: Certificates
+) -> Iterator[Broker]:
+    flags = [*scenario_flags(certificates), f"--tls-client-ca={certificates.ca}"]
+    yield from running(Broker(tmp_path_factory.mktemp("mutual-tls"), flags))
+
+
+@pytest.fixture(scope="session")
+def shared_cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Cluster]:
+    cluster = Cluster(tmp_path_factory.mktemp("cluster"), scenario_flags(certificates))
+    try:
+        cluster.form()
+        yield cluster
+    finally:
+        cluster.remove()
+
+
+@pytest.fixture
+def cluster(shared_cluster: Cluster) -> Cluster:
+    shared_cluster.repair()
+    return shared_cluster
+
+
+@pytest.fixture(scope="session")
+def drivers() -> Iterator[dict[str, Driver]]:
+    started: dict[str, Driver] = {}
+    yield started
+    statuses = {sdk: driver.stop() for sdk, driver in started.items()}
+    assert set(statuses.values()) <= {0}, f"a driver did not exit cleanly (None: it hung): {statuses}"
+
+
+@pytest.fixture
+def connect(
+    drivers: dict[str, Driver], sdk: str, transport: str, certificates: Certificates
+) -> Iterator[Connector]:
+    if sdk not in drivers or drivers[sdk].process.poll() is not None:
+        drivers[sdk] = Driver(sdk, certificates)
+    connector = Connector(drivers[sdk], transport, certificates)
+    yield connector
+    connector.close()
+
+
+@pytest.fixture
+def name() -> str:
+    """A name that no other scenario uses, for a queue or as a prefix."""
+    return f"t{uuid.uuid4().hex[:12]}"
+
+
+@pytest.fixture
+def fire(connect: Connector, broker: Broker) -> Fire:
+    return connect.fire(broker)
+
+
+@pytest.fixture
+def fila(connect: Connector, broker: Broker) -> Fila:
+    return connect.fila(broker)
+
+
+@pytest.fixture
+def fire_proxy(connect: Connector, broker: Broker) -> Proxy:
+    return connect.proxy(broker, FIRE_LISTENERS)
+
+
+@pytest.fixture
+def fila_proxy(connect: Connector, broker: Broker) -> Proxy:
+    return connect.proxy(broker, FILA_LISTENERS)
+
+
+@pytest.fixture
+def fire_peer(connect: Connector, certificates: Certificates) -> Iterator[FirePeer]:
+    tls = certificates.server_context() if connect.transport in ("tls", "wss") else None
+    with FirePeer(connect.transport.startswith("ws"), tls) as peer:
+        yield peer
+
+
+@pytest.fixture
+def fila_peer(connect: Connector, certificates: Certificates) -> Iterator[FilaPeer]:
+    with FilaPeer(certificates.server_context() if connect.transport == "tls" else None) as peer:
+        yield peer

@@ -1,0 +1,98 @@
+"""Fila: the worker helper."""
+
+from suite.checks import has, sleep_until, until
+from suite.fila_peer import ack_elsewhere
+
+
+def test_concurrency_is_bounded_and_returning_acks(connect, fila, broker, name):
+    sent = fila.fill(fila.create(name), [b"x"] * 8)
+    worker = connect.worker(fila, name, concurrency=3)
+    jobs = [worker.next() for _ in range(3)]
+    worker.assert_quiet()
+    for index in range(8):
+        worker.finish(jobs[index])
+        if len(jobs) < 8:
+            jobs.append(worker.next())
+        if index == 0:
+            worker.assert_quiet()
+    assert sorted(job["message"]["id"] for job in jobs) == sorted(sent)
+    broker.wait_for(name, depth=0, in_flight=0)
+    broker.wait_for(f"{name}.dlq", depth=0)
+
+
+def test_failure_nacks_with_the_error_text(connect, fila, broker, name):
+    script = 'function on_failure(msg) if msg.error:find("fatal") then return { action = "dlq" } end end'
+    fila.fill(fila.create(name, on_failure=script, backoff="none", max_attempts=9), [b"job"])
+    worker = connect.worker(fila, name, concurrency=1)
+    worker.finish(worker.next(), error="transient")
+    second = worker.next()
+    has(second["message"], payload=b"job", attempt=2)
+    worker.finish(second, error="fatal")
+    broker.wait_for(f"{name}.dlq", depth=1)
+
+
+def test_leases_renew_themselves(connect, fila, broker, name):
+    fila.create(name, visibility_timeout_ms=2000, max_attempts=1)
+    worker = connect.worker(fila, name, concurrency=1)
+    fila.fill(name, [b"slow", b"waiting"])
+    slow = worker.next()
+    # One renewal is not enough for this long. A prefetched message must not expire either.
+    sleep_until(slow["message"]["leased_at_ms"] + 3600)
+    assert not worker.is_cancelled(slow)
+    worker.finish(slow)
+    worker.finish(worker.next())
+    broker.wait_for(name, depth=0, in_flight=0)
+    broker.wait_for(f"{name}.dlq", depth=0)
+
+
+def test_lost_lease_cancels_the_handler(connect, fila, broker, name):
+    fila.create(name, visibility_timeout_ms=1500)
+    worker = connect.worker(fila, name, concurrency=1)
+    [sent] = fila.fill(name, [b"lost"])
+    job = worker.next()
+    ack_elsewhere(broker, name, sent)
+    until(lambda: worker.is_cancelled(job), "the handler is cancelled")
+    fila.send(name, b"next").ok()
+    has(worker.next()["message"], payload=b"next")
+
+
+def test_shutdown_drains(connect, fila, broker, name):
+    fila.fill(fila.create(name), [b"x"] * 2)
+    worker = connect.worker(fila, name, concurrency=3)
+    jobs = [worker.next(), worker.next()]
+    stopping = worker.stop()
+    broker.wait_for(name, active_consumers=0)
+    fila.send(name, b"late").ok()
+    stopping.assert_pending()
+    for job in jobs:
+        assert not worker.is_cancelled(job)
+        worker.finish(job)
+    stopping.ok()
+    has(broker.api(f"tanda/queues/{name}")["counts"], depth=1, in_flight=0)
+    worker.assert_quiet()
+
+
+def test_shutdown_deadline_cancels_the_handler(connect, fila, broker, name):
+    fila.fill(fila.create(name), [b"x"])
+    worker = connect.worker(fila, name, concurrency=1)
+    job = worker.next()
+    worker.stop(timeout_ms=100).outcome()
+    until(lambda: worker.is_cancelled(job), "the handler is cancelled")
+    # The SDK may nack the message, requeue it, or let its lease expire.
+    counts = broker.api(f"tanda/queues/{name}")["counts"]
+    assert counts["depth"] + counts["in_flight"] == 1
+
+
+def test_worker_survives_a_cut_connection(connect, broker, fila_proxy, name):
+    fila = connect.fila(fila_proxy.port)
+    fila.fill(fila.create(name), [b"before"])
+    worker = connect.worker(fila, name, concurrency=1)
+    job = worker.next()
+    fila_proxy.take_down()
+    fila.wait_for_states("reconnecting")
+    assert not worker.is_cancelled(job)
+    worker.finish(job)
+    fila_proxy.is_up = True
+    broker.wait_for(name, depth=0, in_flight=0)
+    fila.send(name, b"after").ok()
+    has(worker.next()["message"], payload=b"after")

@@ -1,0 +1,141 @@
+"""Fila frames, and a scripted server for answers that a real broker cannot be made to give."""
+
+import socket
+import ssl
+import struct
+import uuid
+from contextlib import ExitStack
+from enum import IntEnum
+from typing import NamedTuple
+
+from .broker import API_KEY, Broker
+from .checks import TIMEOUT_S
+
+
+class Op(IntEnum):
+    HANDSHAKE = 0x01
+    HANDSHAKE_OK = 0x02
+    PING = 0x03
+    PONG = 0x04
+    ENQUEUE = 0x10
+    ENQUEUE_RESULT = 0x11
+    CONSUME = 0x12
+    CONSUME_OK = 0x13
+    DELIVERY = 0x14
+    CREDIT = 0x15
+    ACK = 0x17
+    ACK_RESULT = 0x18
+    UNASSIGNED = 0x70
+    ERROR = 0xFE
+
+
+class Code(IntEnum):
+    QUEUE_NOT_FOUND = 0x01
+    MESSAGE_NOT_FOUND = 0x02
+    QUEUE_ALREADY_EXISTS = 0x03
+    LUA_COMPILATION_ERROR = 0x04
+    NOT_A_DLQ = 0x06
+    INVALID_CONFIG_VALUE = 0x08
+    CHANNEL_FULL = 0x09
+    UNAUTHORIZED = 0x0A
+    FORBIDDEN = 0x0B
+    UNSUPPORTED_VERSION = 0x0D
+    INVALID_FRAME = 0x0E
+    API_KEY_NOT_FOUND = 0x0F
+    NODE_NOT_READY = 0x10
+    THROTTLE_CONFLICT = 0x12
+    SCRIPT_ERROR = 0x13
+    ORDERING_KEY_MISSING = 0x15
+    INVALID_THROTTLE = 0x17
+    THROTTLE_NOT_FOUND = 0x18
+    AUTH_STATE_STALE = 0x19
+    NODE_NOT_FOUND = 0x1B
+
+
+class Frame(NamedTuple):
+    op: int
+    request: int
+    body: bytes
+
+    @property
+    def items(self) -> int:
+        return int.from_bytes(self.body[:4], "big")
+
+
+def string(text: str) -> bytes:
+    return struct.pack(">H", len(text.encode())) + text.encode()
+
+
+class FilaConnection:
+    def __init__(self, stream: socket.socket) -> None:
+        stream.settimeout(TIMEOUT_S)
+        stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._stream = stream
+
+    def send(self, op: int, request: int, body: bytes = b"") -> None:
+        self._stream.sendall(struct.pack(">IBBI", 6 + len(body), op, 0, request) + body)
+
+    def expect(self, wanted: Op) -> Frame:
+        """Reads the next frame, apart from pings and credit."""
+        while True:
+            length, op, _, request = struct.unpack(">IBBI", read_exactly(self._stream, 10))
+            frame = Frame(op, request, read_exactly(self._stream, length - 6))
+            if op == wanted:
+                return frame
+            assert op in (Op.PING, Op.CREDIT), f"expected {wanted.name}, got opcode {op:#x}"
+            if op == Op.PING:
+                self.send(Op.PONG, request)
+
+    def welcome(self, trailing: bytes = b"") -> None:
+        self.expect(Op.HANDSHAKE)
+        self.send(Op.HANDSHAKE_OK, 0, struct.pack(">HQII", 1, 0, 0, 1) + trailing)
+
+    def refuse(self, frame: Frame, code: int, **metadata: str) -> None:
+        pairs = b"".join(string(name) + string(value) for name, value in metadata.items())
+        body = bytes([code]) + string("scripted refusal") + struct.pack(">H", len(metadata)) + pairs
+        self.send(Op.ERROR, frame.request, body)
+
+    def confirm(self, enqueue: Frame, trailing: bytes = b"") -> list[str]:
+        """Accepts every message, and returns the IDs."""
+        ids = [uuid.uuid4() for _ in range(enqueue.items)]
+        results = b"".join(b"\0" + it.bytes + b"\0" for it in ids)
+        self.send(Op.ENQUEUE_RESULT, enqueue.request, enqueue.body[:4] + results + b"\0\0" + trailing)
+        return [str(it) for it in ids]
+
+    def close(self) -> None:
+        self._stream.close()
+
+
+class FilaPeer(ExitStack):
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        super().__init__()
+        self._tls = tls
+        self._listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self._listener.settimeout(TIMEOUT_S)
+        self.port: int = self._listener.getsockname()[1]
+
+    def accept(self) -> FilaConnection:
+        stream, _ = self._listener.accept()
+        stream.settimeout(TIMEOUT_S)
+        if self._tls:
+            stream = self._tls.wrap_socket(stream, server_side=True)
+        return FilaConnection(self.enter_context(stream))
+
+
+def ack_elsewhere(broker: Broker, queue: str, message_id: str) -> None:
+    """Ends a lease without the knowledge of the client that holds it."""
+    with socket.create_connection(("127.0.0.1", broker.ports["fila"])) as stream:
+        connection = FilaConnection(stream)
+        connection.send(Op.HANDSHAKE, 0, b"\0\1\1" + string(API_KEY) + bytes(4))
+        connection.expect(Op.HANDSHAKE_OK)
+        connection.send(Op.ACK, 1, b"\0\0\0\1" + string(queue) + uuid.UUID(message_id).bytes)
+        assert connection.expect(Op.ACK_RESULT).body == b"\0\0\0\1\0", "the message was not leased"
+
+
+def read_exactly(stream: socket.socket, size: int) -> bytes:
+    data = b""
+    while len(data) < size:
+        chunk = stream.recv(size - len(data))
+        assert chunk, "the client closed the connection"
+        data += chunk
+    return data

@@ -1,0 +1,82 @@
+"""A loopback TCP proxy that loses data and cuts connections."""
+
+import socket
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+
+class Proxy:
+    """`upstream` returns the current port, so that clients keep one address across a restart."""
+
+    def __init__(self, upstream: Callable[[], int]) -> None:
+        # While false, the proxy closes each new connection at once.
+        self.is_up = True
+        self.drops_requests = False
+        self.drops_replies = False
+        self.accepted = 0
+        self.request_bytes = 0
+        self._upstream = upstream
+        self._clients: set[socket.socket] = set()
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.port: int = self._listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    @property
+    def connections(self) -> int:
+        return len(self._clients)
+
+    def cut(self) -> None:
+        """Closes the current connections. Later ones lose no data."""
+        clients = list(self._clients)
+        self._clients.difference_update(clients)
+        self.drops_requests = self.drops_replies = False
+        shut_down(*clients)
+
+    def take_down(self) -> None:
+        self.is_up = False
+        self.cut()
+
+    def close(self) -> None:
+        shut_down(self._listener)
+        self._listener.close()
+        self.take_down()
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                client, _ = self._listener.accept()
+                self.accepted += 1
+                threading.Thread(target=self._serve, args=(client,), daemon=True).start()
+
+    def _serve(self, client: socket.socket) -> None:
+        self._clients.add(client)
+        # KeyError: the broker is restarting, and has no port.
+        with client, suppress(OSError, KeyError):
+            if self.is_up:
+                with socket.create_connection(("127.0.0.1", self._upstream())) as server:
+                    replies = threading.Thread(target=self._copy, args=(server, client, client), daemon=True)
+                    replies.start()
+                    self._copy(client, server, client)
+                    replies.join()
+        self._clients.discard(client)
+
+    def _copy(self, source: socket.socket, sink: socket.socket, client: socket.socket) -> None:
+        with suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := source.recv(1 << 16):
+                # Read the flag first: `cut` clears it only after it has removed the client.
+                drops = self.drops_requests if source is client else self.drops_replies
+                if client not in self._clients:
+                    break
+                if source is client:
+                    self.request_bytes += len(data)
+                if not drops:
+                    sink.sendall(data)
+        shut_down(source, sink)
+
+
+def shut_down(*sockets: socket.socket) -> None:
+    for it in sockets:
+        with suppress(OSError):
+            it.shutdown(socket.SHUT_RDWR)
