@@ -11,13 +11,15 @@
 use std::collections::VecDeque;
 
 use tanda_consensus::ReadId;
-use tanda_engine::Millis;
+use tanda_engine::{GroupId, Millis};
 
 use crate::published::Published;
 
 /// Longer than an election, so that clients outlast one.
 pub(crate) const LEASE_MS: u64 = 3_000;
 const RENEW_MS: u64 = 400;
+/// No client depends on the lease of a data group's replica, and each renewal takes seven packets.
+const REPLICA_RENEW_MS: u64 = 1_000;
 /// Interval of requests while the newest has no answer.
 const RETRY_MS: u64 = 100;
 const ANSWERS_MAX: usize = 8;
@@ -26,6 +28,7 @@ const ANSWERS_MAX: usize = 8;
 pub(crate) struct Lease {
     /// Makes the requests of this process unique in the cluster.
     prefix: u64,
+    renew_ms: u64,
     ask_at: Millis,
     /// Commit indices that are not applied yet, each with the time of its request.
     answers: VecDeque<(u64, Millis)>,
@@ -38,9 +41,14 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    pub(crate) const fn new(prefix: u64) -> Self {
+    pub(crate) const fn new(prefix: u64, group: GroupId) -> Self {
         Self {
             prefix,
+            renew_ms: if group.is_meta() {
+                RENEW_MS
+            } else {
+                REPLICA_RENEW_MS
+            },
             ask_at: Millis(0),
             answers: VecDeque::new(),
             current_as_of: None,
@@ -49,8 +57,9 @@ impl Lease {
         }
     }
 
-    pub(crate) const fn ask_soon(&mut self) {
-        self.ask_at = Millis(0);
+    /// Has the next request leave at this time, or in the first pass after it.
+    pub(crate) const fn ask_at(&mut self, at: Millis) {
+        self.ask_at = at;
     }
 
     /// The next request, if one is due.
@@ -72,7 +81,7 @@ impl Lease {
             return;
         };
         if self.ask_at == asked_at.after_ms(RETRY_MS) {
-            self.ask_at = asked_at.after_ms(RENEW_MS);
+            self.ask_at = asked_at.after_ms(self.renew_ms);
         }
         // It only renews a lease: a node that starts should not serve before it has caught up.
         if let Some((_, digest)) = self.offered.take_if(|it| it.0 == id)

@@ -380,7 +380,11 @@ impl<D: Disk> Member<D> {
             return Err(BackupRefused::Busy);
         }
         // A request for the commit index in this millisecond may be older than the call.
-        self.backup = Backup::Waiting(self.now.after_ms(1));
+        let since = self.now.after_ms(1);
+        self.backup = Backup::Waiting(since);
+        if let Some(it) = self.stage.membership_mut() {
+            it.lease.ask_at(since);
+        }
         Ok(())
     }
 

@@ -83,7 +83,7 @@ impl<D: Disk> Membership<D> {
             roster,
             roster_index: entries.roster().0,
             peers,
-            lease: Lease::new(config.seed ^ (id.0 << 56)),
+            lease: Lease::new(config.seed ^ (id.0 << 56), config.group()),
             reporter: Reporter::default(),
             engine_clock,
             has_new_leaders: false,
@@ -198,10 +198,11 @@ impl<D: Disk> Membership<D> {
                 .collect::<Vec<_>>()
         };
         self.has_new_leaders |= self.peers.status(from).map(terms) != Some(terms(&status));
+        let is_new = self.peers.status(from).map(|it| it.incarnation) != Some(status.incarnation);
         if !self.peers.on_status(now, from, status) {
             return;
         }
-        if wants_reply {
+        if wants_reply || is_new {
             self.reporter.report_soon();
         }
         if term >= self.group().term() && (busy_ms > 0 || self.group().leader() == Some(from.0)) {
@@ -308,7 +309,7 @@ impl<D: Disk> Membership<D> {
                 .run(io.now, &mut io, self.replication.group.commit());
         }
         if self.reporter.on_leader(&self.replication.group) {
-            self.lease.ask_soon();
+            self.lease.ask_at(cx.now);
         }
         if self.group().leader().is_some()
             && let Some(id) = self.lease.take_request(cx.now)
@@ -423,7 +424,10 @@ impl<D: Disk> Membership<D> {
             wants_reply,
             ..view::status(cx.now, self, cx.role, cx.config, cx.published)
         };
-        cx.send_status(&self.peers, &status);
+        let has_all = (self.peers.ids()).all(|id| self.peers.live_status(cx.now, id).is_some());
+        if !(self.reporter.is_repetition(&status) && has_all) {
+            cx.send_status(&self.peers, &status);
+        }
     }
 
     pub(crate) fn next_deadline(&self) -> Millis {

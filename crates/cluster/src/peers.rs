@@ -36,7 +36,7 @@ impl PeerAlarms {
 }
 
 /// What a member says about itself.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Status {
     /// Identifies the process; `sequence` counts its statuses.
     pub(crate) incarnation: u64,
@@ -135,6 +135,15 @@ impl Peers {
 
     pub(crate) fn status(&self, id: NodeId) -> Option<&Status> {
         self.all.get(&id)?.status.as_ref()
+    }
+
+    /// Names a node for the operator. Its ID would not do, because each group has its own IDs.
+    pub(crate) fn describe(&self, id: NodeId) -> String {
+        let peer = self.all.get(&id);
+        peer.map_or_else(
+            || "this node".to_owned(),
+            |it| format!("the node at {}", it.address),
+        )
     }
 
     /// The status of a reachable node.

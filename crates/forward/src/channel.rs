@@ -13,7 +13,7 @@ use tanda_engine::Millis;
 
 /// A session ends after this long without a packet.
 const SILENCE_MS: u64 = 2_000;
-const KEEPALIVE_MS: u64 = 250;
+const KEEPALIVE_MS: u64 = 500;
 /// The sender stops once the peer has not consumed this many bytes.
 const WINDOW_BYTES: u64 = 4 << 20;
 /// The size at which a batch is complete, and the most that one packet carries.

@@ -331,8 +331,9 @@ impl Cluster<'_> {
         if !self.has_intact_majority() || self.groups.iter().any(|it| it.leader.is_none()) {
             return None;
         }
+        let node = self.peers.describe(id);
         out.note(format!(
-            "the data of node {id} is damaged; it is removed, and joins again as a new node"
+            "the data of {node} is damaged; it is removed, and joins again as a new node"
         ));
         self.without(id).ok()
     }

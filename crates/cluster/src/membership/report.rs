@@ -4,7 +4,11 @@ use tanda_consensus::Group;
 use tanda_engine::Millis;
 use tanda_node::NodeStats;
 
+use crate::peers::Status;
+
 const STATUS_MS: u64 = 200;
+/// An unchanged status is sent only once in this many intervals.
+const REPEAT_EVERY: u64 = 3;
 /// The interval while a response waits for the other nodes.
 const URGENT_MS: u64 = 5;
 /// Generous estimates of what starting the engine costs.
@@ -16,6 +20,8 @@ pub(crate) struct Reporter {
     pub(crate) sequence: u64,
     sent_at: Millis,
     due_at: Millis,
+    /// The last status without its clocks, and the number of equal ones since.
+    last: Option<(Status, u64)>,
     /// The term in which the start of the engine was announced, and the estimate of its time.
     start: (u32, u32),
     /// The newest term whose leader this node has seen.
@@ -27,8 +33,8 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    pub(crate) const fn report_soon(&mut self) {
-        self.due_at = Millis(0);
+    pub(crate) fn report_soon(&mut self) {
+        (self.due_at, self.last) = (Millis(0), None);
     }
 
     pub(crate) const fn next_deadline(&self) -> Millis {
@@ -49,6 +55,21 @@ impl Reporter {
             now.after_ms(if is_urgent { URGENT_MS } else { STATUS_MS }),
         );
         true
+    }
+
+    /// Whether the peers can do without this status. The first repetition is sent, in case they
+    /// have missed the change.
+    pub(super) fn is_repetition(&mut self, status: &Status) -> bool {
+        let content = Status {
+            sequence: 0,
+            clock: Millis(0),
+            engine_clock: status.engine_clock.map(|(term, _)| (term, Millis(0))),
+            ..status.clone()
+        };
+        let same = self.last.take().filter(|it| it.0 == content);
+        let count = same.map_or(0, |(_, count)| count + 1);
+        self.last = Some((content, count));
+        !status.wants_reply && count > 0 && count % REPEAT_EVERY != 1
     }
 
     /// Returns whether the group has a new leader.

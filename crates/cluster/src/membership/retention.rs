@@ -53,8 +53,9 @@ pub(super) fn compact<D: Disk>(
             count_max.saturating_mul(factor),
         );
         if factor > 1 && (base..oldest).contains(&needed) {
+            let node = peers.describe(id);
             out.note(format!(
-                "node {id} is too far behind for the log, and needs a snapshot; if it never \
+                "{node} is too far behind for the log, and needs a snapshot; if it never \
                  catches up, raise cluster.log_retention or cluster.snapshot_rate"
             ));
         }

@@ -130,9 +130,7 @@ impl<D: Disk> Sender<D> {
                 ))
             }
             Err(BackupRefused::Busy) => {}
-            Err(refused) => io
-                .out
-                .note(format!("cannot send a snapshot to node {from}: {refused}")),
+            Err(refused) => note_failure(io, from, &refused),
         }
     }
 
@@ -142,10 +140,7 @@ impl<D: Disk> Sender<D> {
             return;
         };
         if let Err(problem) = it.advance(now, io, commit, self.bytes_per_second) {
-            io.out.note(format!(
-                "cannot send a snapshot to node {}: {problem}",
-                it.to
-            ));
+            note_failure(io, it.to, &problem);
             io.peers.send(
                 io.out,
                 it.to,
@@ -249,4 +244,10 @@ impl<D: Disk> Sending<D> {
             .send(io.out, self.to, Body::Transfer(part), records);
         bytes
     }
+}
+
+fn note_failure<D: Disk>(io: &mut Io<'_, D>, to: NodeId, problem: &dyn core::fmt::Display) {
+    let node = io.peers.describe(to);
+    io.out
+        .note(format!("cannot send a snapshot to {node}: {problem}"));
 }
