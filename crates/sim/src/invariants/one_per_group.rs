@@ -58,7 +58,8 @@ fn compare(a: Lease<'_>, b: Lease<'_>) -> Result<(), String> {
     let in_order = first_lease.redrives > 0
         || second_lease.redrives > 0
         || first_lease.leased_at == second_lease.leased_at
-        || first_id < second_id;
+        || first_id < second_id
+        || have_no_order(first_id, second_id);
     if in_order {
         return Ok(());
     }
@@ -66,4 +67,10 @@ fn compare(a: Lease<'_>, b: Lease<'_>) -> Result<(), String> {
         "{first_id:032x} was leased at {:?}, before {second_id:032x}, which came earlier, at {:?}",
         first_lease.leased_at, second_lease.leased_at
     ))
+}
+
+/// Whether two groups created these IDs in the same millisecond, before and after a move. One
+/// engine's IDs of a millisecond are consecutive.
+const fn have_no_order(a: u128, b: u128) -> bool {
+    a >> 80 == b >> 80 && a.abs_diff(b) > u32::MAX as u128
 }
