@@ -1,0 +1,24 @@
+// Builds dist/ as ESM and CommonJS. `--no-types` skips the declarations, which take most of the time.
+
+import { execFileSync } from "node:child_process";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { build } from "esbuild";
+
+if (!process.argv.includes("--no-types")) {
+  rmSync("dist", { recursive: true, force: true });
+  const tsc = createRequire(import.meta.url).resolve("typescript/bin/tsc");
+  execFileSync(process.execPath, [tsc], { stdio: "inherit" });
+  cpSync("dist/esm", "dist/cjs", { recursive: true });
+}
+for (const format of ["esm", "cjs"]) {
+  const entryPoints = ["src/**/*.ts"];
+  await build({
+    entryPoints,
+    outdir: `dist/${format}`,
+    format,
+    platform: "node",
+    target: "es2022",
+  });
+}
+writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');

@@ -1,0 +1,78 @@
+export interface Deferred<T> {
+  promise: Promise<T>;
+  resolve(value: T | PromiseLike<T>): void;
+  reject(error: unknown): void;
+}
+
+/** `Promise.withResolvers`, which Node 20 lacks. */
+export function deferred<T = void>(): Deferred<T> {
+  let resolve!: Deferred<T>["resolve"];
+  let reject!: Deferred<T>["reject"];
+  const promise = new Promise<T>((onValue, onError) => {
+    resolve = onValue;
+    reject = onError;
+  });
+  return { promise, resolve, reject };
+}
+
+export function noop(): void {}
+
+// Each signal gets one listener, because Node prints a leak warning at the eleventh.
+const abortCallbacks = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Calls `callback` once `signal` is aborted. Returns a function that unregisters it. */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal?.aborted) callback();
+  if (!signal || signal.aborted) return noop;
+  const callbacks = abortCallbacks.get(signal) ?? new Set();
+  if (!abortCallbacks.has(signal)) {
+    abortCallbacks.set(signal, callbacks);
+    signal.addEventListener("abort", () => {
+      for (const each of callbacks) each();
+    });
+  }
+  callbacks.add(callback);
+  return () => callbacks.delete(callback);
+}
+
+/** Stops waiting for `promise` when `signal` is aborted. */
+export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (!signal) return promise;
+  return new Promise((resolve, reject) => {
+    const unregister = onAbort(signal, () => reject(signal.reason));
+    promise.then(resolve, reject).finally(unregister);
+  });
+}
+
+export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  const { promise, resolve } = deferred();
+  const timer = setTimeout(resolve, ms);
+  return abortable(promise, signal).finally(() => clearTimeout(timer));
+}
+
+/** Waits until `promise` settles either way, but at most `ms`. */
+export function settledWithin(ms: number, promise: Promise<unknown>): Promise<void> {
+  const { promise: done, resolve } = deferred();
+  const timer = setTimeout(resolve, ms);
+  promise.catch(noop).then(() => resolve());
+  return done.finally(() => clearTimeout(timer));
+}
+
+export function backoff(attempt: number, initialMs: number, maxMs: number): number {
+  return Math.min(initialMs * 2 ** attempt, maxMs);
+}
+
+/** A condition variable: tasks wait for a change and then check their condition again. */
+export class Condition {
+  #changed: Deferred<void> | undefined;
+
+  wait(): Promise<void> {
+    this.#changed ??= deferred();
+    return this.#changed.promise;
+  }
+
+  notify(): void {
+    this.#changed?.resolve();
+    this.#changed = undefined;
+  }
+}

@@ -1,0 +1,127 @@
+import { abortable, backoff, type Deferred, deferred, settledWithin, sleep } from "./async.js";
+import type { Connection } from "./connection.js";
+import {
+  BrokerError,
+  ClosedError,
+  ConnectionError,
+  integer,
+  messageOf,
+  TandaError,
+} from "./errors.js";
+import type { ClientOptions, Status } from "./options.js";
+
+/** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
+export class Link<C extends Connection> {
+  readonly waitMs: number;
+  readonly connectTimeoutMs: number;
+  readonly maxInFlight: number;
+  /** Why the link closed itself, if it did. */
+  failure: TandaError | undefined;
+
+  readonly #open: () => Promise<C>;
+  readonly #options: ClientOptions;
+  readonly #stop = new AbortController();
+  readonly #waiters = new Set<Deferred<C>>();
+  #connection: C | undefined;
+  #lastError: TandaError | undefined;
+
+  constructor(open: () => Promise<C>, options: ClientOptions) {
+    this.#open = open;
+    this.#options = options;
+    this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
+    this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
+    this.maxInFlight = integer("maxInFlight", options.maxInFlight ?? 1024, 1);
+  }
+
+  /** Aborted with a `ClosedError` when the link closes. */
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  /** The connection, if it is open. */
+  get current(): C | undefined {
+    return this.#connection?.error ? undefined : this.#connection;
+  }
+
+  /** Opens the first connection. A failure is not retried, since it is often a mistake. */
+  async start(): Promise<void> {
+    try {
+      this.#options.signal?.throwIfAborted();
+      this.use(await abortable(this.#open(), this.#options.signal));
+    } catch (error) {
+      this.#stop.abort(new ClosedError());
+      throw error;
+    }
+  }
+
+  /** Makes `connection` the current one. The previous connection stays open. */
+  use(connection: C): void {
+    if (this.signal.aborted) connection.destroy();
+    if (this.signal.aborted || connection === this.#connection) return;
+    this.#connection = connection;
+    this.report({ state: "connected", address: connection.address });
+    for (const waiter of this.#waiters) waiter.resolve(connection);
+    void connection.closed.then((error) => {
+      if (connection === this.#connection) return this.#reconnect(error);
+    });
+  }
+
+  /** Waits for a connection, but at most `waitMs`. */
+  async ready(): Promise<C> {
+    this.signal.throwIfAborted();
+    if (this.current) return this.current;
+    const waiter = deferred<C>();
+    this.#waiters.add(waiter);
+    const timer = setTimeout(() => {
+      const cause = this.#lastError;
+      const message = `no connection within ${this.waitMs} ms: ${cause?.message}`;
+      waiter.reject(new ConnectionError(message, { cause }));
+    }, this.waitMs);
+    try {
+      return await abortable(waiter.promise, this.signal);
+    } finally {
+      clearTimeout(timer);
+      this.#waiters.delete(waiter);
+    }
+  }
+
+  /** Waits for `work`, but at most `timeoutMs`, and only as long as the connection lasts. */
+  async whileConnected(timeoutMs: number, work: Promise<unknown>): Promise<void> {
+    await settledWithin(timeoutMs, Promise.race([work, this.current?.closed]));
+  }
+
+  report(status: Status): void {
+    // The application's callback must not run, or throw, in the middle of a state change.
+    queueMicrotask(() => this.#options.onStatus?.(status));
+  }
+
+  close(error?: TandaError): void {
+    if (this.signal.aborted) return;
+    this.failure = error;
+    this.#stop.abort(new ClosedError(error && { cause: error }));
+    this.#connection?.destroy();
+    this.#connection = undefined;
+    this.report({ state: "closed", error });
+  }
+
+  async #reconnect(error: TandaError): Promise<void> {
+    this.#connection = undefined;
+    this.#lastError = error;
+    const { reconnect = {} } = this.#options;
+    if (error instanceof ClosedError) return this.close();
+    if (!reconnect) return this.close(error);
+    this.report({ state: "reconnecting", error });
+    const { initialDelayMs = 100, maxDelayMs = 5000 } = reconnect;
+    for (let attempt = 0; !this.signal.aborted; attempt++) {
+      try {
+        const delayMs = backoff(attempt, initialDelayMs, maxDelayMs);
+        await sleep(delayMs * (1 - Math.random() / 2), this.signal);
+        return this.use(await this.#open());
+      } catch (cause) {
+        if (cause instanceof BrokerError && !cause.retryable) return this.close(cause);
+        this.#lastError =
+          cause instanceof TandaError ? cause : new ConnectionError(messageOf(cause), { cause });
+      }
+    }
+  }
+}

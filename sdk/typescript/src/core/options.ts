@@ -1,0 +1,61 @@
+import type { TandaError } from "./errors.js";
+
+/** Certificates and keys, in PEM format. */
+export interface TlsOptions {
+  /** The trusted certificate authorities. Default: those of the runtime. */
+  ca?: string | Uint8Array;
+  /** The client's certificate chain. */
+  cert?: string | Uint8Array;
+  /** The private key of `cert`. */
+  key?: string | Uint8Array;
+  /** The passphrase of an encrypted `key`. */
+  passphrase?: string;
+  /** The name that the broker's certificate must have. Default: the host that is dialled. */
+  servername?: string;
+}
+
+/** The delay between attempts doubles, and jitter shortens it by up to half. */
+export interface ReconnectOptions {
+  /** Default: 100. */
+  initialDelayMs?: number;
+  /** Default: 5,000. */
+  maxDelayMs?: number;
+}
+
+/** A change of the client's state. Only FireMQ reports `paused` and `resumed`. */
+export type Status =
+  | { state: "connected"; address: string }
+  | { state: "reconnecting"; error: TandaError }
+  | { state: "paused" | "resumed" }
+  | { state: "closed"; error?: TandaError };
+
+/** The option of calls that can be aborted. */
+export interface Abortable {
+  /** Aborts the call. A request that was already sent may still take effect. */
+  signal?: AbortSignal;
+}
+
+/** The options that Fila and FireMQ clients share. */
+export interface ClientOptions extends Abortable {
+  /** The time limit for opening one connection. Default: 10,000. */
+  connectTimeoutMs?: number;
+  /** With `false`, a lost connection closes the client. Refused credentials always close it. */
+  reconnect?: ReconnectOptions | false;
+  /** How long a call waits for a connection, or for a cluster's leader. Default: 10,000. */
+  waitMs?: number;
+  /** The limit on unconfirmed messages. Further messages wait. Default: 1,024. */
+  maxInFlight?: number;
+  /**
+   * Sends a message again if the connection is lost before its confirm. Fila resends only messages
+   * with an idempotency key. With FireMQ, the message may then arrive twice. Default: `false`.
+   */
+  resend?: boolean;
+  /** Receives each change of state. */
+  onStatus?: (status: Status) => void;
+}
+
+/** The options of `close`. */
+export interface CloseOptions {
+  /** How long to wait for pending confirms and settlements. Default: 5,000. */
+  timeoutMs?: number;
+}

@@ -1,0 +1,129 @@
+import { Condition } from "./async.js";
+import { integer, ProtocolError } from "./errors.js";
+
+/**
+ * A stream of deliveries that survives reconnects. Iteration ends when the subscription is
+ * cancelled or the client is closed, and throws if the broker ends the subscription.
+ * Leaving a `for await` loop cancels the subscription.
+ */
+export interface Subscription<D> extends AsyncIterableIterator<D> {
+  /** Stops deliveries and requeues those that the application has not taken. Never rejects. */
+  cancel(): Promise<void>;
+}
+
+interface Hooks<D> {
+  /** Tells the broker to stop. It is called once, and must not reject. */
+  cancel(): Promise<void>;
+  /** Gives back a delivery that the application will not see. */
+  requeue(delivery: D): void;
+  /** Whether taking a delivery settles it. */
+  autoAck?: boolean;
+  /** Whether the broker has taken back all unsettled deliveries. */
+  isStale?(): boolean;
+}
+
+/** The buffer and the credit of a subscription. It keeps unsettled deliveries within `prefetch`. */
+export class Inbox<D> {
+  ended = false;
+
+  readonly #prefetch: number;
+  readonly #hooks: Hooks<D>;
+  readonly #changed = new Condition();
+  #buffer: D[] = [];
+  #error: unknown;
+  #cancelled: Promise<void> | undefined;
+  #grant: ((credit: number) => void) | undefined;
+  /** The deliveries that the broker may still send. */
+  #credit = 0;
+  #unsettled = 0;
+  #readers = 0;
+
+  constructor(prefetch = 100, hooks: Hooks<D>) {
+    this.#prefetch = integer("prefetch", prefetch, 1);
+    this.#hooks = hooks;
+  }
+
+  /** The application's view. */
+  readonly subscription: Subscription<D> = {
+    next: () => this.#next(),
+    cancel: () => this.cancel(),
+    return: () => this.cancel().then(() => ({ done: true, value: undefined })),
+    [Symbol.asyncIterator]: () => this.subscription,
+  };
+
+  /** Returns the credit for a new subscribe request: at least 1, since 0 is unlimited in Fila. */
+  open(): number {
+    this.#dropStale();
+    // That minimum must not grow the buffer with each reconnect.
+    for (const delivery of this.#buffer.splice(this.#prefetch)) this.#hooks.requeue(delivery);
+    this.#grant = undefined;
+    this.#credit = Math.max(1, this.#prefetch - this.#unsettled);
+    return this.#credit;
+  }
+
+  /** Starts to replenish credit, once the broker has accepted the subscription. */
+  attach(grant: (credit: number) => void): void {
+    this.#grant = grant;
+    this.#replenish();
+  }
+
+  push(delivery: D): void {
+    if (this.#credit === 0) throw new ProtocolError("the broker delivered without credit");
+    this.#credit--;
+    this.#unsettled++;
+    if (this.ended) this.#hooks.requeue(delivery);
+    else this.#buffer.push(delivery);
+    this.#changed.notify();
+  }
+
+  /** Records that a delivery was settled. */
+  readonly release = (): void => {
+    this.#unsettled--;
+    this.#replenish();
+  };
+
+  /** Ends the stream. The application receives `error` after the buffered deliveries. */
+  end(error?: unknown): void {
+    if (this.ended) return;
+    this.ended = true;
+    this.#error = error;
+    this.#changed.notify();
+  }
+
+  cancel(): Promise<void> {
+    this.end();
+    // Requeueing before the broker stops would deliver the same messages to this subscription.
+    this.#cancelled ??= this.#hooks.cancel();
+    for (const delivery of this.#buffer.splice(0)) this.#hooks.requeue(delivery);
+    return this.#cancelled;
+  }
+
+  async #next(): Promise<IteratorResult<D, undefined>> {
+    for (this.#dropStale(); this.#buffer.length === 0; this.#dropStale()) {
+      if (this.#error) throw this.#error;
+      if (this.ended) return { done: true, value: undefined };
+      this.#readers++;
+      this.#replenish();
+      await this.#changed.wait();
+      this.#readers--;
+    }
+    const value = this.#buffer.shift() as D;
+    if (this.#hooks.autoAck) this.release();
+    return { done: false, value };
+  }
+
+  #dropStale(): void {
+    if (!this.#hooks.isStale?.()) return;
+    this.#buffer = [];
+    this.#unsettled = 0;
+  }
+
+  #replenish(): void {
+    const due = this.#prefetch - this.#unsettled - this.#credit;
+    // A waiting application may settle nothing more until it receives another delivery.
+    const starved = this.#readers > 0 && this.#credit === 0 && this.#buffer.length === 0;
+    if (!this.#grant || this.ended || due < (starved ? 1 : this.#prefetch / 2)) return;
+    this.#credit += due;
+    this.#grant(due);
+  }
+}

@@ -1,0 +1,152 @@
+import { abortable, Condition } from "../core/async.js";
+import { concat } from "../core/bytes.js";
+import { ClosedError, type TandaError, withUnknownOutcome } from "../core/errors.js";
+import type { Cluster } from "./cluster.js";
+import { u32 } from "./codec.js";
+import type { FilaConnection } from "./connection.js";
+import { FilaError, invalidFrame } from "./errors.js";
+import { type BatchCall, encode } from "./protocol.js";
+
+const BATCH_BYTES_MAX = 1024 * 1024;
+const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
+
+interface Entry<Result> {
+  queue: string;
+  bytes: Uint8Array;
+  repeatable: boolean;
+  signal: AbortSignal | undefined;
+  resolve(result: Result): void;
+  reject(error: unknown): void;
+}
+
+/** Joins the items that the application submits in one turn of the event loop into requests. */
+export class Batcher<Item extends { queue: string }, Result> {
+  readonly #cluster: Cluster;
+  readonly #call: BatchCall<Item, Result>;
+  readonly #isRepeatable: (item: Item) => boolean;
+  readonly #progress = new Condition();
+  readonly #waiting: Entry<Result>[] = [];
+  #pumping = false;
+  #closing = false;
+  #itemsInFlight = 0;
+  #bytesInFlight = 0;
+  #routeVersion = 0;
+
+  constructor(
+    cluster: Cluster,
+    call: BatchCall<Item, Result>,
+    isRepeatable: (item: Item) => boolean,
+  ) {
+    this.#cluster = cluster;
+    this.#call = call;
+    this.#isRepeatable = isRepeatable;
+  }
+
+  add(item: Item, signal?: AbortSignal): Promise<Result> {
+    const result = new Promise<Result>((resolve, reject) => {
+      if (this.#closing) throw new ClosedError();
+      // Encoding now confines an invalid value to its own item, and copies the payload.
+      const bytes = encode(this.#call.item, item);
+      const repeatable = this.#isRepeatable(item);
+      this.#waiting.push({ queue: item.queue, bytes, repeatable, signal, resolve, reject });
+      if (!this.#pumping) void this.#pump();
+    });
+    return abortable(result, signal);
+  }
+
+  /** Refuses new items, and waits for the results of the others. */
+  async drain(): Promise<void> {
+    this.#closing = true;
+    while (this.#pumping || this.#itemsInFlight > 0) await this.#progress.wait();
+  }
+
+  async #pump(): Promise<void> {
+    this.#pumping = true;
+    while (this.#waiting.length > 0) {
+      try {
+        // This also yields, so that concurrent calls can join the batch.
+        await this.#cluster.link.ready();
+      } catch (error) {
+        for (const entry of this.#waiting.splice(0)) entry.reject(error);
+        break;
+      }
+      if (this.#mustWait()) await this.#progress.wait();
+      else for (const [via, entries] of this.#takeBatches()) void this.#send(via, entries);
+    }
+    this.#pumping = false;
+    this.#progress.notify();
+  }
+
+  #mustWait(): boolean {
+    if (this.#itemsInFlight === 0) this.#routeVersion = this.#cluster.routeVersion;
+    return (
+      // A message on a new route could overtake those on the old one.
+      this.#routeVersion !== this.#cluster.routeVersion ||
+      this.#itemsInFlight >= this.#cluster.link.maxInFlight ||
+      this.#bytesInFlight >= IN_FLIGHT_BYTES_MAX
+    );
+  }
+
+  #takeBatches(): Map<FilaConnection | undefined, Entry<Result>[]> {
+    const { link } = this.#cluster;
+    const batches = new Map<FilaConnection | undefined, Entry<Result>[]>();
+    const room = link.maxInFlight - this.#itemsInFlight;
+    let taken = 0;
+    let bytes = 0;
+    for (const entry of this.#waiting) {
+      bytes += entry.bytes.length;
+      if (taken === room || (taken > 0 && bytes > BATCH_BYTES_MAX)) break;
+      taken++;
+      if (entry.signal?.aborted) continue;
+      const via = this.#cluster.leaderOf(entry.queue) ?? link.current;
+      const batch = batches.get(via);
+      if (batch) batch.push(entry);
+      else batches.set(via, [entry]);
+    }
+    this.#waiting.splice(0, taken);
+    return batches;
+  }
+
+  async #send(via: FilaConnection | undefined, batch: Entry<Result>[]): Promise<void> {
+    const bytes = batch.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    this.#itemsInFlight += batch.length;
+    this.#bytesInFlight += bytes;
+    let entries = batch;
+    let repeated = false;
+    const fail = (entry: Entry<Result>, error: unknown) =>
+      entry.reject(repeated ? withUnknownOutcome(error) : error);
+    const repeat = (error: TandaError) => {
+      for (const entry of entries) if (!entry.repeatable) entry.reject(error);
+      entries = entries.filter((entry) => entry.repeatable);
+      repeated = true;
+      return entries.length > 0;
+    };
+    try {
+      const results = await this.#cluster.run((node) => this.#request(node, entries), {
+        via,
+        repeat,
+      });
+      results.forEach((result, index) => {
+        const entry = entries[index] as Entry<Result>;
+        if (result.errno === 0) entry.resolve(result);
+        else fail(entry, new FilaError(result.errno, `queue "${entry.queue}" refused the request`));
+      });
+    } catch (error) {
+      for (const entry of entries) fail(entry, error);
+    }
+    this.#itemsInFlight -= batch.length;
+    this.#bytesInFlight -= bytes;
+    this.#progress.notify();
+  }
+
+  async #request(connection: FilaConnection, entries: Entry<Result>[]) {
+    const body = concat([encode(u32, entries.length), ...entries.map((entry) => entry.bytes)]);
+    const { results, hints = [] } = await connection.request(this.#call, body);
+    if (results.length !== entries.length) {
+      const problem = `the broker sent ${results.length} results for ${entries.length} items`;
+      throw withUnknownOutcome(invalidFrame(problem));
+    }
+    for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr);
+    return results;
+  }
+}

@@ -1,0 +1,85 @@
+import { integer } from "../core/errors.js";
+import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
+import { dialSocket } from "../core/socket.js";
+import { Admin } from "./admin.js";
+import { Batcher } from "./batcher.js";
+import { Cluster, type Open } from "./cluster.js";
+import { FilaConnection } from "./connection.js";
+import { Consumer } from "./consumer.js";
+import type { Message, Sent } from "./model.js";
+import { Producer } from "./producer.js";
+import { enqueue } from "./protocol.js";
+
+/** The options of `connect`. */
+export interface FilaOptions extends ClientOptions {
+  /** The secret of an API key. */
+  apiKey?: string;
+  /** Turns TLS on. `true` trusts the runtime's certificate authorities. */
+  tls?: TlsOptions | boolean;
+  /** The client leaves a node that is silent for this long. 0 disables pings. Default: 5,000. */
+  keepaliveMs?: number;
+}
+
+/**
+ * Connects to a broker's Fila listener. For a cluster, pass the `host:port` of each node, as an
+ * array or separated by commas. Rejects if no address accepts the connection.
+ */
+export async function connect(
+  addresses: string | readonly string[] = "127.0.0.1:5555",
+  options: FilaOptions = {},
+): Promise<FilaClient> {
+  const seeds = (typeof addresses === "string" ? addresses.split(",") : addresses).map((seed) =>
+    seed.trim(),
+  );
+  if (seeds.length === 0) throw new TypeError("the list of addresses is empty; pass host:port");
+  const tls = options.tls === true ? {} : options.tls || undefined;
+  const keepaliveMs = integer("keepaliveMs", options.keepaliveMs ?? 5000, 0);
+  const dial = (address: string) => {
+    const [, host, port = tls ? 5556 : 5555] =
+      /^([\w.-]+|\[[\w:.%]+\])(?::(\d+))?$/.exec(address) ?? [];
+    // The error omits the address, because a URL in its place could contain a password.
+    if (!host) throw new TypeError("a Fila address is invalid; use host:port, without a scheme");
+    return dialSocket(host, integer("the port", Number(port), 1, 65_535), tls);
+  };
+  for (const seed of seeds) dial(seed);
+  const open: Open = async (address, { connectTimeoutMs, signal }) => {
+    const settings = { apiKey: options.apiKey, connectTimeoutMs, keepaliveMs };
+    return new FilaConnection(address).open(dial(address), settings, signal);
+  };
+  const cluster = new Cluster(seeds, open, options);
+  await cluster.link.start();
+  return new FilaClient(cluster, options.resend ?? false);
+}
+
+/** A Fila client, with one handle for each permission. `connect` creates it. */
+export class FilaClient {
+  readonly producer: Producer;
+  readonly consumer: Consumer;
+  readonly admin: Admin;
+
+  readonly #cluster: Cluster;
+  readonly #enqueues: Batcher<Message, Sent>;
+
+  /** @internal */
+  constructor(cluster: Cluster, resend: boolean) {
+    this.#cluster = cluster;
+    this.#enqueues = new Batcher(cluster, enqueue, (message) => resend && !!message.idempotencyKey);
+    this.producer = new Producer(this.#enqueues);
+    this.consumer = new Consumer(cluster);
+    this.admin = new Admin(cluster);
+  }
+
+  /**
+   * Cancels subscriptions, waits for running handlers, confirms and settlements, and disconnects.
+   * It does not wait while the client is reconnecting.
+   */
+  async close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
+    const { link } = this.#cluster;
+    const { working } = this.consumer;
+    const consumed = this.consumer.drain();
+    // A handler that is still running may need to send.
+    const sent = working ? consumed.then(() => this.#enqueues.drain()) : this.#enqueues.drain();
+    await link.whileConnected(timeoutMs, Promise.all([consumed, sent]));
+    link.close();
+  }
+}

@@ -1,0 +1,179 @@
+import { type Deferred, deferred } from "../core/async.js";
+import { EMPTY, Reader } from "../core/bytes.js";
+import { Connection, type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
+import {
+  ConnectionError,
+  messageOf,
+  ProtocolError,
+  type TandaError,
+  withUnknownOutcome,
+} from "../core/errors.js";
+import type { Codec, Decoded } from "./codec.js";
+import { FilaError, invalidFrame } from "./errors.js";
+import * as wire from "./protocol.js";
+import { type Call, encode, type Leased, Op } from "./protocol.js";
+import { Reassembly } from "./reassembly.js";
+
+const CREDIT_FLOW_CONTROL = 1;
+const DEFAULT_MAX_FRAME = 16 * 1024 * 1024;
+const REQUEST_ID_MAX = 0x7fff_ffff;
+
+interface Pending extends Deferred<unknown> {
+  replyOp: number;
+  reply: Codec<unknown>;
+}
+
+interface Listener {
+  deliver(message: Leased): void;
+  end(error: TandaError): void;
+}
+
+/** A subscription on one connection. */
+export interface Stream {
+  /** Resolves with the error that ended the stream, or with nothing after `cancel`. */
+  ended: Promise<TandaError | undefined>;
+  grant(credit: number): void;
+  cancel(): Promise<void>;
+}
+
+export interface Settings {
+  apiKey: string | undefined;
+  connectTimeoutMs: number;
+  keepaliveMs: number;
+}
+
+/** The Fila protocol on one connection: it matches replies and deliveries to their requests. */
+export class FilaConnection extends Connection {
+  readonly #pending = new Map<number, Pending>();
+  readonly #listeners = new Map<number, Listener>();
+  readonly #reassembly = new Reassembly();
+  #maxFrame = DEFAULT_MAX_FRAME;
+  #lastId = 0;
+
+  async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<this> {
+    const { apiKey, connectTimeoutMs, keepaliveMs } = settings;
+    const hello = encode(wire.handshake.request, {
+      version: 1,
+      apiKey,
+      capabilities: CREDIT_FLOW_CONTROL,
+    });
+    const handshake = async () => {
+      const { version, maxFrame } = await this.request(wire.handshake, hello, 0);
+      if (version !== 1 || (maxFrame > 0 && maxFrame < 64)) {
+        const terms = `version ${version} and frames of ${maxFrame} bytes`;
+        throw new ProtocolError(`${this.address} offers ${terms}, which the client cannot use`);
+      }
+      this.#maxFrame = maxFrame || DEFAULT_MAX_FRAME;
+      this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
+    };
+    await this.establish(dial, handshake, connectTimeoutMs, signal);
+    this.keepAlive(keepaliveMs, () => this.#send(Op.ping, this.#nextId()));
+    return this;
+  }
+
+  /** Sends an encoded request and returns its decoded reply. */
+  request<R>(
+    call: Call<never, R> | Call<unknown, R>,
+    body: Uint8Array,
+    id = this.#nextId(),
+  ): Promise<R> {
+    if (this.error) return Promise.reject(this.unsent(this.error));
+    const pending = { ...deferred<unknown>(), replyOp: call.replyOp, reply: call.reply };
+    this.#pending.set(id, pending);
+    this.#send(call.op, id, body);
+    return pending.promise as Promise<R>;
+  }
+
+  async consume(
+    request: Decoded<typeof wire.consume.request>,
+    deliver: Listener["deliver"],
+  ): Promise<Stream> {
+    const body = encode(wire.consume.request, request);
+    const id = this.#nextId();
+    const ended = deferred<TandaError | undefined>();
+    // Deliveries can follow the reply before this function resumes.
+    this.#listeners.set(id, { deliver, end: ended.resolve });
+    const stream: Stream = {
+      ended: ended.promise,
+      grant: (credit) => this.#send(Op.credit, id, encode(wire.credit, credit)),
+      cancel: async () => {
+        this.#send(Op.cancelConsume, id);
+        // A cancel has no reply. The pong marks the end of the deliveries that were under way.
+        await this.request(wire.ping, EMPTY).catch(() => {});
+        ended.resolve(undefined);
+      },
+    };
+    void ended.promise.then(() => this.#listeners.delete(id));
+    try {
+      await this.request(wire.consume, body, id);
+      return stream;
+    } catch (error) {
+      ended.resolve(undefined);
+      throw error;
+    }
+  }
+
+  disconnect(): void {
+    this.#send(Op.disconnect, this.#nextId());
+    this.destroy();
+  }
+
+  protected override onFrame(frame: Uint8Array): void {
+    const input = new Reader(frame);
+    const op = input.uint(1);
+    const continues = (input.uint(1) & wire.CONTINUATION) !== 0;
+    const id = input.uint(4);
+    const body = this.#reassembly.add(op, id, input.bytes(), continues);
+    if (!body) return;
+    if (op === Op.ping) {
+      if (!this.congested) this.#send(Op.pong, id);
+    } else if (op === Op.disconnect) {
+      this.destroy(new ConnectionError(`${this.address} ended the connection`));
+    } else if (op === Op.error) {
+      this.#onError(id, new Reader(body));
+    } else if (op === Op.delivery && this.#listeners.has(id)) {
+      const listener = this.#listeners.get(id);
+      for (const message of wire.delivery.read(new Reader(body))) listener?.deliver(message);
+    } else {
+      this.#onReply(op, id, new Reader(body));
+    }
+  }
+
+  protected override onClose(error: TandaError): void {
+    for (const pending of this.#pending.values()) pending.reject(this.unanswered(error));
+    for (const listener of this.#listeners.values()) listener.end(this.unsent(error));
+    this.#pending.clear();
+  }
+
+  #onReply(op: number, id: number, body: Reader): void {
+    const pending = this.#pending.get(id);
+    if (!pending) return;
+    this.#pending.delete(id);
+    try {
+      if (op !== pending.replyOp) throw new Error(`its opcode is ${op}, not ${pending.replyOp}`);
+      pending.resolve(pending.reply.read(body));
+    } catch (error) {
+      const problem = `the reply of ${this.address} is unreadable: ${messageOf(error)}`;
+      pending.reject(withUnknownOutcome(invalidFrame(problem)));
+    }
+  }
+
+  #onError(id: number, body: Reader): void {
+    const { errno, message, metadata } = wire.error.read(body);
+    const error = new FilaError(errno, message, metadata);
+    this.#pending.get(id)?.reject(error);
+    this.#pending.delete(id);
+    this.#listeners.get(id)?.end(error);
+    if (id === 0) this.destroy(error);
+  }
+
+  #send(op: number, id: number, body?: Uint8Array): void {
+    if (!this.error) wire.writeFrames(this.output(), this.#maxFrame, op, id, body);
+  }
+
+  #nextId(): number {
+    do this.#lastId = (this.#lastId % REQUEST_ID_MAX) + 1;
+    while (this.#listeners.has(this.#lastId) || this.#pending.has(this.#lastId));
+    return this.#lastId;
+  }
+}

@@ -1,0 +1,69 @@
+import { BrokerError } from "../core/errors.js";
+
+// In the order of their numbers, from 1.
+const NAMES = [
+  "QueueNotFound",
+  "MessageNotFound",
+  "QueueAlreadyExists",
+  "LuaCompilationError",
+  "StorageError",
+  "NotADLQ",
+  "ParentQueueNotFound",
+  "InvalidConfigValue",
+  "ChannelFull",
+  "Unauthorized",
+  "Forbidden",
+  "NotLeader",
+  "UnsupportedVersion",
+  "InvalidFrame",
+  "ApiKeyNotFound",
+  "NodeNotReady",
+  "CreditExhausted",
+  "ThrottleConflict",
+  "ScriptError",
+  "ScriptTimeout",
+  "OrderingKeyMissing",
+  "ReservedQueueName",
+  "InvalidThrottle",
+  "ThrottleNotFound",
+  "AuthStateStale",
+  "ImmutableSetting",
+  "NodeNotFound",
+] as const;
+
+/** The name of a Fila error. `Unknown` stands for a code that a later broker adds. */
+export type FilaErrorCode = (typeof NAMES)[number] | "InternalError" | "Unknown";
+
+const RETRYABLE: FilaErrorCode[] = [
+  "ChannelFull",
+  "NodeNotReady",
+  "ScriptTimeout",
+  "AuthStateStale",
+];
+
+/** The broker refused a Fila request or one item of a batch, or its reply was unreadable. */
+export class FilaError extends BrokerError<FilaErrorCode> {
+  override name = "FilaError";
+  /** The number of `code` in the protocol. */
+  readonly errno: number;
+  /** The broker's context, such as `leader_addr` or `retry_after_ms`. */
+  readonly metadata: Readonly<Record<string, string>>;
+
+  constructor(errno: number, message: string, metadata: Record<string, string> = {}) {
+    const code = NAMES[errno - 1] ?? (errno === 0xff ? "InternalError" : "Unknown");
+    super(code, message, {
+      retryable: RETRYABLE.includes(code),
+      outcomeUnknown: metadata.outcome === "unknown",
+    });
+    this.errno = errno;
+    this.metadata = metadata;
+  }
+}
+
+export function invalidFrame(message: string): FilaError {
+  return new FilaError(NAMES.indexOf("InvalidFrame") + 1, message);
+}
+
+export function hasCode(error: unknown, ...codes: FilaErrorCode[]): error is FilaError {
+  return error instanceof FilaError && codes.includes(error.code);
+}

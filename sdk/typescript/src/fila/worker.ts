@@ -1,0 +1,113 @@
+import { abortable, Condition, noop, onAbort, settledWithin } from "../core/async.js";
+import { TandaError } from "../core/errors.js";
+import type { Subscription } from "../core/subscription.js";
+import type { Delivery } from "./delivery.js";
+import { renewLease } from "./renewal.js";
+
+/**
+ * Processes one message. Returning acks it and throwing nacks it, unless the handler has settled
+ * it. `signal` is aborted when the lease is lost, or when a shutdown runs out of time.
+ */
+export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
+
+interface Settings {
+  concurrency: number;
+  onError: ((error: unknown, delivery?: Delivery) => void) | undefined;
+  /** Aborted when the client has closed, after which no lease can be renewed. */
+  closed: AbortSignal;
+}
+
+/** Runs a handler for each message of a queue. `Consumer.work` starts it. */
+export class Worker {
+  /**
+   * Resolves when the worker has stopped and its handlers have finished. Rejects if the broker
+   * ends the subscription, for example because the queue was deleted.
+   */
+  readonly done: Promise<void>;
+
+  readonly #subscription: Subscription<Delivery>;
+  readonly #handler: Handler;
+  readonly #settings: Settings;
+  readonly #jobs = new Map<AbortController, Promise<void>>();
+  readonly #slotFreed = new Condition();
+  #running = 0;
+  #stopping = false;
+
+  /** @internal */
+  constructor(subscription: Subscription<Delivery>, handler: Handler, settings: Settings) {
+    this.#subscription = subscription;
+    this.#handler = handler;
+    this.#settings = settings;
+    this.done = this.#run();
+    this.done.catch((error) => this.#report(error));
+  }
+
+  /**
+   * Takes no more messages, and waits for the running handlers and their settlements. After
+   * `timeoutMs` (default: 30,000), it aborts the handlers' signals and lets their leases expire.
+   */
+  async stop({ timeoutMs = 30_000 }: { timeoutMs?: number } = {}): Promise<void> {
+    this.#stopping = true;
+    await settledWithin(timeoutMs, Promise.allSettled([this.#subscription.cancel(), this.done]));
+    this.#abortJobs(new TandaError(`the handler did not finish within ${timeoutMs} ms of stop`));
+  }
+
+  async #run(): Promise<void> {
+    const { closed } = this.#settings;
+    const unregister = onAbort(closed, () => this.#abortJobs(closed.reason));
+    try {
+      for await (const delivery of this.#subscription) {
+        const job = new AbortController();
+        const finished = this.#process(delivery, job).finally(() => this.#jobs.delete(job));
+        this.#jobs.set(job, finished);
+      }
+    } finally {
+      this.#stopping = true;
+      this.#slotFreed.notify();
+      await Promise.all(this.#jobs.values());
+      unregister();
+    }
+  }
+
+  async #process(delivery: Delivery, job: AbortController): Promise<void> {
+    const stopRenewing = renewLease(delivery, (error) => job.abort(error));
+    // The prefetch is the concurrency, but a reconnect or a lost lease can bring further messages.
+    while (this.#running >= this.#settings.concurrency && !this.#stopping && !job.signal.aborted) {
+      await abortable(this.#slotFreed.wait(), job.signal).catch(noop);
+    }
+    let settle = () => delivery.requeue();
+    try {
+      job.signal.throwIfAborted();
+      if (!this.#stopping) {
+        await abortable(this.#handle(delivery, job.signal), job.signal);
+        settle = () => delivery.ack();
+      }
+    } catch (error) {
+      this.#report(error, delivery);
+      settle = () => delivery.nack(error);
+    }
+    stopRenewing();
+    // After a lost lease, a settlement would apply to the next consumer's delivery.
+    if (job.signal.aborted) delivery.release();
+    if (!delivery.settled) await settle().catch((error) => this.#report(error, delivery));
+  }
+
+  /** Holds a slot for as long as the handler runs, even if it ignores its signal. */
+  async #handle(delivery: Delivery, signal: AbortSignal): Promise<void> {
+    this.#running++;
+    try {
+      await this.#handler(delivery, signal);
+    } finally {
+      this.#running--;
+      this.#slotFreed.notify();
+    }
+  }
+
+  #abortJobs(reason: unknown): void {
+    for (const job of this.#jobs.keys()) job.abort(reason);
+  }
+
+  #report(error: unknown, delivery?: Delivery): void {
+    queueMicrotask(() => this.#settings.onError?.(error, delivery));
+  }
+}

@@ -1,0 +1,132 @@
+import { encode } from "@msgpack/msgpack";
+import { backoff, sleep } from "../core/async.js";
+import type { FireConnection } from "./connection.js";
+import { FireError } from "./errors.js";
+import type { Binding } from "./model.js";
+import { widened } from "./msgpack.js";
+import { Op } from "./protocol.js";
+
+const ENTRIES_MAX = 65_536;
+// The retries span 26 s, in which the broker can notice that the old connection is dead.
+const RETRIES_MAX = 10;
+
+/** The header of a declaration. */
+export interface Declaration {
+  name: string;
+  auto_delete?: boolean;
+}
+
+/** What the client has declared, to restore it after a reconnect. Keys are the original names. */
+export class Topology {
+  readonly #exchanges = new Map<string, Declaration>();
+  readonly #queues = new Map<string, Declaration & { current: string }>();
+  readonly #bindings = new Map<string, Binding>();
+
+  /** The broker's name for a queue, which changes if the broker chose it. */
+  nameOf(queue: string): string {
+    return this.#queues.get(queue)?.current ?? queue;
+  }
+
+  bindingHeader({ exchange, queue, toExchange, key, args }: Binding): object {
+    return {
+      exchange,
+      queue: queue && this.nameOf(queue),
+      to_exchange: toExchange,
+      key,
+      args: widened(args),
+    };
+  }
+
+  assertRoom(): void {
+    if (this.#exchanges.size + this.#queues.size + this.#bindings.size < ENTRIES_MAX) return;
+    throw new RangeError(
+      `the client tracks ${ENTRIES_MAX} declarations; delete some, or open another`,
+    );
+  }
+
+  addExchange(declaration: Declaration): void {
+    this.#exchanges.set(declaration.name, declaration);
+  }
+
+  addQueue(name: string, declaration: Declaration): void {
+    this.#queues.set(name, { ...declaration, current: name });
+  }
+
+  addBinding(binding: Binding): void {
+    this.#bindings.set(identity(binding), { ...binding });
+  }
+
+  removeExchange(name: string): void {
+    this.#exchanges.delete(name);
+    this.#removeBindings((binding) => binding.exchange === name || binding.toExchange === name);
+  }
+
+  removeQueue(name: string): void {
+    this.#queues.delete(name);
+    this.#removeBindings((binding) => binding.queue === name);
+  }
+
+  /** Called when the last subscription to a queue ends. */
+  onUnused(name: string): void {
+    if (this.#queues.get(name)?.auto_delete) this.removeQueue(name);
+  }
+
+  removeBinding(binding: Binding): void {
+    const { exchange } = binding;
+    if (!this.#bindings.delete(identity(binding)) || !this.#exchanges.get(exchange)?.auto_delete)
+      return;
+    const isBound = [...this.#bindings.values()].some((other) => other.exchange === exchange);
+    if (!isBound) this.removeExchange(exchange);
+  }
+
+  /** Declares everything again. Returns the queues that would miss messages, with the reasons. */
+  async restore(connection: FireConnection, signal: AbortSignal): Promise<Map<string, FireError>> {
+    const broken = new Map<string, FireError>();
+    const restore = async (queue: string | undefined, op: number, header: object) => {
+      try {
+        return await retrying(() => connection.request(op, header), signal);
+      } catch (error) {
+        if (!(error instanceof FireError)) throw error;
+        if (queue !== undefined && !broken.has(queue)) broken.set(queue, error);
+        return undefined;
+      }
+    };
+    await Promise.all(
+      Array.from(this.#exchanges.values(), (each) => restore(undefined, Op.declareExchange, each)),
+    );
+    await Promise.all(
+      Array.from(this.#queues, async ([name, queue]) => {
+        const reply = await restore(name, Op.declareQueue, { ...queue, current: undefined });
+        if (reply && !queue.name) queue.current = reply.header.string("name");
+      }),
+    );
+    await Promise.all(
+      Array.from(this.#bindings.values(), (each) =>
+        restore(each.queue, Op.bind, this.bindingHeader(each)),
+      ),
+    );
+    return broken;
+  }
+
+  #removeBindings(matches: (binding: Binding) => boolean): void {
+    for (const binding of this.#bindings.values())
+      if (matches(binding)) this.removeBinding(binding);
+  }
+}
+
+/** Repeats a step of a recovery while the broker refuses it with a transient error. */
+export async function retrying<T>(step: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await step();
+    } catch (error) {
+      if (!(error instanceof FireError && error.retryable) || retries === RETRIES_MAX) throw error;
+      await sleep(backoff(retries, 100, 5000), signal);
+    }
+  }
+}
+
+function identity({ exchange, queue, toExchange, key = "", args = {} }: Binding): string {
+  const options = { sortKeys: true, useBigInt64: true, ignoreUndefined: true };
+  return encode([exchange, queue, toExchange, key, args], options).join();
+}

@@ -1,0 +1,15 @@
+/**
+ * The Fila client: work queues with leases, throttles and batches.
+ * FireMQ has its own entry point, `tanda-client/firemq`.
+ * @module
+ */
+
+export * from "./core/exports.js";
+export type { Admin } from "./fila/admin.js";
+export { connect, type FilaClient, type FilaOptions } from "./fila/client.js";
+export type { Consumer, SubscribeOptions, WorkOptions } from "./fila/consumer.js";
+export type { Delivery } from "./fila/delivery.js";
+export { FilaError, type FilaErrorCode } from "./fila/errors.js";
+export type * from "./fila/model.js";
+export type { Producer } from "./fila/producer.js";
+export type { Handler, Worker } from "./fila/worker.js";
