@@ -1,0 +1,89 @@
+// Package fila is a client for Fila, Tanda's protocol for work queues with leases.
+//
+// [Dial] returns a [Client], whose [Producer], [Consumer] and [Admin] correspond to the three
+// permissions of an API key. All of them are safe for concurrent use. Concurrent enqueues and
+// settlements share frames, but none waits for others to arrive.
+//
+// The client reconnects, follows the leaders of a cluster, and retries requests that an overloaded
+// or leaderless node has refused. Later messages may overtake one that is being retried.
+//
+// A refusal is an [*Error]. The other errors wrap those of package [tanda], or of the context.
+package fila
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Options configures a client. The zero value is ready to use.
+type Options struct {
+	APIKey Secret
+	// TLS turns TLS on, for all nodes.
+	TLS *tls.Config
+	// DialTimeout limits each attempt to connect to a node. The default is 10 s.
+	DialTimeout time.Duration
+	// KeepAlive is how long a node may be silent, despite pings, before the client leaves it. The
+	// default is 5 s in a cluster, and otherwise 30 s.
+	KeepAlive time.Duration
+	// MaxInFlight limits the unanswered enqueue requests, and separately all other requests. Further
+	// calls wait. The default is 1,024.
+	MaxInFlight int
+	// Resend repeats an enqueue whose outcome is unknown if the message has an idempotency key.
+	Resend    bool
+	Reconnect tanda.Reconnect
+	// Logger receives changes of state, and errors that no call can return. Nil discards them.
+	Logger *slog.Logger
+}
+
+// Client has at most one connection to each node of a broker.
+type Client struct {
+	resend        bool
+	pool          *pool
+	requests      *dispatcher
+	subscriptions link.Group
+}
+
+// Dial connects to the first address that accepts it. addrs is a "host:port", or a comma-separated
+// list of a cluster's nodes. ctx limits only this call, and opts may be nil.
+func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
+	if opts == nil {
+		opts = &Options{}
+	}
+	pool := newPool(*opts)
+	c := &Client{resend: opts.Resend, pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
+	if err := pool.start(ctx, addrs, c.requests); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Producer returns the handle that enqueues messages.
+func (c *Client) Producer() Producer { return Producer{c} }
+
+// Consumer returns the handle that receives messages.
+func (c *Client) Consumer() Consumer { return Consumer{c} }
+
+// Admin returns the handle that manages queues, API keys and the cluster.
+func (c *Client) Admin() Admin { return Admin{c.requests} }
+
+// Close closes the subscriptions, waits for the replies to pending requests, and disconnects. It
+// does not wait for a reconnect. When ctx ends, or after 10 s if ctx has no deadline, the remaining
+// requests fail and Close returns the context's error.
+//
+// Stop workers first, because their handlers cannot settle messages after Close.
+func (c *Client) Close(ctx context.Context) error {
+	ctx, cancel := link.Bounded(ctx)
+	defer cancel()
+	c.pool.beginClose(tanda.ErrClosed)
+	// Subscriptions come first, because they requeue their buffered deliveries.
+	c.subscriptions.Close(ctx)
+	err := c.requests.pending.Close(ctx)
+	c.pool.close(ctx)
+	c.subscriptions.Close(context.Background())
+	return err
+}

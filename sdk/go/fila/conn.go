@@ -1,0 +1,145 @@
+package fila
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
+)
+
+const (
+	protocolVersion  = 1
+	capabilityCredit = 1
+	defaultMaxFrame  = 16 << 20
+)
+
+// conn moves the frames of a mux over a socket.
+type conn struct {
+	*mux
+	addr      string
+	socket    *link.Socket
+	keepAlive time.Duration
+	leave     chan struct{} // Asks the writer to say goodbye.
+	done      chan struct{} // Closed when the reader has stopped.
+}
+
+type handshake struct {
+	Version      uint16
+	APIKey       string `wire:"optional"`
+	Capabilities uint32
+}
+
+type handshakeReply struct {
+	Version      uint16
+	NodeID       uint64
+	MaxFrame     uint32
+	Capabilities uint32
+}
+
+func dial(ctx context.Context, addr string, opts *Options) (*conn, error) {
+	hello, err := filawire.Append(nil, handshake{protocolVersion, string(opts.APIKey), capabilityCredit})
+	if err != nil {
+		return nil, link.Invalid(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, link.Default(opts.DialTimeout, 10*time.Second))
+	defer cancel()
+	c := &conn{addr: addr, leave: make(chan struct{}, 1), done: make(chan struct{})}
+	var reply handshakeReply
+	err = link.Dial(ctx, addr, opts.TLS, func(s *link.Socket) error {
+		c.socket = s
+		return greet(s, hello, &reply)
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
+	c.keepAlive = link.Default(opts.KeepAlive, 30*time.Second)
+	if reply.NodeID != 0 {
+		c.keepAlive = link.Default(opts.KeepAlive, 5*time.Second)
+	}
+	c.socket.SetTimeout(c.keepAlive)
+	return c, nil
+}
+
+func greet(socket io.ReadWriter, hello []byte, reply *handshakeReply) error {
+	f := filawire.Frame{Op: filawire.Handshake, Body: hello}
+	if _, err := socket.Write(f.Append(nil, defaultMaxFrame)); err != nil {
+		return err
+	}
+	raw, err := link.ReadFrame(socket, 1<<20)
+	if err != nil {
+		return err
+	}
+	if f, _, err = new(filawire.Assembler).Add(raw); err != nil {
+		return err
+	}
+	if f.Op == filawire.Error {
+		return decodeError(f.Body)
+	}
+	if _, err := filawire.Decode(f.Body, reply); err != nil || f.Op != filawire.HandshakeOK {
+		return fmt.Errorf("the reply, with opcode %#x, is not Fila's; check the port", f.Op)
+	}
+	switch {
+	case reply.Version != protocolVersion:
+		return &Error{Code: UnsupportedVersion, Message: fmt.Sprint("the broker chose ", reply.Version)}
+	case reply.MaxFrame != 0 && reply.MaxFrame < 16:
+		return fmt.Errorf("the broker's frame limit of %d bytes is too small", reply.MaxFrame)
+	}
+	return nil
+}
+
+// read passes each answered batch to answered, until the connection fails.
+func (c *conn) read(answered func(*conn, *batch)) error {
+	defer close(c.done)
+	defer c.socket.Close()
+	r := bufio.NewReaderSize(c.socket, 64<<10)
+	frames := filawire.Assembler{Limit: link.MaxMessage}
+	for {
+		raw, err := link.ReadFrame(r, link.MaxMessage)
+		if err != nil {
+			return err
+		}
+		f, complete, err := frames.Add(raw)
+		var b *batch
+		if complete {
+			b, err = c.receive(f)
+		}
+		if err != nil {
+			return err
+		}
+		if b != nil {
+			answered(c, b)
+		}
+	}
+}
+
+// write sends what has accumulated during the previous write, which batches without a delay.
+func (c *conn) write() {
+	ping := time.NewTicker(max(c.keepAlive/3, time.Millisecond))
+	defer ping.Stop()
+	var buf []byte
+	for leaving := false; !leaving; {
+		select {
+		case <-c.wake:
+		case <-ping.C:
+			c.post(filawire.Frame{Op: filawire.Ping})
+		case <-c.leave:
+			c.post(filawire.Frame{Op: filawire.Disconnect})
+			leaving = true
+		case <-c.done:
+			return
+		}
+		if buf = c.flush(link.Reuse(buf)); len(buf) == 0 {
+			continue
+		}
+		if _, err := c.socket.Write(buf); err != nil {
+			break
+		}
+	}
+	c.socket.Close()
+}

@@ -1,0 +1,117 @@
+package fila
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"tanda.invalid/tanda/internal/filawire"
+)
+
+// Delivery is a leased message. The broker delivers it again unless it is acked before the lease
+// expires. A lease outlives its connection, so the client retries settlements after a reconnect.
+//
+// The methods fail with [MessageNotFound] once the lease has ended.
+type Delivery struct {
+	ID          ID
+	Queue       string
+	Headers     map[string]string
+	Payload     []byte
+	FairnessKey string
+	Weight      uint32
+	// Attempt is 1 for the first delivery, and again after a redrive.
+	Attempt uint32
+	// Redrives counts the returns from the dead-letter queue.
+	Redrives uint32
+	// The times are on the broker's clock. Extend does not update LeaseExpiresAt.
+	EnqueuedAt, LeasedAt, LeaseExpiresAt time.Time
+
+	sub      *Subscription
+	received time.Time
+	released atomic.Bool
+}
+
+// Ack removes the message from its queue.
+func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, filawire.Ack) }
+
+// AckAsync is Ack without the wait for the broker. ctx limits only the wait to send it.
+func (d *Delivery) AckAsync(ctx context.Context) (*PendingSettlement, error) {
+	return d.submit(ctx, nil, filawire.Ack)
+}
+
+// Nack reports a failed attempt. The queue's retry policy or on_failure script, which receives the
+// first 4 KiB of reason, decides between a retry and the dead-letter queue.
+func (d *Delivery) Nack(ctx context.Context, reason string) error {
+	return d.settle(ctx, filawire.Nack, truncate(reason), (*time.Duration)(nil))
+}
+
+// Retry is Nack with a delay that overrides the queue's backoff.
+func (d *Delivery) Retry(ctx context.Context, delay time.Duration, reason string) error {
+	delay = max(0, delay)
+	return d.settle(ctx, filawire.Nack, truncate(reason), &delay)
+}
+
+// Extend sets the lease to end after by, counted from now, and returns the new end.
+func (d *Delivery) Extend(ctx context.Context, by time.Duration) (expires time.Time, err error) {
+	r, err := d.request(filawire.Extend, by)
+	if err == nil {
+		err = d.sub.client.requests.call(ctx, r, &expires)
+	}
+	if errors.Is(err, MessageNotFound) {
+		d.release()
+	}
+	return expires, err
+}
+
+// requeue returns the message without using an attempt.
+func (d *Delivery) requeue(ctx context.Context) (*PendingSettlement, error) {
+	return d.submit(ctx, ctx.Done(), filawire.Nack, "tanda:requeue", new(time.Duration))
+}
+
+func (d *Delivery) settle(ctx context.Context, op filawire.Op, fields ...any) error {
+	p, err := d.submit(ctx, ctx.Done(), op, fields...)
+	if err != nil {
+		return err
+	}
+	return p.Wait(ctx)
+}
+
+func (d *Delivery) submit(ctx context.Context, abandoned <-chan struct{}, op filawire.Op, fields ...any) (*PendingSettlement, error) {
+	defer d.release()
+	r, err := d.request(op, fields...)
+	if err != nil {
+		return nil, err
+	}
+	r.abandoned = abandoned
+	if err := d.sub.client.requests.submit(ctx, r); err != nil {
+		return nil, err
+	}
+	return (*PendingSettlement)(r), nil
+}
+
+func (d *Delivery) request(op filawire.Op, fields ...any) (*request, error) {
+	r := &request{op: op, queue: d.Queue, repeatable: true}
+	return r, r.add(append([]any{d.Queue, d.ID}, fields...)...)
+}
+
+func (d *Delivery) release() {
+	if !d.released.Swap(true) {
+		d.sub.inbox.Release()
+	}
+}
+
+// truncate keeps a long or malformed error text from failing a nack.
+func truncate(reason string) string {
+	return strings.ToValidUTF8(reason[:min(len(reason), 4096)], "?")
+}
+
+// PendingSettlement is the future result of [Delivery.AckAsync].
+type PendingSettlement request
+
+// Done returns a channel that is closed once Wait no longer blocks.
+func (p *PendingSettlement) Done() <-chan struct{} { return p.done }
+
+// Wait returns the result.
+func (p *PendingSettlement) Wait(ctx context.Context) error { return (*request)(p).wait(ctx) }

@@ -1,0 +1,226 @@
+package fila
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
+)
+
+const (
+	maxOverloads  = 8
+	maxRetryAfter = 30 * time.Second
+)
+
+// dispatcher limits the requests in flight, and retries them until they have a result.
+type dispatcher struct {
+	pool    *pool
+	pending link.Group
+	// Enqueues have their own slots, so that a blocked producer does not delay lease renewals.
+	enqueueSlots, otherSlots chan struct{}
+
+	mu      sync.Mutex
+	flights map[string]flight
+	landed  link.Cond
+}
+
+// flight is a queue's unanswered enqueues, which all use one connection to keep their order.
+type flight struct {
+	conn     *conn
+	requests int
+}
+
+func newDispatcher(p *pool, limit int) *dispatcher {
+	limit = link.Default(limit, 1024)
+	return &dispatcher{
+		pool:         p,
+		enqueueSlots: make(chan struct{}, limit),
+		otherSlots:   make(chan struct{}, limit),
+		flights:      map[string]flight{},
+	}
+}
+
+// submit starts r. If it returns an error, it has sent nothing.
+func (d *dispatcher) submit(ctx context.Context, r *request) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if !d.pending.Add() {
+		return tanda.ErrClosed
+	}
+	select {
+	case d.slots(r) <- struct{}{}:
+	case <-ctx.Done():
+		d.pending.Done()
+		return context.Cause(ctx)
+	}
+	r.done = make(chan struct{})
+	err := d.send(ctx, r)
+	if err != nil {
+		d.finish(r, err)
+	}
+	return err
+}
+
+// call submits r and waits for its results.
+func (d *dispatcher) call(ctx context.Context, r *request, results ...any) error {
+	r.abandoned = ctx.Done()
+	if err := d.submit(ctx, r); err != nil {
+		return err
+	}
+	return r.wait(ctx, results...)
+}
+
+func (d *dispatcher) slots(r *request) chan struct{} {
+	if r.op == filawire.Enqueue {
+		return d.enqueueSlots
+	}
+	return d.otherSlots
+}
+
+func (d *dispatcher) send(ctx context.Context, r *request) error {
+	for {
+		c, err := d.pool.route(ctx, r.queue)
+		if err == nil {
+			err = d.join(ctx, c, r)
+		}
+		if err != nil || c.send(r) == nil {
+			return err
+		}
+		d.leave(r)
+	}
+}
+
+// join adds an enqueue to its queue's flight. After a change of route, it first waits for the
+// enqueues on the previous connection.
+func (d *dispatcher) join(ctx context.Context, c *conn, r *request) error {
+	if r.op != filawire.Enqueue {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for {
+		if f := d.flights[r.queue]; f.conn == nil || f.conn == c {
+			d.flights[r.queue] = flight{c, f.requests + 1}
+			return nil
+		}
+		if err := d.landed.Wait(ctx, &d.mu); err != nil {
+			return err
+		}
+	}
+}
+
+func (d *dispatcher) leave(requests ...*request) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, r := range requests {
+		if r.op != filawire.Enqueue {
+			continue
+		}
+		if f := d.flights[r.queue]; f.requests > 1 {
+			d.flights[r.queue] = flight{f.conn, f.requests - 1}
+		} else {
+			delete(d.flights, r.queue)
+			d.landed.Broadcast()
+		}
+	}
+}
+
+func (d *dispatcher) finish(r *request, err error) {
+	r.body, r.err = nil, r.failure(err)
+	close(r.done)
+	<-d.slots(r)
+	d.pending.Done()
+}
+
+func (d *dispatcher) answered(c *conn, b *batch) {
+	if b.err != nil {
+		unknown := errors.Is(b.err, tanda.ErrOutcomeUnknown)
+		for _, r := range b.requests {
+			r.uncertain = r.uncertain || unknown
+		}
+		d.failed(c, b.requests, b.err)
+		return
+	}
+	for _, hint := range b.hints {
+		d.pool.redirect(hint.Queue, hint.Addr)
+	}
+	d.leave(b.requests...)
+	for _, r := range b.requests {
+		d.finish(r, nil)
+	}
+}
+
+// failed retries the requests that allow it, together and in order, and fails the others.
+func (d *dispatcher) failed(c *conn, requests []*request, err error) {
+	d.leave(requests...)
+	if errors.Is(err, NodeNotReady) || errors.Is(err, AuthStateStale) {
+		d.pool.avoid(c)
+	}
+	var refusal *Error
+	redirected := errors.As(err, &refusal) && refusal.Code == NotLeader
+	var retries []*request
+	var delay time.Duration
+	for _, r := range requests {
+		if redirected {
+			d.pool.redirect(r.queue, refusal.Metadata["leader_addr"])
+		}
+		if after, ok := r.retryAfter(err, time.Now(), d.pool.Wait); ok {
+			retries, delay = append(retries, r), max(delay, after)
+		} else {
+			d.finish(r, err)
+		}
+	}
+	if len(retries) > 0 && !d.pool.tasks.Go(func() { d.retry(retries, delay, err) }) {
+		d.retry(retries, 0, err) // The pool has closed, so this fails them at once.
+	}
+}
+
+func (d *dispatcher) retry(requests []*request, delay time.Duration, cause error) {
+	ctx, cancel := context.WithTimeoutCause(d.pool.alive, delay+d.pool.Wait, cause)
+	defer cancel()
+	link.Sleep(ctx, delay)
+	for _, r := range requests {
+		select {
+		case <-r.abandoned:
+			d.finish(r, cause)
+		default:
+			if err := d.send(ctx, r); err != nil {
+				d.finish(r, err)
+			}
+		}
+	}
+}
+
+// retryAfter counts an attempt that failed with err, and returns the delay before the next one.
+// It reports false if the request must fail. A failover may last for wait.
+func (r *request) retryAfter(err error, now time.Time, wait time.Duration) (time.Duration, bool) {
+	var refusal *Error
+	switch {
+	case r.uncertain && !r.repeatable:
+		return 0, false
+	case errors.As(err, &refusal) && refusal.Code == ChannelFull:
+		r.overloads++
+		ms, _ := strconv.ParseUint(refusal.Metadata["retry_after_ms"], 10, 32)
+		asked := min(time.Duration(ms)*time.Millisecond, maxRetryAfter)
+		backoff := link.Backoff(50*time.Millisecond, 2*time.Second, r.overloads-1)
+		return max(asked, backoff), r.overloads <= maxOverloads
+	case isFailover(err):
+		if r.failovers++; r.failovers == 1 {
+			r.giveUp = now.Add(wait)
+		}
+		return link.Backoff(25*time.Millisecond, 500*time.Millisecond, r.failovers-1), now.Before(r.giveUp)
+	}
+	return 0, false
+}
+
+// isFailover reports whether another connection, or a newly elected leader, may serve a request.
+func isFailover(err error) bool {
+	return !errors.Is(err, tanda.ErrClosed) && (errors.Is(err, tanda.ErrDisconnected) ||
+		errors.Is(err, NotLeader) || errors.Is(err, NodeNotReady) || errors.Is(err, AuthStateStale))
+}

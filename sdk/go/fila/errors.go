@@ -1,0 +1,125 @@
+package fila
+
+import (
+	"fmt"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Code is an error code of the protocol. Test for one with errors.Is(err, fila.QueueNotFound).
+type Code uint8
+
+// The error codes.
+const (
+	QueueNotFound Code = iota + 1
+	MessageNotFound
+	QueueAlreadyExists
+	LuaCompilationError
+	StorageError
+	NotADLQ
+	ParentQueueNotFound
+	InvalidConfigValue
+	ChannelFull
+	Unauthorized
+	Forbidden
+	NotLeader
+	UnsupportedVersion
+	InvalidFrame
+	APIKeyNotFound
+	NodeNotReady
+	CreditExhausted
+	ThrottleConflict
+	ScriptError
+	ScriptTimeout
+	OrderingKeyMissing
+	ReservedQueueName
+	InvalidThrottle
+	ThrottleNotFound
+	AuthStateStale
+	ImmutableSetting
+	NodeNotFound
+	InternalError Code = 0xFF
+)
+
+var codeTexts = map[Code]string{
+	QueueNotFound:       "queue not found",
+	MessageNotFound:     "message not found, or its lease has ended",
+	QueueAlreadyExists:  "queue already exists",
+	LuaCompilationError: "script does not compile",
+	StorageError:        "storage error",
+	NotADLQ:             "not a dead-letter queue",
+	ParentQueueNotFound: "parent queue not found",
+	InvalidConfigValue:  "invalid or missing configuration value",
+	ChannelFull:         "broker overloaded, or queue full",
+	Unauthorized:        "API key missing or invalid",
+	Forbidden:           "API key lacks the permission",
+	NotLeader:           "node does not lead the queue",
+	UnsupportedVersion:  "unsupported protocol version",
+	InvalidFrame:        "invalid frame",
+	APIKeyNotFound:      "API key not found",
+	NodeNotReady:        "node has no leader",
+	CreditExhausted:     "credit exhausted",
+	ThrottleConflict:    "throttle already declared with another key",
+	ScriptError:         "script failed",
+	ScriptTimeout:       "script timed out",
+	OrderingKeyMissing:  "message lacks the ordering key",
+	ReservedQueueName:   "queue name is reserved",
+	InvalidThrottle:     "invalid throttle",
+	ThrottleNotFound:    "throttle not found",
+	AuthStateStale:      "node cannot confirm its API keys",
+	ImmutableSetting:    "setting is fixed at creation",
+	NodeNotFound:        "node not found",
+	InternalError:       "internal error of the broker",
+}
+
+func (c Code) Error() string {
+	if text, ok := codeTexts[c]; ok {
+		return text
+	}
+	return fmt.Sprintf("error code %d", uint8(c))
+}
+
+// Retryable reports whether the code describes a temporary condition.
+func (c Code) Retryable() bool {
+	switch c {
+	case ChannelFull, NotLeader, NodeNotReady, ScriptTimeout, StorageError, AuthStateStale:
+		return true
+	}
+	return false
+}
+
+// err converts the status of a result, in which 0 is success.
+func (c Code) err() error {
+	if c == 0 {
+		return nil
+	}
+	return &Error{Code: c}
+}
+
+// Error is the broker's refusal of a request or of one message.
+type Error struct {
+	Code    Code
+	Message string
+	// Metadata has every key that the broker sent, such as leader_addr or retry_after_ms.
+	Metadata map[string]string
+}
+
+func (e *Error) Error() string {
+	if e.Message == "" {
+		return "fila: " + e.Code.Error()
+	}
+	return fmt.Sprintf("fila: %v: %s", e.Code, e.Message)
+}
+
+// Unwrap returns the code.
+func (e *Error) Unwrap() error { return e.Code }
+
+// Is matches [tanda.ErrOutcomeUnknown] if a node lost its leader during the request.
+func (e *Error) Is(target error) bool {
+	return target == tanda.ErrOutcomeUnknown && e.Metadata["outcome"] == "unknown"
+}
+
+func invalidReply(err error) error {
+	return link.Unknown(&Error{Code: InvalidFrame, Message: "cannot read the reply: " + err.Error()})
+}

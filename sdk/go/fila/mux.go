@@ -1,0 +1,280 @@
+package fila
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
+)
+
+const (
+	// A batch takes no further requests beyond these sizes.
+	batchBytes = 1 << 20
+	batchItems = 1024
+	// maxControl stops a peer that sends pings but reads nothing.
+	maxControl = 4 << 20
+	maxID      = 1<<31 - 1
+)
+
+// mux is the protocol state of one connection. It merges requests into frames and matches replies
+// to them, without I/O or timers.
+type mux struct {
+	maxFrame int
+	wake     chan struct{} // Signals that flush has output.
+
+	mu      sync.Mutex
+	lastID  uint32
+	created uint64 // The number of batches so far.
+	unsent  []*batch
+	open    map[filawire.Op]*batch // The unsent batches that later requests may join.
+	control []byte                 // Encoded frames that have no reply.
+	sent    map[uint32]*batch
+	streams map[uint32]*stream
+	pongs   map[uint32]chan struct{}
+	err     error
+}
+
+// batch is the requests of one frame.
+type batch struct {
+	frame    filawire.Frame
+	number   uint64
+	items    int
+	requests []*request
+	hints    []routeHint
+	err      error
+}
+
+type routeHint struct {
+	Queue  string
+	NodeID uint64
+	Addr   string
+}
+
+// stream is a subscription on one connection.
+type stream struct {
+	deliver func(body []byte) error
+	ended   chan error // Has room for the one error.
+	mux     *mux
+	id      uint32
+}
+
+func newMux(maxFrame int) *mux {
+	return &mux{
+		maxFrame: maxFrame,
+		wake:     make(chan struct{}, 1),
+		open:     map[filawire.Op]*batch{},
+		sent:     map[uint32]*batch{},
+		streams:  map[uint32]*stream{},
+		pongs:    map[uint32]chan struct{}{},
+	}
+}
+
+// send queues r, unless the connection has failed.
+func (m *mux) send(r *request) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.err != nil {
+		return m.err
+	}
+	b := m.open[r.op]
+	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(r.body) > batchBytes {
+		m.created++
+		b = &batch{frame: filawire.Frame{Op: r.op, ID: m.nextID()}, number: m.created}
+		m.unsent = append(m.unsent, b)
+		if r.op.ResultSize() > 0 {
+			b.frame.Body = make([]byte, 4, 4+len(r.body)) // flush writes the count.
+			m.open[r.op] = b
+		}
+		link.Notify(m.wake)
+	}
+	b.frame.Body = append(b.frame.Body, r.body...)
+	b.items += r.items
+	b.requests = append(b.requests, r)
+	if s := r.stream; s != nil {
+		s.mux, s.id = m, b.frame.ID
+	}
+	return nil
+}
+
+func (m *mux) nextID() uint32 {
+	for {
+		m.lastID = m.lastID%maxID + 1
+		if m.sent[m.lastID] == nil && m.streams[m.lastID] == nil {
+			return m.lastID
+		}
+	}
+}
+
+// post queues a frame whose reply nobody awaits. An ID of 0 selects a new one.
+func (m *mux) post(f filawire.Frame) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if f.ID == 0 {
+		f.ID = m.nextID()
+	}
+	if m.err == nil && len(m.control) < maxControl {
+		m.control = f.Append(m.control, m.maxFrame)
+		link.Notify(m.wake)
+	}
+}
+
+// ping returns a channel that is closed when the broker has answered a ping behind the queued
+// frames, or the connection has failed.
+func (m *mux) ping() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	pong := make(chan struct{})
+	if m.err != nil {
+		close(pong)
+		return pong
+	}
+	id := m.nextID()
+	m.pongs[id] = pong
+	m.control = filawire.Frame{Op: filawire.Ping, ID: id}.Append(m.control, m.maxFrame)
+	link.Notify(m.wake)
+	return pong
+}
+
+// flush appends all queued frames to buf. From then on, the requests may take effect.
+func (m *mux) flush(buf []byte) []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, b := range m.unsent {
+		if b.frame.Op.ResultSize() > 0 {
+			binary.BigEndian.PutUint32(b.frame.Body, uint32(b.items))
+		}
+		buf = b.frame.Append(buf, m.maxFrame)
+		b.frame.Body = nil
+		m.sent[b.frame.ID] = b
+	}
+	buf = append(buf, m.control...)
+	m.unsent, m.control = nil, m.control[:0]
+	clear(m.open)
+	return buf
+}
+
+// receive handles a frame, and returns the batch that it answers, if any. An error ends the
+// connection.
+func (m *mux) receive(f filawire.Frame) (*batch, error) {
+	switch {
+	case f.Op == filawire.Ping:
+		m.post(filawire.Frame{Op: filawire.Pong, ID: f.ID})
+		return nil, nil
+	case f.Op == filawire.Disconnect:
+		return nil, errors.New("the broker closed the connection")
+	case f.Op == filawire.Error && f.ID == 0:
+		return nil, decodeError(f.Body)
+	}
+	m.mu.Lock()
+	b, s := m.sent[f.ID], m.streams[f.ID]
+	delete(m.sent, f.ID)
+	if pong := m.pongs[f.ID]; pong != nil {
+		close(pong)
+		delete(m.pongs, f.ID)
+	}
+	if b != nil && b.frame.Op == filawire.Consume && f.Op == filawire.Consume.Reply() {
+		m.streams[f.ID] = b.requests[0].stream
+	}
+	m.mu.Unlock()
+	switch {
+	case b != nil:
+		b.err = b.answer(f)
+	case s != nil && f.Op == filawire.Error:
+		s.end(decodeError(f.Body))
+	case s != nil && f.Op == filawire.Delivery:
+		if err := s.deliver(f.Body); err != nil {
+			s.cancel()
+			s.end(invalidReply(err))
+		}
+	}
+	return b, nil
+}
+
+// fail ends the streams, and returns the unanswered requests in the order of their frames.
+func (m *mux) fail(err error) (requests []*request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.err = err
+	for _, s := range m.streams {
+		s.ended <- err
+	}
+	for _, pong := range m.pongs {
+		close(pong)
+	}
+	byAge := func(a, b *batch) int { return cmp.Compare(a.number, b.number) }
+	for _, b := range slices.SortedFunc(maps.Values(m.sent), byAge) {
+		requests = append(requests, b.requests...)
+	}
+	for _, r := range requests {
+		r.uncertain = true
+	}
+	for _, b := range m.unsent {
+		requests = append(requests, b.requests...)
+	}
+	m.streams, m.pongs, m.sent, m.unsent = nil, nil, nil, nil
+	return requests
+}
+
+// answer gives each request its part of the reply.
+func (b *batch) answer(f filawire.Frame) error {
+	op := b.frame.Op
+	size := op.ResultSize()
+	switch {
+	case f.Op == filawire.Error:
+		return decodeError(f.Body)
+	case f.Op != op.Reply():
+		return invalidReply(fmt.Errorf("opcode %#x does not answer %#x", f.Op, op))
+	case size == 0:
+		b.requests[0].reply = f.Body
+		return nil
+	case len(f.Body) < 4+b.items*size || binary.BigEndian.Uint32(f.Body) != uint32(b.items):
+		return invalidReply(fmt.Errorf("it does not have %d results", b.items))
+	}
+	rest := f.Body[4:]
+	for _, r := range b.requests {
+		r.reply, rest = rest[:r.items*size], rest[r.items*size:]
+	}
+	if op == filawire.Enqueue {
+		var tail struct {
+			Hints []routeHint `wire:"short"`
+		}
+		if _, err := filawire.Decode(rest, &tail); err != nil {
+			return invalidReply(err)
+		}
+		b.hints = tail.Hints
+	}
+	return nil
+}
+
+func decodeError(body []byte) error {
+	refusal := new(Error)
+	if _, err := filawire.Decode(body, refusal); err != nil {
+		return invalidReply(err)
+	}
+	return refusal
+}
+
+func (s *stream) grant(credit int) {
+	body := binary.BigEndian.AppendUint32(nil, uint32(credit))
+	s.mux.post(filawire.Frame{Op: filawire.Credit, ID: s.id, Body: body})
+}
+
+// cancel asks the broker to stop. Deliveries that are on their way still arrive until end.
+func (s *stream) cancel() {
+	s.mux.post(filawire.Frame{Op: filawire.Cancel, ID: s.id})
+}
+
+func (s *stream) end(err error) {
+	s.mux.mu.Lock()
+	defer s.mux.mu.Unlock()
+	if s.mux.streams[s.id] == s {
+		delete(s.mux.streams, s.id)
+		s.ended <- err
+	}
+}

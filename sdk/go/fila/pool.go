@@ -1,0 +1,288 @@
+package fila
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+const (
+	maxNodes  = 64
+	maxRoutes = 4096
+)
+
+// pool keeps the connections to the nodes, and chooses one for each request.
+type pool struct {
+	link.Reconnector
+	opts     Options
+	listener listener
+	tasks    link.Group
+	rotate   chan struct{} // Asks for another default node.
+	// closing ends when Close begins. alive ends when no request can succeed any more.
+	closing, alive   context.Context
+	beginClose, kill context.CancelCauseFunc
+
+	mu      sync.Mutex
+	changed link.Cond
+	addrs   []string // The seeds, then the addresses from redirects.
+	nodes   map[string]*node
+	home    *conn             // Takes the requests without a known leader. Nil while reconnecting.
+	lost    error             // Why home is nil.
+	leaders map[string]string // The address for each queue.
+}
+
+type node struct {
+	conn    *conn
+	dialing bool
+	failed  time.Time // When an attempt to connect last failed.
+}
+
+// listener receives the results of the requests on all connections.
+type listener interface {
+	answered(*conn, *batch)
+	failed(*conn, []*request, error)
+}
+
+func newPool(opts Options) *pool {
+	p := &pool{
+		Reconnector: link.NewReconnector(opts.Reconnect, opts.Logger),
+		opts:        opts,
+		rotate:      make(chan struct{}, 1),
+		nodes:       map[string]*node{},
+		leaders:     map[string]string{},
+	}
+	p.alive, p.kill = context.WithCancelCause(context.Background())
+	p.closing, p.beginClose = context.WithCancelCause(p.alive)
+	return p
+}
+
+func (p *pool) start(ctx context.Context, addrs string, l listener) error {
+	p.listener = l
+	for addr := range strings.SplitSeq(addrs, ",") {
+		// A URL may contain a password, so the error omits the value.
+		if strings.ContainsAny(addr, "@/") || p.node(strings.TrimSpace(addr)) == nil {
+			return fmt.Errorf("%w: expected at most %d addresses of the form host:port, separated by commas",
+				tanda.ErrInvalid, maxNodes)
+		}
+	}
+	home, err := p.moveHome(ctx, nil)
+	if err != nil {
+		p.close(ctx)
+		return err
+	}
+	p.tasks.Go(func() { p.supervise(home) })
+	return nil
+}
+
+// node returns the state of addr, or nil if addr is malformed or the pool is full.
+func (p *pool) node(addr string) *node {
+	if _, _, err := net.SplitHostPort(addr); err == nil && p.nodes[addr] == nil && len(p.addrs) < maxNodes {
+		p.nodes[addr] = &node{}
+		p.addrs = append(p.addrs, addr)
+	}
+	return p.nodes[addr]
+}
+
+// supervise replaces the default connection until the client ends.
+func (p *pool) supervise(home *conn) {
+	move := func() error {
+		c, err := p.moveHome(p.closing, home)
+		if err == nil {
+			home = c
+		}
+		return err
+	}
+	for p.alive.Err() == nil {
+		select {
+		case <-p.alive.Done():
+		case <-p.rotate:
+			move()
+		case <-home.done:
+			if err := p.Redial(p.closing, p.awaitLoss(), move, isFatal); err != nil {
+				p.stop(err)
+			}
+		}
+	}
+	p.Report(tanda.Closed, context.Cause(p.alive))
+}
+
+func isFatal(err error) bool {
+	return errors.Is(err, Unauthorized) || errors.Is(err, UnsupportedVersion) || errors.Is(err, tanda.ErrInvalid)
+}
+
+func (p *pool) awaitLoss() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.home != nil {
+		p.changed.Wait(context.Background(), &p.mu)
+	}
+	return p.lost
+}
+
+// moveHome tries each address once, beginning after that of previous.
+func (p *pool) moveHome(ctx context.Context, previous *conn) (c *conn, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first := 0
+	if previous != nil {
+		first = slices.Index(p.addrs, previous.addr) + 1
+	}
+	for _, addr := range slices.Concat(p.addrs[first:], p.addrs[:first]) {
+		if c, err = p.connect(ctx, addr); err == nil {
+			p.home = c
+			p.changed.Broadcast()
+			return c, nil
+		}
+		if isFatal(err) {
+			break
+		}
+	}
+	return nil, err
+}
+
+// connect returns the connection to a known node. It unlocks mu while it dials.
+func (p *pool) connect(ctx context.Context, addr string) (*conn, error) {
+	n := p.nodes[addr]
+	for n.dialing {
+		if err := p.changed.Wait(ctx, &p.mu); err != nil {
+			return nil, link.Disconnected(err)
+		}
+	}
+	if n.conn != nil {
+		return n.conn, nil
+	}
+	n.dialing = true
+	p.mu.Unlock()
+	c, err := dial(ctx, addr, &p.opts)
+	p.mu.Lock()
+	n.dialing = false
+	p.changed.Broadcast()
+	if err != nil {
+		n.failed = time.Now()
+		return nil, err
+	}
+	if p.alive.Err() != nil || !p.tasks.Go(c.write) || !p.tasks.Go(func() { p.serve(c) }) {
+		c.socket.Close()
+		close(c.done)
+		return nil, context.Cause(p.alive)
+	}
+	n.conn = c
+	return c, nil
+}
+
+func (p *pool) serve(c *conn) {
+	err := link.Disconnected(fmt.Errorf("%s: %w", c.addr, c.read(p.listener.answered)))
+	if p.alive.Err() != nil {
+		err = context.Cause(p.alive)
+	}
+	p.mu.Lock()
+	p.nodes[c.addr].conn = nil
+	if p.home == c {
+		p.home, p.lost = nil, err
+	}
+	p.changed.Broadcast()
+	p.mu.Unlock()
+	p.listener.failed(c, c.fail(err), err)
+}
+
+// route returns the connection to the queue's leader if there is one, and otherwise the default
+// connection, for which it waits.
+func (p *pool) route(ctx context.Context, queue string) (*conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for waiting := false; p.alive.Err() == nil; waiting = true {
+		if n := p.nodes[p.leaders[queue]]; n != nil && n.conn != nil {
+			return n.conn, nil
+		}
+		if p.home != nil {
+			return p.home, nil
+		}
+		if !waiting {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeoutCause(ctx, p.Wait, p.lost)
+			defer cancel()
+		}
+		if err := p.changed.Wait(ctx, &p.mu); err != nil {
+			return nil, err
+		}
+	}
+	return nil, context.Cause(p.alive)
+}
+
+// redirect records the queue's leader, and connects to it in the background.
+func (p *pool) redirect(queue, addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := p.node(addr)
+	if n == nil {
+		return
+	}
+	if len(p.leaders) >= maxRoutes {
+		clear(p.leaders)
+	}
+	p.leaders[queue] = addr
+	if n.conn != nil || n.dialing || time.Since(n.failed) < time.Second {
+		return
+	}
+	p.tasks.Go(func() {
+		p.mu.Lock()
+		_, err := p.connect(p.closing, addr)
+		p.mu.Unlock()
+		if err != nil && p.closing.Err() == nil {
+			p.Log.Warn("cannot reach a queue's leader", "queue", queue, "error", err)
+		}
+	})
+}
+
+// avoid directs later requests to another node. It keeps c open for the requests in flight.
+func (p *pool) avoid(c *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.leaders, func(_, addr string) bool { return addr == c.addr })
+	if p.home == c {
+		link.Notify(p.rotate)
+	}
+}
+
+// stop fails all requests with cause.
+func (p *pool) stop(cause error) {
+	p.kill(cause)
+	for _, c := range p.conns() {
+		c.socket.Close()
+	}
+}
+
+// close disconnects, and waits for all goroutines.
+func (p *pool) close(ctx context.Context) {
+	p.kill(tanda.ErrClosed)
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for _, c := range p.conns() {
+		link.Notify(c.leave)
+		link.Await(ctx, c.done)
+	}
+	p.stop(tanda.ErrClosed)
+	p.tasks.Close(context.Background())
+}
+
+// conns returns the open connections. It also wakes the callers of route, so that they see a stop.
+func (p *pool) conns() (conns []*conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.changed.Broadcast()
+	for _, n := range p.nodes {
+		if n.conn != nil {
+			conns = append(conns, n.conn)
+		}
+	}
+	return conns
+}

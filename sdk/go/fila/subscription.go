@@ -1,0 +1,182 @@
+package fila
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Consumer receives messages.
+type Consumer struct{ client *Client }
+
+// SubscribeOptions configures a subscription. The zero value is ready to use.
+type SubscribeOptions struct {
+	// Prefetch limits the unsettled deliveries. Their leases run while they wait for
+	// [Subscription.Next]. The default is 100.
+	Prefetch  int
+	Throttles []Throttle
+}
+
+// Subscription receives a queue's messages. It survives reconnects and changes of leader.
+type Subscription struct {
+	client    *Client
+	queue     string
+	throttles []byte // Encoded.
+	inbox     *link.Inbox[*Delivery]
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	done      chan struct{}
+}
+
+// Subscribe returns once the queue's leader has accepted the subscription. ctx limits only this
+// call, and opts may be nil.
+func (c Consumer) Subscribe(ctx context.Context, queue string, opts *SubscribeOptions) (*Subscription, error) {
+	if opts == nil {
+		opts = &SubscribeOptions{}
+	}
+	throttles, err := filawire.Append(nil, struct {
+		Throttles []Throttle `wire:"short"`
+	}{opts.Throttles})
+	if err != nil {
+		return nil, link.Invalid(err)
+	}
+	s := &Subscription{
+		client:    c.client,
+		queue:     queue,
+		throttles: throttles,
+		inbox:     link.NewInbox[*Delivery](opts.Prefetch),
+		done:      make(chan struct{}),
+	}
+	s.ctx, s.cancel = context.WithCancelCause(c.client.pool.closing)
+	opened := make(chan error, 1)
+	if !c.client.subscriptions.Go(func() { s.run(opened) }) {
+		return nil, tanda.ErrClosed
+	}
+	select {
+	case err = <-opened:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		s.cancel(err)
+		return nil, err
+	}
+	return s, nil
+}
+
+// Next waits for a delivery, which counts towards the prefetch until the caller settles it. The
+// error is [tanda.ErrClosed] after Close, and an [*Error] if the broker ended the subscription.
+func (s *Subscription) Next(ctx context.Context) (*Delivery, error) {
+	if s.ctx.Err() != nil {
+		return nil, context.Cause(s.ctx)
+	}
+	return s.inbox.Next(ctx)
+}
+
+// All iterates over the results of Next, and closes the subscription when the loop ends. An error
+// is the last item; Close ends the loop without one.
+func (s *Subscription) All(ctx context.Context) iter.Seq2[*Delivery, error] {
+	return func(yield func(*Delivery, error) bool) {
+		defer s.Close(context.WithoutCancel(ctx))
+		link.All(ctx, s.Next)(yield)
+	}
+}
+
+// Close cancels the subscription, and requeues the deliveries that Next has not returned without
+// using one of their attempts. The other deliveries keep their leases and can still be settled.
+// Close waits for the broker until ctx ends, or for 10 s if ctx has no deadline.
+func (s *Subscription) Close(ctx context.Context) error {
+	ctx, cancel := link.Bounded(ctx)
+	defer cancel()
+	s.cancel(tanda.ErrClosed)
+	s.inbox.End(tanda.ErrClosed)
+	return link.Await(ctx, s.done)
+}
+
+// run subscribes again whenever a connection or a leader fails, until the subscription ends.
+func (s *Subscription) run(opened chan<- error) {
+	defer close(s.done)
+	st, err := s.open()
+	opened <- err
+	for err == nil {
+		select {
+		case err = <-st.ended:
+		case <-s.ctx.Done():
+			s.inbox.End(context.Cause(s.ctx))
+			s.stop(st)
+			err = context.Cause(s.ctx)
+		}
+		for (isFailover(err) || errors.Is(err, ChannelFull)) && s.ctx.Err() == nil {
+			s.client.pool.Log.Debug("subscribing again", "queue", s.queue, "cause", err)
+			if link.Sleep(s.ctx, 25*time.Millisecond) == nil && !s.inbox.Overfull() {
+				st, err = s.open()
+			}
+		}
+	}
+	if s.ctx.Err() == nil {
+		s.inbox.End(err)
+		return
+	}
+	s.inbox.End(context.Cause(s.ctx))
+	s.requeue()
+}
+
+func (s *Subscription) open() (*stream, error) {
+	st := &stream{deliver: s.deliver, ended: make(chan error, 1)}
+	r := &request{op: filawire.Consume, queue: s.queue, repeatable: true, stream: st, abandoned: s.ctx.Done()}
+	if err := r.add(s.queue, uint32(s.inbox.Open())); err != nil {
+		return nil, err
+	}
+	r.body = append(r.body, s.throttles...)
+	if err := s.client.requests.submit(s.ctx, r); err != nil {
+		return nil, err
+	}
+	// Even a closed subscription awaits the reply, so that it can cancel what the broker accepts.
+	if <-r.done; r.err != nil {
+		return nil, r.err
+	}
+	s.inbox.Start(st.grant)
+	return st, nil
+}
+
+func (s *Subscription) deliver(body []byte) error {
+	var count uint32
+	body, err := filawire.Decode(body, &count)
+	for now := time.Now(); err == nil && count > 0; count-- {
+		d := &Delivery{sub: s, received: now}
+		if body, err = filawire.Decode(body, d); err == nil {
+			err = s.inbox.Push(d)
+		}
+	}
+	return err
+}
+
+// stop cancels the stream. The cancellation has no reply, so a ping that follows it gives the
+// deliveries that are on their way the time to arrive.
+func (s *Subscription) stop(st *stream) {
+	st.cancel()
+	ctx, cancel := context.WithTimeout(s.client.pool.alive, time.Second)
+	defer cancel()
+	link.Await(ctx, st.mux.ping())
+	st.end(tanda.ErrClosed)
+}
+
+// requeue returns the buffered deliveries. If that fails, their leases expire instead.
+func (s *Subscription) requeue() {
+	ctx, cancel := link.Bounded(s.client.pool.alive)
+	defer cancel()
+	var pending []*PendingSettlement
+	for _, d := range s.inbox.Drain() {
+		if p, err := d.requeue(ctx); err == nil {
+			pending = append(pending, p)
+		}
+	}
+	for _, p := range pending {
+		p.Wait(ctx)
+	}
+}

@@ -1,0 +1,73 @@
+package firemq
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+var defaultPorts = map[string]string{"fire": "5673", "fires": "5674", "ws": "15672", "wss": "15671"}
+
+// endpoint has all that a connection needs.
+type endpoint struct {
+	addr      string
+	tls       *tls.Config
+	webSocket string // The HTTP URL, or empty for a plain stream.
+	timeout   time.Duration
+	hello     hello
+}
+
+// parseEndpoint never quotes the URL in an error, because it may contain a password.
+func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
+	u, err := url.Parse(rawURL)
+	// An @ after the host is the rest of a password with an unescaped /, ? or #.
+	if err != nil || defaultPorts[u.Scheme] == "" || u.Hostname() == "" ||
+		strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {
+		return nil, fmt.Errorf("%w: expected a URL like fire://user:password@host:port/vhost, "+
+			"with the scheme fire, fires, ws or wss and percent-encoded special characters", tanda.ErrInvalid)
+	}
+	e := &endpoint{
+		addr:    net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
+		timeout: link.Default(opts.DialTimeout, 10*time.Second),
+		hello: hello{
+			Version:   1,
+			Vhost:     strings.TrimPrefix(u.Path, "/"),
+			Heartbeat: uint32(max(1, link.Default(opts.Heartbeat, 30*time.Second)/time.Second)),
+			Client:    Table{"name": cmp.Or(opts.Name, "tanda-go"), "lang": "go"},
+			Caps:      []any{"confirms", "credit", "mandatory", "exchange-bindings"},
+		},
+	}
+	if u.Scheme == "fires" || u.Scheme == "wss" {
+		e.tls = cmp.Or(opts.TLS, &tls.Config{})
+	} else if opts.TLS != nil {
+		return nil, fmt.Errorf("%w: the scheme %s does not use Options.TLS; use %[2]ss", tanda.ErrInvalid, u.Scheme)
+	}
+	if strings.HasPrefix(u.Scheme, "ws") {
+		e.hello.Vhost = u.Query().Get("vhost")
+		// The scheme is http even for wss, because the socket already has TLS.
+		target := url.URL{Scheme: "http", Host: e.addr, Path: cmp.Or(u.Path, "/fire")}
+		if target.Path == "/" {
+			target.Path = "/fire"
+		}
+		e.webSocket = target.String()
+	}
+	auth := &e.hello.Auth
+	auth.Mechanism, auth.User, auth.Password = "plain", "guest", "guest"
+	if u.User != nil {
+		auth.User = u.User.Username()
+		if password, ok := u.User.Password(); ok {
+			auth.Password = password
+		}
+	}
+	if opts.CertificateLogin {
+		auth.Mechanism, auth.User, auth.Password = "external", "", ""
+	}
+	return e, nil
+}

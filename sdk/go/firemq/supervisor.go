@@ -1,0 +1,250 @@
+package firemq
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// maxLockWait is how long a reconnect waits for the broker to release what the previous connection
+// held exclusively, in heartbeat intervals. The broker notices a dead connection after two.
+const maxLockWait = 3
+
+// supervisor keeps a connection, and restores the client's state on each new one.
+type supervisor struct {
+	link.Reconnector
+	endpoint    *endpoint
+	maxInFlight int
+	topology    *topology
+	ctx         context.Context // Ends when the client closes.
+	cancel      context.CancelCauseFunc
+	done        chan struct{}
+
+	mu      sync.Mutex
+	changed link.Cond
+	conn    *conn // Nil while reconnecting.
+	lost    error // Why conn is nil.
+	lastSub uint64
+	subs    map[uint64]*Subscription
+}
+
+func supervise(ctx context.Context, e *endpoint, opts *Options) (s *supervisor, err error) {
+	s = &supervisor{
+		Reconnector: link.NewReconnector(opts.Reconnect, opts.Logger),
+		endpoint:    e,
+		maxInFlight: link.Default(opts.MaxInFlight, 1024),
+		topology:    newTopology(),
+		done:        make(chan struct{}),
+		subs:        map[uint64]*Subscription{},
+	}
+	if s.conn, err = dial(ctx, e, s.maxInFlight, s.Log); err != nil {
+		return nil, err
+	}
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	go s.run(s.conn)
+	return s, nil
+}
+
+// with calls use with the current session, and again with the next one if use has sent nothing.
+func (s *supervisor) with(ctx context.Context, use func(*session) error) error {
+	for c := (*conn)(nil); ; {
+		var err error
+		if c, err = s.after(ctx, c); err != nil {
+			return err
+		}
+		if err = use(c.session); err != errUnsent {
+			return err
+		}
+	}
+}
+
+// after waits for a connection other than failed.
+func (s *supervisor) after(ctx context.Context, failed *conn) (*conn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for waiting := false; s.ctx.Err() == nil; waiting = true {
+		if s.conn != nil && s.conn != failed {
+			return s.conn, nil
+		}
+		if !waiting {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeoutCause(ctx, s.Wait, errUnsent)
+			defer cancel()
+		}
+		if err := s.changed.Wait(ctx, &s.mu); err == errUnsent && s.lost != nil {
+			return nil, s.lost
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return nil, context.Cause(s.ctx)
+}
+
+// setConn refuses a connection after the start of close, which would not see it.
+func (s *supervisor) setConn(c *conn, lost error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c != nil && s.ctx.Err() != nil {
+		return context.Cause(s.ctx)
+	}
+	s.conn, s.lost = c, lost
+	s.changed.Broadcast()
+	return nil
+}
+
+func (s *supervisor) run(c *conn) {
+	defer close(s.done)
+	for {
+		<-c.done
+		s.setConn(nil, c.err)
+		next, err := s.reconnect(c)
+		if err != nil {
+			s.cancel(err)
+			break
+		}
+		c = next
+	}
+	s.setConn(nil, nil) // Wakes the calls that wait for a connection.
+	cause := context.Cause(s.ctx)
+	failAll(c.confirms.waiting, cause)
+	for _, sub := range s.subscriptions() {
+		sub.end(cause)
+	}
+	s.Report(tanda.Closed, cause)
+}
+
+func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
+	unconfirmed := old.confirms.waiting
+	expiry := time.AfterFunc(s.Wait, func() { failAll(unconfirmed, old.err) })
+	defer expiry.Stop()
+	s.detach()
+	lockedUntil := time.Now().Add(maxLockWait * old.heartbeat)
+	err = s.Redial(s.ctx, old.err, func() (err error) {
+		if c, err = dial(s.ctx, s.endpoint, s.maxInFlight, s.Log); err != nil {
+			return err
+		}
+		// The broker may not yet have noticed the end of the connection that held a lock.
+		permanent := func(err error) bool {
+			return errors.As(err, new(*Error)) &&
+				(!tanda.Retryable(err) || errors.Is(err, ResourceLocked) && time.Now().After(lockedUntil))
+		}
+		if err = s.restore(c.session, permanent); err == nil {
+			err = s.resend(c.session, unconfirmed)
+		}
+		if err == nil {
+			err = s.setConn(c, nil)
+		}
+		if err != nil {
+			c.abort()
+			s.detach()
+		}
+		return err
+	}, func(err error) bool { return errors.Is(err, AccessRefused) })
+	return c, err
+}
+
+// detach drops the buffered deliveries of a failed connection, which the broker has requeued.
+func (s *supervisor) detach() {
+	for _, sub := range s.subscriptions() {
+		sub.detach()
+	}
+}
+
+func (s *supervisor) restore(session *session, permanent func(error) bool) error {
+	refused, err := s.topology.restore(s.ctx, session, permanent)
+	if err != nil {
+		return err
+	}
+	for _, sub := range s.subscriptions() {
+		if err = refused[sub.header.Queue]; err == nil {
+			err = sub.open(s.ctx, session)
+		}
+		if permanent(err) {
+			sub.end(err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *supervisor) resend(session *session, unconfirmed []*Confirmation) error {
+	for _, c := range unconfirmed {
+		if c.resolved.Load() {
+			continue
+		}
+		err := session.publish(s.ctx, s.topology.address(c.resend), c.resend.Body, c)
+		if errors.Is(err, tanda.ErrInvalid) {
+			c.resolve(link.Unknown(err))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func failAll(unconfirmed []*Confirmation, cause error) {
+	for _, c := range unconfirmed {
+		c.resolve(link.Unknown(cause))
+	}
+}
+
+func (s *supervisor) subscriptions() []*Subscription {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.subs))
+}
+
+func (s *supervisor) nextSubID() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastSub++
+	return s.lastSub
+}
+
+// remember restores sub after each reconnect, until forget.
+func (s *supervisor) remember(sub *Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subs[sub.header.Sub] = sub
+}
+
+// forget also forgets an auto-delete queue that has lost its last subscription.
+func (s *supervisor) forget(sub *Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.subs[sub.header.Sub] == nil {
+		return
+	}
+	delete(s.subs, sub.header.Sub)
+	queue := sub.header.Queue
+	for _, other := range s.subs {
+		if other.header.Queue == queue {
+			return
+		}
+	}
+	s.topology.update(func() {
+		if s.topology.queues[queue].AutoDelete {
+			s.topology.removeQueue(queue)
+		}
+	})
+}
+
+func (s *supervisor) close(ctx context.Context) (err error) {
+	s.cancel(tanda.ErrClosed)
+	s.mu.Lock()
+	c := s.conn
+	s.changed.Broadcast()
+	s.mu.Unlock()
+	if c != nil {
+		err = c.close(ctx)
+	}
+	<-s.done
+	return err
+}

@@ -1,0 +1,84 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"tanda.invalid/tanda"
+)
+
+// Reconnector applies a client's reconnection settings.
+type Reconnector struct {
+	tanda.Reconnect
+	Log *slog.Logger
+}
+
+// NewReconnector fills in the defaults.
+func NewReconnector(r tanda.Reconnect, log *slog.Logger) Reconnector {
+	r.MinDelay = Default(r.MinDelay, 100*time.Millisecond)
+	r.MaxDelay = Default(r.MaxDelay, 5*time.Second)
+	r.Wait = Default(r.Wait, 10*time.Second)
+	return Reconnector{r, cmp.Or(log, slog.New(slog.DiscardHandler))}
+}
+
+// Redial calls dial after a connection has failed with cause, until dial succeeds, an error is
+// fatal, or ctx ends. An error means that the client must close.
+func (r Reconnector) Redial(ctx context.Context, cause error, dial func() error, fatal func(error) bool) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if r.Disabled {
+		return Closed(cause)
+	}
+	r.Report(tanda.Reconnecting, cause)
+	for attempt := 0; ; attempt++ {
+		if err := Sleep(ctx, Backoff(r.MinDelay, r.MaxDelay, attempt)); err != nil {
+			return err
+		}
+		err := dial()
+		if err == nil {
+			r.Report(tanda.Connected, nil)
+			return nil
+		}
+		if fatal(err) {
+			return Closed(err)
+		}
+		r.Log.Debug("reconnecting failed", "attempt", attempt+1, "error", err)
+	}
+}
+
+// Report announces a change of state.
+func (r Reconnector) Report(state tanda.State, cause error) {
+	r.Log.Info("connection state changed", "state", state, "cause", cause)
+	if r.OnChange != nil {
+		r.OnChange(state, cause)
+	}
+}
+
+// Backoff doubles first for each attempt, up to limit, and subtracts up to a quarter as jitter.
+func Backoff(first, limit time.Duration, attempt int) time.Duration {
+	d := limit
+	if first <= limit>>attempt {
+		d = first << attempt
+	}
+	return d - rand.N(d/4+1)
+}
+
+// Default returns value if it is positive, and otherwise fallback.
+func Default[T ~int | ~int64](value, fallback T) T {
+	if value > 0 {
+		return value
+	}
+	return fallback
+}
+
+// Bounded gives ctx a deadline of 10 s unless it has one.
+func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, 10*time.Second)
+}

@@ -1,0 +1,106 @@
+package link
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+// MaxMessage limits what a peer can make a client allocate for one frame or reassembled body.
+const MaxMessage = 256 << 20
+
+// Socket is a TCP or TLS connection whose reads fail once the peer has been silent for too long.
+type Socket struct {
+	net.Conn
+	tcp     net.Conn
+	timeout atomic.Int64
+}
+
+// Dial connects to addr, with TLS unless config is nil, and runs handshake. It closes the socket
+// if the handshake fails or ctx ends first.
+func Dial(ctx context.Context, addr string, config *tls.Config, handshake func(*Socket) error) error {
+	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return Disconnected(err)
+	}
+	s := &Socket{Conn: tcp, tcp: tcp}
+	if config != nil {
+		if config.ServerName == "" {
+			config = config.Clone()
+			config.ServerName, _, _ = net.SplitHostPort(addr)
+		}
+		s.Conn = tls.Client(tcp, config)
+	}
+	stop := context.AfterFunc(ctx, func() { s.Close() })
+	err = handshake(s)
+	if !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		s.Close()
+		return Disconnected(fmt.Errorf("handshake with %s: %w", addr, err))
+	}
+	return nil
+}
+
+// SetTimeout sets how long the peer may be silent.
+func (s *Socket) SetTimeout(d time.Duration) {
+	s.timeout.Store(int64(d))
+	s.extend()
+}
+
+func (s *Socket) extend() {
+	if d := s.timeout.Load(); d > 0 {
+		s.tcp.SetReadDeadline(time.Now().Add(time.Duration(d)))
+	}
+}
+
+func (s *Socket) Read(p []byte) (int, error) {
+	s.extend()
+	return s.Conn.Read(p)
+}
+
+// Write counts the progress of a large write as a sign of life, because the peer cannot answer a
+// ping that waits behind it.
+func (s *Socket) Write(p []byte) (written int, err error) {
+	const chunk = 256 << 10
+	for {
+		n, err := s.Conn.Write(p[written:min(len(p), written+chunk)])
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
+		s.extend()
+	}
+}
+
+// Close never blocks: it omits the closing alert of TLS, as both protocols have their own.
+func (s *Socket) Close() error { return s.tcp.Close() }
+
+// ReadFrame reads a 32-bit length and returns that many bytes in a new slice.
+func ReadFrame(r io.Reader, limit int) ([]byte, error) {
+	var prefix [4]byte
+	if _, err := io.ReadFull(r, prefix[:]); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(prefix[:])
+	if int64(size) > int64(limit) {
+		return nil, fmt.Errorf("the peer sent a frame of %d bytes, above the limit of %d; "+
+			"check the port and the TLS settings", size, limit)
+	}
+	frame := make([]byte, size)
+	_, err := io.ReadFull(r, frame)
+	return frame, err
+}
+
+// Reuse empties a write buffer, and releases one that a large message has grown.
+func Reuse(buf []byte) []byte {
+	if cap(buf) > 4<<20 {
+		return nil
+	}
+	return buf[:0]
+}
