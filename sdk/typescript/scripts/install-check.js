@@ -1,0 +1,89 @@
+// Installs the package outside the checkout, from a tarball and from the last commit's git URL,
+// and uses it through ESM, CommonJS and its types.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+
+const run = (cwd, command, ...args) =>
+  execFileSync(command, args, { cwd, stdio: ["ignore", "inherit", "inherit"] });
+const [, example] = /```js\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
+const [, queue] = /\.work\(\s*"(.*?)"/.exec(example);
+const tsc = resolve("node_modules/.bin/tsc");
+
+const USAGE = `
+import { connect, type Sent } from "tanda-client";
+import { connect as connectFire } from "tanda-client/firemq";
+export async function use(): Promise<Sent> {
+  for await (const delivery of await (await connectFire()).subscribe("q")) delivery.ack();
+  // @ts-expect-error The payload is missing.
+  return (await connect()).producer.send({ queue: "q" });
+}`;
+
+const ADMIN = `
+require("tanda-client/firemq");
+require("tanda-client").connect(process.env.TANDA_ADDR).then(async ({ admin, producer }) => {
+  if (process.argv[2] === "create") {
+    await admin.createQueue("${queue}");
+    await producer.send({ queue: "${queue}", payload: '{"to":"ada@example.com"}' });
+  } else {
+    const { depth, inFlight } = await admin.queueStats("${queue}");
+    await admin.deleteQueue("${queue}");
+    process.exitCode = depth + inFlight;
+  }
+  process.exit();
+});`;
+
+async function check(folder, source) {
+  mkdirSync(folder);
+  const files = {
+    "package.json": "{}",
+    "worker.mjs": example,
+    "admin.cjs": ADMIN,
+    "usage.mts": USAGE,
+    "usage.cts": USAGE,
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  run(folder, "npm", "install", "--no-audit", "--no-fund", "--prefer-offline", source);
+  run(
+    folder,
+    tsc,
+    "--noEmit",
+    "--strict",
+    "--module",
+    "nodenext",
+    "--skipDefaultLibCheck",
+    "usage.mts",
+    "usage.cts",
+  );
+
+  run(folder, "node", "admin.cjs", "create");
+  try {
+    const worker = spawn("node", ["worker.mjs"], {
+      cwd: folder,
+      stdio: ["ignore", "pipe", "inherit"],
+      timeout: 20_000,
+    });
+    const exited = once(worker, "exit");
+    const [output] = await Promise.race([once(worker.stdout, "data"), exited]);
+    assert.match(`${output}`, /ada@example.com/);
+    worker.kill("SIGTERM");
+    assert.deepEqual(await exited, [0, null]);
+  } finally {
+    run(folder, "node", "admin.cjs", "delete");
+  }
+  console.log(`the README's example ran from ${source}`);
+}
+
+const temporary = mkdtempSync(join(tmpdir(), "tanda-client-"));
+try {
+  run(".", "npm", "pack", "--silent", "--pack-destination", temporary);
+  await check(join(temporary, "tarball"), join(temporary, readdirSync(temporary)[0]));
+  await check(join(temporary, "git"), `git+${pathToFileURL("../..")}#path:sdk/typescript`);
+} finally {
+  rmSync(temporary, { recursive: true });
+}
