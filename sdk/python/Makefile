@@ -1,0 +1,41 @@
+# `examples`, `install-check` and `bench` use the broker that TANDA_ADDR, TANDA_FIREMQ_URL and
+# TANDA_AMQP_URL name.
+OUT := $(abspath ../../target/sdk/python)
+BIN := $(OUT)/venv/bin
+PYTHON := PYTHONPATH=$(CURDIR)/src $(BIN)/python
+export PYTHONPYCACHEPREFIX := $(OUT)/pycache
+
+.PHONY: setup fix lint test driver examples install-check bench
+
+setup: $(OUT)/installed
+
+$(OUT)/installed: requirements.txt
+	python3 -m venv $(OUT)/venv
+	$(BIN)/pip install --quiet --disable-pip-version-check -r requirements.txt
+	touch $@
+
+fix: setup
+	$(BIN)/ruff check --fix --exit-zero --quiet
+	$(BIN)/ruff format
+
+lint: setup
+	$(BIN)/ruff format --check
+	$(BIN)/ruff check
+	$(BIN)/mypy
+
+test: setup
+	$(BIN)/pytest
+
+driver: setup
+	printf '#!/bin/sh\nexport PYTHONPATH="%s" PYTHONPYCACHEPREFIX="%s"\nexec "%s" -m driver "$$@"\n' \
+		'$(CURDIR)/src:$(CURDIR)/tools' '$(PYTHONPYCACHEPREFIX)' '$(BIN)/python' > $(OUT)/driver
+	chmod +x $(OUT)/driver
+
+examples: setup
+	set -e; for example in examples/*.py; do echo "$$example"; $(PYTHON) "$$example"; done
+
+install-check: setup
+	$(PYTHON) tools/install_check.py
+
+bench: setup
+	$(PYTHON) tools/bench.py

@@ -1,0 +1,36 @@
+"""Clients for the Tanda message broker.
+
+`tanda.fila` has work queues with leases, fairness and throttles. `tanda.firemq` has exchanges and
+bindings. Each offers a blocking `Client` and an `AsyncClient`. Durations are in seconds.
+"""
+
+from ._errors import (
+    ClosedError,
+    ConnectionLostError,
+    InvalidArgumentError,
+    LeaseLostError,
+    NackedError,
+    ProtocolError,
+    ServerError,
+    StaleDeliveryError,
+    TandaError,
+    UnroutableError,
+)
+from ._options import Options, State
+
+__version__ = "0.1.0"
+
+__all__ = [
+    "ClosedError",
+    "ConnectionLostError",
+    "InvalidArgumentError",
+    "LeaseLostError",
+    "NackedError",
+    "Options",
+    "ProtocolError",
+    "ServerError",
+    "StaleDeliveryError",
+    "State",
+    "TandaError",
+    "UnroutableError",
+]

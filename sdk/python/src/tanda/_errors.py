@@ -1,0 +1,80 @@
+"""The exception tree."""
+
+from collections.abc import Mapping
+from typing import Self
+
+
+class TandaError(Exception):
+    """The base of all errors of this package."""
+
+    retryable: bool = False
+    """Whether the same request may succeed later."""
+
+    outcome_unknown: bool = False
+    """Whether the request may have taken effect, so that a retry may repeat it."""
+
+    def _copy(self, *, outcome_unknown: bool = False) -> Self:
+        # Each caller gets its own instance, because raising an exception extends its traceback.
+        error = type(self)(*self.args)
+        vars(error).update(vars(self), outcome_unknown=outcome_unknown or self.outcome_unknown)
+        error.__cause__ = self.__cause__
+        return error
+
+
+class InvalidArgumentError(TandaError, ValueError):
+    """The protocol cannot carry an argument, such as an oversized message. Nothing was sent."""
+
+
+class ClosedError(TandaError):
+    """The client is closed."""
+
+
+class ConnectionLostError(TandaError, ConnectionError):
+    """A connection failed, was lost, or gave no reply in time."""
+
+    retryable = True
+
+
+class ProtocolError(TandaError):
+    """The peer sent data that is malformed or exceeds a limit."""
+
+
+class StaleDeliveryError(TandaError):
+    """The connection of a FireMQ delivery is gone. The broker delivers the message again."""
+
+
+class ServerError(TandaError):
+    """The broker refused a handshake, a request or a message, or ended a subscription."""
+
+    code: int
+    """A `tanda.fila.ErrorCode`, or a FireMQ reply code such as 404."""
+
+    metadata: Mapping[str, str]
+    """Fila's machine-readable details, such as `leader_addr`."""
+
+    def __init__(
+        self,
+        message: str,
+        code: int = 0,
+        metadata: Mapping[str, str] | None = None,
+        *,
+        retryable: bool = False,
+        outcome_unknown: bool = False,
+    ) -> None:
+        super().__init__(message)
+        self.code = code
+        self.metadata = metadata or {}
+        self.retryable = retryable
+        self.outcome_unknown = outcome_unknown
+
+
+class LeaseLostError(ServerError):
+    """A Fila message is already settled, or its lease expired and another consumer may hold it."""
+
+
+class UnroutableError(ServerError):
+    """No queue received a mandatory FireMQ message."""
+
+
+class NackedError(ServerError):
+    """The broker rejected a FireMQ message, for example because its queue is full."""

@@ -1,0 +1,87 @@
+"""The receiving end of a subscription."""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Iterator
+from typing import Generic, Self, TypeVar
+
+from ._errors import TandaError
+
+D = TypeVar("D")
+
+
+class Inbox(ABC, Generic[D]):
+    """Buffers deliveries, as many as the subscription's credit allows."""
+
+    def __init__(self) -> None:
+        # A blocking client pops from other threads, so even a deque that had items may be empty.
+        self._buffer: deque[D] = deque()
+        self._arrived = asyncio.Event()
+        self._ended = False
+        self._error: TandaError | None = None
+
+    async def receive(self, timeout: float | None = None) -> D | None:
+        """Return the next delivery, or None after `timeout`, a cancel or a close.
+
+        The subscription survives reconnects. If it ends otherwise, this method raises the reason.
+        """
+        while (delivery := self._pop()) is None:
+            if not await self._wait(timeout):
+                return None
+        self._on_taken(delivery)
+        return delivery
+
+    @abstractmethod
+    async def cancel(self) -> None:
+        """Stop the deliveries."""
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> D:
+        if (delivery := await self.receive()) is None:
+            raise StopAsyncIteration
+        return delivery
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.cancel()
+
+    @abstractmethod
+    def _on_taken(self, delivery: D) -> None: ...
+
+    def _put(self, delivery: D) -> None:
+        self._buffer.append(delivery)
+        self._arrived.set()
+
+    def _pop(self) -> D | None:
+        try:
+            return self._buffer.popleft()
+        except IndexError:
+            return None
+
+    def _pop_all(self) -> Iterator[D]:
+        return iter(self._pop, None)
+
+    async def _wait(self, timeout: float | None) -> bool:
+        """Return whether a delivery has arrived."""
+        try:
+            async with asyncio.timeout(timeout):
+                while not self._buffer:
+                    if self._error:
+                        raise self._error._copy()
+                    if self._ended:
+                        return False
+                    self._arrived.clear()
+                    await self._arrived.wait()
+        except TimeoutError:
+            return False
+        return True
+
+    def _end(self, error: TandaError | None = None) -> None:
+        if not self._ended:
+            self._ended, self._error = True, error
+            self._arrived.set()

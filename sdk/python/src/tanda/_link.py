@@ -1,0 +1,145 @@
+"""A TCP or TLS connection with its timers. It carries a `Session`, which does no I/O."""
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Protocol, cast
+
+from ._errors import ConnectionLostError, TandaError
+
+_TICKS_PER_TIMEOUT = 8
+_CLOSE_TIMEOUT = 1
+
+
+class Receiver(Protocol):
+    def on_data(self, data: bytes) -> None: ...
+    def on_idle(self) -> None: ...
+    def on_lost(self, error: TandaError) -> None: ...
+
+
+class Link(asyncio.Protocol):
+    """Joins the writes of one loop iteration, and detects a silent peer."""
+
+    _transport: asyncio.Transport
+    _receiver: Receiver
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+        self.error: TandaError | None = None
+        self.writable = asyncio.Event()
+        self.writable.set()
+        self._loop = asyncio.get_running_loop()
+        self._closed = asyncio.Event()
+        self._output: list[bytes | bytearray] = []
+        self._timer: asyncio.TimerHandle | None = None
+        self._ticks_since_read = self._ticks_since_write = self._backlog = 0
+
+    @asynccontextmanager
+    async def opening(
+        self, receiver: Receiver, host: str, port: int, tls: ssl.SSLContext | None, timeout: float
+    ) -> AsyncIterator[None]:
+        """Connect, and run the block as the handshake. Any failure closes the socket."""
+        self._receiver = receiver
+        try:
+            async with asyncio.timeout(timeout):
+                await self._loop.create_connection(lambda: self, host, port, ssl=tls)
+                await self._upgrade()
+                yield
+            if self.error:
+                raise self.error._copy()
+        except BaseException as error:
+            self.abort(ConnectionLostError(f"the handshake with {self.address} failed"))
+            if isinstance(error, TandaError):
+                error.outcome_unknown = False
+            elif isinstance(error, OSError | UnicodeError):
+                reason = str(error) or f"no answer within {timeout} s"
+                raise ConnectionLostError(f"cannot connect to {self.address}: {reason}") from error
+            raise
+
+    def write(self, data: bytes | bytearray) -> None:
+        if not self._output:
+            self._loop.call_soon(self._flush)
+        self._output.append(data)
+
+    def keep_alive(self, timeout: float) -> None:
+        """Ask for pings while the connection is idle, and abort after `timeout` of silence."""
+        if self.error:
+            return
+        # A shrinking backlog shows that the peer reads, although its pong waits behind an upload.
+        backlog = self._transport.get_write_buffer_size()
+        if backlog < self._backlog:
+            self._ticks_since_read = 0
+        self._backlog = backlog
+        # Counting ticks, not seconds, keeps a stalled event loop from looking like a dead peer.
+        self._ticks_since_read += 1
+        self._ticks_since_write += 1
+        if self._ticks_since_read > _TICKS_PER_TIMEOUT:
+            self.abort(ConnectionLostError(f"{self.address} was silent for {timeout} s"))
+            return
+        if max(self._ticks_since_read, self._ticks_since_write) >= 2:
+            self._receiver.on_idle()
+        self._timer = self._loop.call_later(timeout / _TICKS_PER_TIMEOUT, self.keep_alive, timeout)
+
+    def abort(self, error: TandaError) -> None:
+        self._fail(error)
+        if hasattr(self, "_transport"):
+            self._transport.abort()
+
+    async def close(self, error: TandaError) -> None:
+        """Flush the output and close the socket. Pending requests fail with `error`."""
+        self._flush()
+        self._fail(error)
+        if not self._transport.is_closing():
+            self._transport.close()
+        try:
+            async with asyncio.timeout(_CLOSE_TIMEOUT):
+                await self._closed.wait()
+        except TimeoutError:
+            pass
+        finally:
+            if not self._closed.is_set():
+                self._transport.abort()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        self._ticks_since_read = 0
+        if self.error is None:
+            try:
+                self._receive(data)
+            except TandaError as error:
+                self._flush()
+                self.abort(error)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._closed.set()
+        reason = exc or "the peer closed it"
+        self._fail(ConnectionLostError(f"lost the connection to {self.address}: {reason}"))
+
+    def pause_writing(self) -> None:
+        self.writable.clear()
+
+    def resume_writing(self) -> None:
+        self.writable.set()
+
+    async def _upgrade(self) -> None:
+        """Negotiate a framing on top of the byte stream."""
+
+    def _receive(self, data: bytes) -> None:
+        self._receiver.on_data(data)
+
+    def _flush(self) -> None:
+        output, self._output = self._output, []
+        if output and self.error is None:
+            self._ticks_since_write = 0
+            self._transport.write(b"".join(output))
+
+    def _fail(self, error: TandaError) -> None:
+        if self.error is None:
+            self.error = error
+            self.writable.set()
+            if self._timer:
+                self._timer.cancel()
+            self._receiver.on_lost(error)

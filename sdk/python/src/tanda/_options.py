@@ -1,0 +1,80 @@
+"""The options that both protocols share."""
+
+import enum
+import ssl
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypedDict
+
+from ._errors import InvalidArgumentError
+
+
+class State(enum.StrEnum):
+    """The state of a client's connection."""
+
+    CONNECTED = "connected"
+    RECONNECTING = "reconnecting"
+    CLOSED = "closed"
+
+
+class Options(TypedDict, total=False):
+    """Keyword arguments of every client."""
+
+    tls: ssl.SSLContext | None
+    """The CAs and the client certificate. For Fila, a context turns TLS on."""
+
+    connect_timeout: float
+    """The limit for connecting to one address, with the handshake. Default 10."""
+
+    request_timeout: float
+    """The limit for a reply, except a FireMQ confirm, which a paused broker delays. Default 60."""
+
+    reconnect: bool
+    """Whether to restore a lost connection. Default true."""
+
+    reconnect_delay: tuple[float, float]
+    """The first and the longest delay between attempts. Default (0.1, 5)."""
+
+    reconnect_wait: float
+    """How long a call waits for a connection, a leader or an overloaded broker. Default 10."""
+
+    resend: bool
+    """Whether to resend unconfirmed messages after a reconnect. Default false.
+
+    Fila resends only messages with an idempotency key. FireMQ may store a message twice.
+    """
+
+    max_in_flight: int
+    """How many messages may be unconfirmed before a sender waits. Default 1,024."""
+
+    max_receive_size: int
+    """The largest frame or reassembled body to accept, in bytes. Default 256 MiB."""
+
+    on_state: Callable[[State], object] | None
+    """Receives each change of state. It runs on the client's event loop, and must not block."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """`Options` with the defaults filled in."""
+
+    tls: ssl.SSLContext | None = None
+    connect_timeout: float = 10
+    request_timeout: float = 60
+    reconnect: bool = True
+    reconnect_delay: tuple[float, float] = (0.1, 5)
+    reconnect_wait: float = 10
+    resend: bool = False
+    max_in_flight: int = 1024
+    max_receive_size: int = 256 << 20
+    on_state: Callable[[State], object] | None = None
+
+    def __post_init__(self) -> None:
+        for name in ("connect_timeout", "request_timeout", "max_in_flight", "max_receive_size"):
+            require_positive(name, getattr(self, name))
+        require_positive("reconnect_delay", min(self.reconnect_delay))
+
+
+def require_positive(name: str, value: float) -> None:
+    if not value > 0:
+        raise InvalidArgumentError(f"{name} is {value!r}; it must be above 0")

@@ -1,0 +1,189 @@
+"""Runs an asyncio client on a background thread, for the blocking clients."""
+
+import asyncio
+import functools
+import threading
+from collections import deque
+from collections.abc import Awaitable, Callable, Coroutine
+from concurrent.futures import CancelledError, Future
+from contextlib import suppress
+from time import monotonic
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
+
+from ._errors import ClosedError, TandaError
+from ._inbox import Inbox
+from ._options import State
+
+P = ParamSpec("P")
+A = TypeVar("A")
+R = TypeVar("R")
+T = TypeVar("T")
+
+_HANDOFF_MAX = 1024
+
+
+class Portal:
+    """An event loop on its own thread."""
+
+    def __init__(self) -> None:
+        self.closed = False
+        self._lock = threading.RLock()  # Reentrant, because a signal handler may call the client.
+        self._stop = asyncio.Event()
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._serve, name="tanda", daemon=True)
+        self._thread.start()
+
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Wait for the coroutine's result. KeyboardInterrupt cancels the coroutine."""
+        self._refuse_callback(coroutine)
+        future = self.spawn(coroutine)
+        try:
+            return future.result()
+        except CancelledError:
+            raise ClosedError("the client is closed")._copy(outcome_unknown=True) from None
+        finally:
+            future.cancel()
+
+    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        with self._lock:
+            if self.closed:
+                coroutine.close()
+                raise ClosedError("the client is closed")
+            return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+
+    def post(self, callback: Callable[..., object], *args: object) -> None:
+        """Call `callback` on the loop without waiting, unless the portal is closed."""
+        with self._lock:
+            if not self.closed:
+                self._loop.call_soon_threadsafe(callback, *args)
+
+    def close(self, last: Coroutine[Any, Any, None]) -> None:
+        """Run `last`, and end the thread, also after an interrupt."""
+        self._refuse_callback(last)
+        try:
+            with suppress(ClosedError):
+                self.run(last)
+        finally:
+            with self._lock:
+                self.post(self._stop.set)
+                self.closed = True
+            self._thread.join()
+
+    def _refuse_callback(self, coroutine: Coroutine[Any, Any, object]) -> None:
+        if threading.current_thread() is self._thread:
+            coroutine.close()
+            raise RuntimeError("a callback must not call the blocking client; use another thread")
+
+    def _serve(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._stop.wait())
+
+
+class Facade(Generic[A]):
+    """The blocking view of an asyncio object."""
+
+    def __init__(self, portal: Portal, inner: A) -> None:
+        self._portal = portal
+        self._inner = inner
+
+
+def blocking(
+    method: Callable[Concatenate[A, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Facade[A], P], T]:
+    """Derive a facade's method, with its signature and documentation, from an async method."""
+
+    @functools.wraps(method)
+    def call(self: Facade[A], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._portal.run(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+def receive(portal: Portal, inbox: Inbox[T], timeout: float | None) -> T | None:
+    """Take a delivery on the caller's thread, which waits for the loop only if there is none."""
+    while (delivery := inbox._pop()) is None:
+        try:
+            if not portal.run(inbox._wait(timeout)):
+                return None
+        except ClosedError:
+            if inbox._error:
+                raise inbox._error._copy() from None
+            return None
+    portal.post(inbox._on_taken, delivery)
+    return delivery
+
+
+class _Client(Protocol):
+    @property
+    def state(self) -> State: ...
+    async def close(self, timeout: float) -> None: ...
+
+
+class Pipeline(Generic[A, T]):
+    """Passes items from any thread to `submit` in order, with one wake-up for many items."""
+
+    def __init__(
+        self, portal: Portal, submit: Callable[[A], Awaitable["asyncio.Future[T]"]]
+    ) -> None:
+        self._portal = portal
+        self._submit = submit
+        self._queue: deque[tuple[A, Future[T]]] = deque()
+        self._turn = asyncio.Lock()
+        self._scheduled = False
+
+    def submit(self, item: A) -> Future[T]:
+        future: Future[T] = Future()
+        self._queue.append((item, future))
+        if len(self._queue) >= _HANDOFF_MAX:
+            self._portal.run(self._catch_up())
+        elif not self._scheduled or self._portal.closed:
+            self._scheduled = True
+            self._portal.spawn(self._flush())
+        return future
+
+    def after(self, call: Callable[[], Awaitable[R]]) -> R:
+        """Run `call` once the earlier items are submitted, and wait for its result."""
+
+        async def run() -> R:
+            await self._catch_up()
+            return await call()
+
+        return self._portal.run(run())
+
+    async def close(self, client: _Client, timeout: float) -> None:
+        """Submit the remaining items, and close the client, within `timeout`."""
+        deadline = monotonic() + timeout
+        flushing = asyncio.create_task(self._flush())
+        try:
+            if client.state is State.CONNECTED:
+                await asyncio.wait([flushing], timeout=timeout)
+        except asyncio.CancelledError:
+            deadline = 0
+        await client.close(max(deadline - monotonic(), 0))
+        await flushing
+
+    async def _catch_up(self) -> None:
+        if self._queue or self._turn.locked():
+            await asyncio.shield(self._flush())
+
+    async def _flush(self) -> None:
+        async with self._turn:
+            self._scheduled = False
+            while self._queue:
+                item, future = self._queue.popleft()
+                if not future.set_running_or_notify_cancel():
+                    continue
+                try:
+                    (await self._submit(item)).add_done_callback(functools.partial(_copy, future))
+                except TandaError as error:
+                    future.set_exception(error)
+                except asyncio.CancelledError:
+                    # Only closing cancels this task. `submit` now fails the other items at once.
+                    future.set_exception(ClosedError("the client is closed"))
+
+
+def _copy(target: Future[T], source: "asyncio.Future[T]") -> None:
+    if error := source.exception():
+        target.set_exception(error)
+    else:
+        target.set_result(source.result())

@@ -1,0 +1,99 @@
+"""The part of a connection's protocol state that Fila and FireMQ share."""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from typing import Any, Generic, TypeVar
+
+from ._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
+from ._link import Link
+from ._options import Settings
+
+T = TypeVar("T")
+
+HANDSHAKE_FRAME_SIZE = 65536
+
+
+def resolve(future: "asyncio.Future[T]", result: T) -> None:
+    if not future.done():
+        future.set_result(result)
+
+
+def reject(future: "asyncio.Future[Any]", error: TandaError) -> None:
+    if not future.done():
+        future.set_exception(error)
+
+
+class Framer:
+    """Splits a byte stream into frames that have a 32-bit length prefix."""
+
+    def __init__(self) -> None:
+        self.limit = HANDSHAKE_FRAME_SIZE
+        self._buffer = bytearray()
+
+    def feed(self, data: bytes) -> Iterator[bytes]:
+        buffer = self._buffer
+        buffer += data
+        while len(buffer) >= 4:
+            size = int.from_bytes(buffer[:4])
+            if size > self.limit:
+                raise ProtocolError(
+                    f"the peer sent a frame of {size} bytes, above the limit of {self.limit}; "
+                    "check the address, the use of TLS and max_receive_size"
+                )
+            if len(buffer) < 4 + size:
+                return
+            frame = bytes(buffer[4 : 4 + size])
+            del buffer[: 4 + size]
+            yield frame
+
+
+class Session(ABC, Generic[T]):
+    """Matches replies of type `T` to requests."""
+
+    def __init__(self, link: Link, settings: Settings) -> None:
+        self.link = link
+        self.lost = asyncio.Event()
+        self._settings = settings
+        self._loop = asyncio.get_running_loop()
+        self._framer = Framer()
+        self._requests: dict[int, asyncio.Future[T]] = {}
+
+    def on_data(self, data: bytes) -> None:
+        for frame in self._framer.feed(data):
+            self._on_frame(frame)
+
+    def on_lost(self, error: TandaError) -> None:
+        self.lost.set()
+        for future in self._requests.values():
+            reject(future, error._copy(outcome_unknown=True))
+
+    @abstractmethod
+    def _on_frame(self, frame: bytes) -> None: ...
+
+    def _expect(self, request_id: int) -> "asyncio.Future[T]":
+        """Return the future of a request's reply."""
+        future: asyncio.Future[T] = self._loop.create_future()
+        if self.link.error:
+            future.set_exception(self.link.error._copy())
+            return future
+        timer = self._loop.call_later(self._settings.request_timeout, self._on_timeout)
+
+        def forget(_: object) -> None:
+            timer.cancel()
+            del self._requests[request_id]
+
+        self._requests[request_id] = future
+        future.add_done_callback(forget)
+        return future
+
+    def _on_timeout(self) -> None:
+        # After a missing reply, the two sides may disagree about the state of the connection.
+        timeout = self._settings.request_timeout
+        self.link.abort(ConnectionLostError(f"{self.link.address} gave no reply in {timeout} s"))
+
+    def _on_fatal(self, error: ServerError) -> None:
+        """End the connection because the broker closes it."""
+        lost = ConnectionLostError(f"{self.link.address} closed the connection: {error}")
+        lost.__cause__ = error
+        self.link.abort(lost)

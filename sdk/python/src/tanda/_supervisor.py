@@ -1,0 +1,123 @@
+"""Keeps a client connected, and reports its state."""
+
+import asyncio
+import logging
+import random
+from collections.abc import Awaitable, Callable, Iterable
+from time import monotonic
+from typing import Any, Generic, TypeVar
+
+from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
+from ._options import Settings, State
+from ._session import Session
+
+S = TypeVar("S", bound=Session[Any])
+
+log = logging.getLogger("tanda")
+
+
+async def cancel_all(tasks: Iterable["asyncio.Task[Any] | None"]) -> None:
+    """Cancel the tasks, and wait until they have ended."""
+    if running := [task for task in tasks if task and task.cancel()]:
+        await asyncio.wait(running)
+
+
+class Supervisor(Generic[S]):
+    """Replaces a lost session with a new one from `dial`."""
+
+    def __init__(
+        self,
+        dial: Callable[[], Awaitable[S]],
+        settings: Settings,
+        on_closed: Callable[[TandaError], None] = lambda _: None,
+    ) -> None:
+        self.state = State.CLOSED
+        self.session: S | None = None
+        self.error: TandaError | None = None
+        """Why the client is closed for good."""
+        self._dial = dial
+        self._on_closed = on_closed
+        self._settings = settings
+        self._changed = asyncio.Event()
+        self._last_failure: TandaError | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    async def start(self) -> None:
+        if self.error:
+            raise self.error._copy()
+        if self._task is None:
+            session = await self._dial()
+            if self.error or self._task:  # A concurrent call has closed or connected the client.
+                await session.link.close(ClosedError("the client is closed"))
+                return await self.start()
+            self.session = session
+            self._task = asyncio.create_task(self._run(session), name="tanda-reconnect")
+            self._announce(State.CONNECTED)
+        return None
+
+    @property
+    def live(self) -> S | None:
+        session = self.session
+        return session if session and not session.link.error and not self.error else None
+
+    async def wait(self, deadline: float | None = None) -> S:
+        """Return the session, waiting for a reconnect until `deadline` or `reconnect_wait`."""
+        if deadline is None:
+            deadline = monotonic() + self._settings.reconnect_wait
+        while (session := self.live) is None:
+            if self.error:
+                raise self.error._copy()
+            if self._task is None:
+                raise ClosedError("the client is not connected; use `async with` or connect()")
+            try:
+                async with asyncio.timeout(deadline - monotonic()):
+                    await self._changed.wait()
+            except TimeoutError:
+                raise ConnectionLostError(f"still reconnecting: {self._last_failure}") from None
+        return session
+
+    async def stop(self) -> None:
+        self._give_up(ClosedError("the client is closed"))
+        await cancel_all([self._task])
+
+    async def _run(self, session: S) -> None:
+        try:
+            while True:
+                await session.lost.wait()
+                self._last_failure = session.link.error
+                if not self._settings.reconnect:
+                    raise ClosedError(f"the client is closed: {session.link.error}")
+                log.warning("reconnecting: %s", session.link.error)
+                self._announce(State.RECONNECTING)
+                self.session = session = await self._redial()
+                self._announce(State.CONNECTED)
+        except TandaError as error:
+            self._give_up(error)
+
+    async def _redial(self) -> S:
+        delay, longest = self._settings.reconnect_delay
+        while True:
+            await asyncio.sleep(delay * random.uniform(0.5, 1))
+            delay = min(2 * delay, longest)
+            try:
+                return await self._dial()
+            except TandaError as error:
+                if isinstance(error, ServerError) and not error.retryable:
+                    raise
+                log.debug("reconnecting failed: %s", error)
+                self._last_failure = error
+
+    def _give_up(self, error: TandaError) -> None:
+        self.error = self.error or error
+        self._on_closed(self.error)
+        self._announce(State.CLOSED)
+
+    def _announce(self, state: State) -> None:
+        self._changed.set()
+        self._changed.clear()
+        previous, self.state = self.state, state
+        if state != previous and self._settings.on_state:
+            try:
+                self._settings.on_state(state)
+            except Exception:
+                log.exception("the on_state callback failed")

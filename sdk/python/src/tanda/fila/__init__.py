@@ -1,0 +1,69 @@
+"""Fila: work queues with leases, fairness, throttles and administration."""
+
+from ._admin import AsyncAdmin
+from ._blocking import Admin, Client, Consumer, Delivery, Producer, Subscription, Worker
+from ._client import AsyncClient
+from ._consumer import AsyncConsumer
+from ._delivery import AsyncDelivery
+from ._producer import AsyncProducer, Message, Receipt
+from ._records import (
+    Acl,
+    ActiveThrottle,
+    ApiKey,
+    Bucket,
+    ClusterStatus,
+    FairnessKeyStats,
+    KeyPart,
+    Limit,
+    NewApiKey,
+    Node,
+    Permission,
+    QueueInfo,
+    QueueStats,
+    RedriveResult,
+    Route,
+    Shard,
+    Throttle,
+    ThrottleStats,
+)
+from ._subscription import AsyncSubscription
+from ._wire import ErrorCode
+from ._worker import AsyncWorker
+
+__all__ = [
+    "Acl",
+    "ActiveThrottle",
+    "Admin",
+    "ApiKey",
+    "AsyncAdmin",
+    "AsyncClient",
+    "AsyncConsumer",
+    "AsyncDelivery",
+    "AsyncProducer",
+    "AsyncSubscription",
+    "AsyncWorker",
+    "Bucket",
+    "Client",
+    "ClusterStatus",
+    "Consumer",
+    "Delivery",
+    "ErrorCode",
+    "FairnessKeyStats",
+    "KeyPart",
+    "Limit",
+    "Message",
+    "NewApiKey",
+    "Node",
+    "Permission",
+    "Producer",
+    "QueueInfo",
+    "QueueStats",
+    "Receipt",
+    "RedriveResult",
+    "Route",
+    "Shard",
+    "Subscription",
+    "Throttle",
+    "ThrottleStats",
+    "Worker",
+]

@@ -1,0 +1,186 @@
+"""Joins concurrent calls into batch requests."""
+
+import asyncio
+import itertools
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass
+from time import monotonic
+from typing import Generic, TypeVar
+
+from .._errors import ClosedError, ConnectionLostError, ProtocolError, TandaError
+from .._session import reject, resolve
+from .._supervisor import cancel_all
+from .._window import Window
+from . import _wire as wire
+from ._router import Retry, Router
+from ._session import FilaSession
+from ._wire import Op, Reader
+
+T = TypeVar("T")
+
+# Several batches in flight let the client encode while the broker writes to disk.
+_BATCH_ITEMS = 256
+_BATCH_BYTES = 1 << 20
+
+Item = tuple[str, bytes, bool]
+"""A queue, an encoded item, and whether the item may be repeated after an unknown outcome."""
+
+
+@dataclass(slots=True)
+class _Call(Generic[T]):
+    number: int
+    queue: str
+    data: bytes
+    idempotent: bool
+    future: "asyncio.Future[T]"
+    retry: Retry
+
+
+class Batcher(Generic[T]):
+    """Sends the items of one loop iteration together, so that no item waits for a timer.
+
+    `read` decodes the part of an item's result that follows its error code.
+    """
+
+    def __init__(self, router: Router, op: Op, read: Callable[[Reader], T]) -> None:
+        self._router = router
+        self._op = op
+        self._read = read
+        self._numbers = itertools.count()
+        self._waiting: list[_Call[T]] = []
+        self._in_flight: dict[asyncio.Task[None], tuple[FilaSession, set[str]]] = {}
+        self._resume_at: float | None = None
+        self._task: asyncio.Task[None] | None = None
+        self.window = Window(router.settings.max_in_flight)
+
+    async def submit(self, item: Item) -> "asyncio.Future[T]":
+        queue, data, idempotent = item
+        if not self.window.try_acquire(len(data)):
+            await self.window.acquire(len(data))
+        if error := self._router.supervisor.error:
+            self.window.release(len(data))
+            raise error._copy()
+        future: asyncio.Future[T] = asyncio.Future()
+        retry = Retry(self._router.settings.reconnect_wait)
+        self._waiting.append(_Call(next(self._numbers), queue, data, idempotent, future, retry))
+        self._wake()
+        return future
+
+    async def close(self) -> None:
+        """Fail the remaining items. The router must be closed."""
+        await cancel_all([self._task])
+        if self._in_flight:
+            await asyncio.wait(self._in_flight)
+        self._fail_waiting(ClosedError("the client is closed"))
+
+    def _wake(self) -> None:
+        if self._task is None:
+            self._task = asyncio.create_task(self._run(), name="tanda-batcher")
+
+    async def _run(self) -> None:
+        try:
+            while self._waiting:
+                if self._resume_at is None:
+                    await self._dispatch()
+                    continue
+                # Later batches may be refused too. Waiting for them keeps the original order.
+                await self._await_order()
+                delay, self._resume_at = self._resume_at - monotonic(), None
+                self._waiting.sort(key=lambda call: call.number)
+                await asyncio.sleep(delay)
+        finally:
+            self._task = None
+
+    async def _await_order(self) -> None:
+        if self._in_flight and self._op == Op.ENQUEUE:
+            await asyncio.wait(self._in_flight)
+
+    async def _dispatch(self) -> None:
+        try:
+            default = await self._router.any(self._waiting[0].retry.deadline)
+        except TandaError as error:
+            self._fail_waiting(error)
+            return
+        if self._resume_at is not None:
+            return
+        queues = {call.queue for call in self._waiting}
+        targets = {queue: self._router.shortcut(queue) or default for queue in queues}
+        # A message on a new route must not overtake the messages on the old one.
+        if self._op == Op.ENQUEUE and any(
+            targets[queue] is not session
+            for session, sent in self._in_flight.values()
+            for queue in sent & queues
+        ):
+            await self._await_order()
+            return
+        groups: dict[FilaSession, list[_Call[T]]] = defaultdict(list)
+        calls, self._waiting = self._waiting, []
+        for call in calls:
+            if call.future.cancelled():
+                self.window.release(len(call.data))
+            else:
+                groups[targets[call.queue]].append(call)
+        for session, calls in groups.items():
+            self._split(session, calls)
+
+    def _split(self, session: FilaSession, calls: list[_Call[T]]) -> None:
+        start = size = 0
+        for end, call in enumerate(calls, 1):
+            size += len(call.data)
+            if end == len(calls) or end - start == _BATCH_ITEMS or size >= _BATCH_BYTES:
+                batch, start, size = calls[start:end], end, 0
+                task = asyncio.create_task(self._send(session, batch), name="tanda-batch")
+                self._in_flight[task] = session, {call.queue for call in batch}
+                task.add_done_callback(self._in_flight.pop)
+
+    async def _send(self, session: FilaSession, batch: list[_Call[T]]) -> None:
+        body = wire.u32(len(batch)) + b"".join([call.data for call in batch])
+        try:
+            results = self._decode(await session.request(self._op, body), len(batch))
+        except TandaError as error:
+            self._router.on_failure(session, error, None)
+            for call in batch:
+                self._retry(call, error)
+            return
+        for call, (code, value) in zip(batch, results, strict=True):
+            if code:
+                self._fail(call, wire.server_error(code, f"{self._op.name} on {call.queue!r}"))
+            else:
+                self.window.release(len(call.data))
+                resolve(call.future, value)
+
+    def _decode(self, reply: Reader, count: int) -> list[tuple[int, T]]:
+        try:
+            if (found := reply.u32()) != count:
+                raise ProtocolError(f"the reply has {found} results for {count} items")
+            results = [(reply.u8(), self._read(reply)) for _ in range(count)]
+            for _ in range(reply.u16() if self._op == Op.ENQUEUE else 0):
+                queue, _node_id, address = reply.string(), reply.u64(), reply.string()
+                self._router.learn(queue, address)
+        except ProtocolError as error:
+            raise wire.invalid_reply(error) from None
+        return results
+
+    def _retry(self, call: _Call[T], error: TandaError) -> None:
+        delay = call.retry.delay(error, idempotent=call.idempotent)
+        if delay is None or self._router.supervisor.error:
+            self._fail(call, error)
+        else:
+            self._waiting.append(call)
+            self._resume_at = max(self._resume_at or 0, monotonic() + delay)
+            self._wake()
+
+    def _fail_waiting(self, error: TandaError) -> None:
+        """Fail the items whose time is up, or all of them if waiting cannot help."""
+        now = monotonic()
+        calls, self._waiting = self._waiting, []
+        for call in calls:
+            if isinstance(error, ConnectionLostError) and call.retry.deadline > now:
+                self._waiting.append(call)
+            else:
+                self._fail(call, error)
+
+    def _fail(self, call: _Call[T], error: TandaError) -> None:
+        self.window.release(len(call.data))
+        reject(call.future, call.retry.final(error))

@@ -1,0 +1,254 @@
+"""The blocking client, a facade of the asyncio client."""
+
+import asyncio
+import inspect
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from typing import Self, Unpack
+
+from .._errors import ClosedError, InvalidArgumentError, TandaError
+from .._options import Options, State, require_positive
+from .._portal import Facade, Pipeline, Portal, blocking, receive
+from ._admin import AsyncAdmin
+from ._client import DEFAULT_ADDRESS, AsyncClient
+from ._consumer import AsyncConsumer
+from ._delivery import AsyncDelivery, Envelope, describe
+from ._producer import AsyncProducer, Message, Receipt
+from ._records import Throttle
+from ._subscription import AsyncSubscription
+from ._worker import AsyncWorker
+
+
+class Client:
+    """A connected, thread-safe Fila client. Leaving its `with` block closes it.
+
+    A background thread does the I/O, so keepalives and lease renewals continue while the
+    application is busy. The arguments are those of `AsyncClient`.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str] = DEFAULT_ADDRESS,
+        *,
+        api_key: str | None = None,
+        keepalive: float = 5,
+        **options: Unpack[Options],
+    ) -> None:
+        self._inner = AsyncClient(addresses, api_key=api_key, keepalive=keepalive, **options)
+        self._portal = Portal()
+        self.producer = Producer(self._portal, self._inner.producer)
+        self.consumer = Consumer(self._portal, self._inner.consumer)
+        self.admin = Admin(self._portal, self._inner.admin)
+        try:
+            self._portal.run(self._inner.connect())
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def state(self) -> State:
+        return self._inner.state
+
+    def close(self, timeout: float = 10) -> None:
+        """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
+        self._portal.close(self.producer._pipeline.close(self._inner, timeout))
+        for pool in self.consumer._pools:
+            pool.shutdown()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Producer(Facade[AsyncProducer]):
+    """Sends messages. Concurrent calls share requests."""
+
+    def __init__(self, portal: Portal, inner: AsyncProducer) -> None:
+        super().__init__(portal, inner)
+        self._pipeline = Pipeline(portal, inner._batcher.submit)
+
+    def send(self, message: Message) -> Receipt:
+        """Send a message, and return once it is on disk."""
+        return self._pipeline.after(lambda: self._inner.send(message))
+
+    def submit(self, message: Message) -> Future[Receipt]:
+        """Start sending a message, and return a future of its receipt.
+
+        The call waits only while too many messages are unconfirmed.
+        """
+        return self._pipeline.submit(self._inner._encode(message))
+
+    def send_batch(self, messages: Iterable[Message]) -> list[Receipt | TandaError]:
+        """Send the messages in order, and return the receipt or the error of each."""
+        batch = list(messages)  # A slow generator must not run on the event loop.
+        return self._pipeline.after(lambda: self._inner.send_batch(batch))
+
+
+class Delivery(Envelope, Facade[AsyncDelivery]):
+    """A leased message. Its methods raise `LeaseLostError` once the lease has ended."""
+
+    cancelled: threading.Event
+    """A worker sets this when the handler should return: the lease or the grace period is over."""
+
+    def __init__(self, portal: Portal, inner: AsyncDelivery) -> None:
+        vars(self).update(vars(inner))
+        Facade.__init__(self, portal, inner)
+        self.cancelled = threading.Event()
+
+    ack = blocking(AsyncDelivery.ack)
+    nack = blocking(AsyncDelivery.nack)
+    requeue = blocking(AsyncDelivery.requeue)
+    extend = blocking(AsyncDelivery.extend)
+
+    @contextmanager
+    def process(self) -> Iterator[None]:
+        """Ack after the block, or nack if it raises, unless the block settles the message."""
+        try:
+            yield
+        except Exception as error:
+            if not self._inner._settled:
+                self.nack(describe(error))
+            raise
+        if not self._inner._settled:
+            self.ack()
+
+
+class Subscription(Facade[AsyncSubscription]):
+    """An iterator of deliveries. Leaving its `with` block cancels it."""
+
+    def receive(self, timeout: float | None = None) -> Delivery | None:
+        """Return the next delivery, or None after `timeout`, a cancel or a close.
+
+        The subscription survives reconnects. If it ends otherwise, this method raises the reason.
+        """
+        delivery = receive(self._portal, self._inner, timeout)
+        return Delivery(self._portal, delivery) if delivery else None
+
+    def cancel(self) -> None:
+        """Stop the deliveries, and requeue those not yet taken. The others keep their leases."""
+        with suppress(ClosedError):
+            self._portal.run(self._inner.cancel())
+
+    def __iter__(self) -> Iterator[Delivery]:
+        return iter(self.receive, None)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.cancel()
+
+
+class Worker(Facade[AsyncWorker]):
+    """A running worker; see `Consumer.work`."""
+
+    def stop(self, grace: float | None = None) -> None:
+        """Begin a graceful shutdown; `wait` returns when it is complete.
+
+        Running handlers get `grace` seconds, by default the worker's. Then `Delivery.cancelled` is
+        set. This method does not block, so a handler or a signal handler may call it.
+        """
+        self._portal.post(self._inner.stop, grace)
+
+    def wait(self) -> None:
+        """Wait until the worker has stopped. Raise the error that ended its subscription, if any."""
+        with suppress(ClosedError):
+            self._portal.run(self._inner.wait())
+        if self._inner._error:
+            raise self._inner._error._copy()
+
+
+class Consumer(Facade[AsyncConsumer]):
+    """Receives messages."""
+
+    def __init__(self, portal: Portal, inner: AsyncConsumer) -> None:
+        super().__init__(portal, inner)
+        self._pools: list[ThreadPoolExecutor] = []
+
+    def subscribe(
+        self, queue: str, *, prefetch: int = 100, throttles: Sequence[Throttle] = ()
+    ) -> Subscription:
+        """Subscribe to a queue, with at most `prefetch` unsettled deliveries.
+
+        A lease runs while its delivery waits in the buffer, so slow consumers need a small
+        `prefetch`, or `work`.
+        """
+        opening = self._inner.subscribe(queue, prefetch=prefetch, throttles=throttles)
+        return Subscription(self._portal, self._portal.run(opening))
+
+    def work(
+        self,
+        queue: str,
+        handler: Callable[[Delivery], object],
+        *,
+        concurrency: int = 1,
+        throttles: Sequence[Throttle] = (),
+        grace: float = 30,
+    ) -> Worker:
+        """Start a worker that runs `handler` on `concurrency` threads.
+
+        Returning acks the message and raising nacks it, unless the handler has settled it. The
+        worker renews the lease, and sets `Delivery.cancelled` if the lease is lost. When the worker
+        stops or the client closes, running handlers get `grace` seconds before it is set too. Python
+        cannot interrupt a thread, so `Client.close` waits for a handler that ignores it.
+        """
+        require_positive("concurrency", concurrency)
+        if inspect.iscoroutinefunction(handler):  # The worker would ack without running it.
+            raise InvalidArgumentError(f"{handler!r} is a coroutine function; use AsyncClient")
+        pool = ThreadPoolExecutor(concurrency, "tanda-worker")
+
+        async def handle(inner: AsyncDelivery) -> None:
+            delivery = Delivery(self._portal, inner)
+            try:
+                await asyncio.wrap_future(pool.submit(_call, handler, delivery))
+            except asyncio.CancelledError:
+                delivery.cancelled.set()
+                raise
+
+        async def start() -> AsyncWorker:
+            worker = await self._inner.work(
+                queue, handle, concurrency=concurrency, throttles=throttles, grace=grace
+            )
+            self._pools.append(pool)
+            worker._task.add_done_callback(lambda _: pool.shutdown(wait=False))
+            return worker
+
+        return Worker(self._portal, self._portal.run(start()))
+
+
+def _call(handler: Callable[[Delivery], object], delivery: Delivery) -> None:
+    try:
+        handler(delivery)
+    except (StopIteration, SystemExit, KeyboardInterrupt) as error:
+        # An asyncio future refuses the first, and the others would stop the client's event loop.
+        raise RuntimeError(f"the handler raised {error!r}") from error
+
+
+class Admin(Facade[AsyncAdmin]):
+    """Manages queues, runtime configuration, API keys and the cluster."""
+
+    create_queue = blocking(AsyncAdmin.create_queue)
+    update_queue = blocking(AsyncAdmin.update_queue)
+    delete_queue = blocking(AsyncAdmin.delete_queue)
+    list_queues = blocking(AsyncAdmin.list_queues)
+    queue_stats = blocking(AsyncAdmin.queue_stats)
+    redrive = blocking(AsyncAdmin.redrive)
+    set_config = blocking(AsyncAdmin.set_config)
+    get_config = blocking(AsyncAdmin.get_config)
+    list_config = blocking(AsyncAdmin.list_config)
+    create_api_key = blocking(AsyncAdmin.create_api_key)
+    revoke_api_key = blocking(AsyncAdmin.revoke_api_key)
+    list_api_keys = blocking(AsyncAdmin.list_api_keys)
+    set_acl = blocking(AsyncAdmin.set_acl)
+    get_acl = blocking(AsyncAdmin.get_acl)
+    throttle_stats = blocking(AsyncAdmin.throttle_stats)
+    throttle_bucket = blocking(AsyncAdmin.throttle_bucket)
+    routes = blocking(AsyncAdmin.routes)
+    cluster_status = blocking(AsyncAdmin.cluster_status)
+    drain_node = blocking(AsyncAdmin.drain_node)
+    move_queue_leader = blocking(AsyncAdmin.move_queue_leader)
+    set_rebalancing = blocking(AsyncAdmin.set_rebalancing)

@@ -1,0 +1,76 @@
+"""The asyncio client."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Self, Unpack
+
+from .._options import Options, Settings, State, require_positive
+from ._admin import AsyncAdmin
+from ._consumer import AsyncConsumer
+from ._producer import AsyncProducer
+from ._router import Router
+
+DEFAULT_ADDRESS = "127.0.0.1:5555"
+
+
+class AsyncClient:
+    """A Fila client for asyncio. `async with` connects and closes it.
+
+    Args:
+        addresses: `HOST:PORT` of a broker, or of a cluster's nodes, as a list or comma-separated.
+        api_key: The secret of an API key, if the broker requires one.
+        keepalive: The seconds of silence after which the client leaves a node.
+        options: See `tanda.Options`.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Sequence[str] = DEFAULT_ADDRESS,
+        *,
+        api_key: str | None = None,
+        keepalive: float = 5,
+        **options: Unpack[Options],
+    ) -> None:
+        require_positive("keepalive", keepalive)
+        if isinstance(addresses, str):
+            addresses = [address.strip() for address in addresses.split(",")]
+        self._router = Router(addresses, api_key, keepalive, Settings(**options))
+        self.producer = AsyncProducer(self._router)
+        self.consumer = AsyncConsumer(self._router)
+        self.admin = AsyncAdmin(self._router)
+
+    @property
+    def state(self) -> State:
+        return self._router.supervisor.state
+
+    async def connect(self) -> Self:
+        """Connect to the first address that accepts the client. Each address gets one attempt."""
+        try:
+            await self._router.supervisor.start()
+        except asyncio.CancelledError:
+            await self._router.close()
+            raise
+        return self
+
+    async def close(self, timeout: float = 10) -> None:
+        """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
+        leases = self.consumer._leases
+        batchers = self.producer._batcher, leases.acks, leases.nacks, leases.extensions
+        try:
+            await self.consumer._drain()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(timeout if self._router.supervisor.live else 0):
+                    for batcher in batchers:
+                        await batcher.window.drained()
+        finally:
+            await self.consumer._abort()
+            await self._router.close()
+            for batcher in batchers:
+                await batcher.close()
+
+    async def __aenter__(self) -> Self:
+        return await self.connect()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,70 @@
+"""Opens subscriptions and starts workers."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+
+from .._options import require_positive
+from .._supervisor import cancel_all
+from ._delivery import AsyncDelivery, Leases
+from ._records import Throttle
+from ._router import Router
+from ._subscription import AsyncSubscription
+from ._worker import AsyncWorker
+
+
+class AsyncConsumer:
+    """Receives messages."""
+
+    def __init__(self, router: Router) -> None:
+        self._router = router
+        self._leases = Leases(router)
+        self._subscriptions: set[AsyncSubscription] = set()
+        self._workers: set[AsyncWorker] = set()
+
+    async def subscribe(
+        self, queue: str, *, prefetch: int = 100, throttles: Sequence[Throttle] = ()
+    ) -> AsyncSubscription:
+        """Subscribe to a queue, with at most `prefetch` unsettled deliveries.
+
+        A lease runs while its delivery waits in the buffer, so slow consumers need a small
+        `prefetch`, or `work`.
+        """
+        subscription = AsyncSubscription(self._router, self._leases, queue, prefetch, throttles)
+        await subscription._open(self._subscriptions.discard)
+        self._subscriptions.add(subscription)
+        return subscription
+
+    async def work(
+        self,
+        queue: str,
+        handler: Callable[[AsyncDelivery], Awaitable[object]],
+        *,
+        concurrency: int = 1,
+        throttles: Sequence[Throttle] = (),
+        grace: float = 30,
+    ) -> AsyncWorker:
+        """Start a worker that runs `handler` for at most `concurrency` messages at a time.
+
+        Returning acks the message and raising nacks it, unless the handler has settled it. The
+        worker renews the lease, and cancels the handler if the lease is lost. When the worker stops
+        or the client closes, running handlers get `grace` seconds to finish.
+        """
+        require_positive("concurrency", concurrency)
+        subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
+        worker = AsyncWorker(subscription, handler, concurrency, grace)
+        self._workers.add(worker)
+        worker._task.add_done_callback(lambda _: self._workers.discard(worker))
+        return worker
+
+    async def _drain(self) -> None:
+        for worker in self._workers:
+            worker.stop()
+        if self._workers:
+            await asyncio.wait([worker._task for worker in self._workers])
+        await asyncio.gather(*(it.cancel() for it in self._subscriptions))
+
+    async def _abort(self) -> None:
+        for subscription in self._subscriptions:
+            subscription._end()
+        await cancel_all(it._task for it in self._subscriptions)
+        await cancel_all(it._task for it in self._workers)

@@ -1,0 +1,150 @@
+"""Leased messages and their settlement."""
+
+import json
+import struct
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from datetime import datetime
+from time import monotonic
+from typing import Any, TypeVar
+from uuid import UUID
+
+from .._errors import LeaseLostError
+from . import _wire as wire
+from ._batcher import Batcher
+from ._router import Router
+from ._wire import Op, Reader
+
+T = TypeVar("T")
+
+_TAIL = struct.Struct(">IIIQQQ")
+_MAX_ERROR_LENGTH = 4096
+
+
+class Leases:
+    """The batchers that settle and extend a client's deliveries."""
+
+    def __init__(self, router: Router) -> None:
+        self.acks = Batcher(router, Op.ACK, lambda _: None)
+        self.nacks = Batcher(router, Op.NACK, lambda _: None)
+        self.extensions = Batcher(router, Op.EXTEND_LEASE, Reader.u64)
+
+
+class Envelope:
+    """The content of a delivery."""
+
+    id: UUID
+    queue: str
+    headers: dict[str, str]
+    payload: bytes
+    fairness_key: str
+    weight: int
+    attempt: int
+    """1 for the first delivery."""
+    redrives: int
+
+    def __init__(self, reader: Reader) -> None:
+        self.id = UUID(bytes=reader.take(16))
+        self.queue = reader.string()
+        self.headers = reader.string_map()
+        self.payload = reader.take(reader.u32())
+        self.fairness_key = reader.string()
+        self.weight, self.attempt, self.redrives, *times = reader.unpack(_TAIL)
+        self._enqueued_ms, self._leased_ms, self._expires_ms = times
+
+    @property
+    def enqueued_at(self) -> datetime:
+        return wire.timestamp(self._enqueued_ms)
+
+    @property
+    def leased_at(self) -> datetime:
+        return wire.timestamp(self._leased_ms)
+
+    @property
+    def lease_expires_at(self) -> datetime:
+        """The end of the lease when the message was delivered, by the broker's clock."""
+        return wire.timestamp(self._expires_ms)
+
+    def text(self) -> str:
+        """Decode the payload as UTF-8."""
+        return self.payload.decode()
+
+    def json(self) -> Any:
+        """Decode the payload as JSON."""
+        return json.loads(self.payload)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.id} of {self.queue!r}, attempt {self.attempt}>"
+
+
+class AsyncDelivery(Envelope):
+    """A leased message. Its methods raise `LeaseLostError` once the lease has ended.
+
+    Leases outlive connections, so the client repeats a call whose connection was lost. If the first
+    attempt had succeeded, the `LeaseLostError` of the second has `outcome_unknown`.
+    """
+
+    def __init__(
+        self, reader: Reader, leases: Leases, release: Callable[["AsyncDelivery"], None]
+    ) -> None:
+        super().__init__(reader)
+        self._leases = leases
+        self._release = release
+        self._settled = False
+        # The difference of two broker times does not depend on the client's clock.
+        self._duration = max(self._expires_ms - self._leased_ms, 1) / 1000
+        self._deadline = monotonic() + self._duration
+
+    async def ack(self) -> None:
+        """Remove the message from its queue."""
+        await self._settle(self._leases.acks, b"")
+
+    async def nack(self, error: str = "", *, retry_after: float | None = None) -> None:
+        """Fail this attempt. The queue's policy retries or dead-letters the message.
+
+        `error` goes to the queue's `on_failure` script. `retry_after` replaces the policy's delay.
+        """
+        reason = wire.string(error[:_MAX_ERROR_LENGTH].encode(errors="replace").decode())
+        await self._settle(self._leases.nacks, reason + wire.optional(wire.millis, retry_after))
+
+    async def requeue(self) -> None:
+        """Return the message to its queue without using an attempt."""
+        await self.nack("tanda:requeue", retry_after=0)
+
+    async def extend(self, seconds: float) -> datetime:
+        """Let the lease end `seconds` from now, and return that time by the broker's clock."""
+        start = monotonic()
+        expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
+        self._deadline = start + seconds
+        return wire.timestamp(expires_ms)
+
+    @asynccontextmanager
+    async def process(self) -> AsyncIterator[None]:
+        """Ack after the block, or nack if it raises, unless the block settles the message."""
+        try:
+            yield
+        except Exception as error:
+            if not self._settled:
+                await self.nack(describe(error))
+            raise
+        if not self._settled:
+            await self.ack()
+
+    async def _settle(self, batcher: Batcher[None], fields: bytes) -> None:
+        self._settled = True
+        try:
+            await self._call(batcher, fields)
+        finally:
+            self._release(self)
+
+    async def _call(self, batcher: Batcher[T], fields: bytes) -> T:
+        data = wire.string(self.queue) + self.id.bytes + fields
+        try:
+            return await (await batcher.submit((self.queue, data, True)))
+        except LeaseLostError:
+            self._release(self)
+            raise
+
+
+def describe(error: BaseException) -> str:
+    return str(error) or type(error).__name__

@@ -1,0 +1,251 @@
+"""Chooses the node for each request, and retries what another attempt can serve."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from time import monotonic
+from urllib.parse import urlsplit
+
+from .._errors import (
+    ClosedError,
+    ConnectionLostError,
+    InvalidArgumentError,
+    ServerError,
+    TandaError,
+)
+from .._link import Link
+from .._options import Settings
+from .._supervisor import Supervisor, cancel_all
+from ._session import FilaSession
+from ._wire import FAILOVER, ErrorCode, Op, Reader
+
+_DEFAULT_PORT = 5555
+_MAX_NODES = 64
+_MAX_ROUTES = 10_000
+_REDIAL_DELAY = 1
+_FIRST_RETRY_DELAY, _LONGEST_RETRY_DELAY = 0.025, 0.5
+
+
+def split_address(address: str) -> tuple[str, int]:
+    with suppress(ValueError):
+        url = urlsplit(f"//{address}")
+        if url.hostname and url.netloc == address and "@" not in address:
+            return url.hostname, url.port or _DEFAULT_PORT
+    shown = address.rpartition("@")[2]
+    raise InvalidArgumentError(f"the address {shown!r} is not HOST or HOST:PORT")
+
+
+class Retry:
+    """The retry budget of one request."""
+
+    __slots__ = ("_delay", "_wait", "deadline", "outcome_unknown")
+
+    def __init__(self, wait: float) -> None:
+        self.deadline = monotonic() + wait
+        self.outcome_unknown = False
+        self._wait = wait
+        self._delay = 0.0
+
+    def delay(self, error: TandaError, *, idempotent: bool) -> float | None:
+        """Return the delay before the next attempt, or None if the request fails."""
+        self.outcome_unknown |= error.outcome_unknown
+        if not self._delay:  # The time that the first attempt took does not count.
+            self.deadline = monotonic() + self._wait
+        self._delay = delay = min(2 * self._delay or _FIRST_RETRY_DELAY, _LONGEST_RETRY_DELAY)
+        if isinstance(error, ServerError) and error.code == ErrorCode.CHANNEL_FULL:
+            with suppress(ValueError, OverflowError):
+                delay = max(delay, int(error.metadata.get("retry_after_ms", 0)) / 1000)
+        elif not is_transient(error) or (error.outcome_unknown and not idempotent):
+            return None
+        return delay if monotonic() + delay < self.deadline else None
+
+    def final(self, error: TandaError) -> TandaError:
+        return error._copy(outcome_unknown=self.outcome_unknown)
+
+
+def is_transient(error: TandaError) -> bool:
+    """Return whether another connection or node can serve the request."""
+    if isinstance(error, ServerError):
+        return error.code in FAILOVER
+    return isinstance(error, ConnectionLostError)
+
+
+class Router:
+    """Holds at most one connection to each node.
+
+    The supervisor keeps one of them up. The others are opened when a hint, a redirect or a node
+    that is not ready calls for them.
+    """
+
+    def __init__(
+        self, seeds: Sequence[str], api_key: str | None, keepalive: float, settings: Settings
+    ) -> None:
+        if not seeds:
+            raise InvalidArgumentError("the list of addresses is empty")
+        for address in seeds:
+            split_address(address)
+        self.settings = settings
+        self.supervisor = Supervisor(self._dial_any, settings)
+        self._api_key = api_key
+        self._keepalive = keepalive
+        self._addresses = list(seeds)
+        self._cursor = 0
+        """The index of the address for requests whose leader is unknown."""
+        self._leaders: dict[str, str] = {}
+        self._sessions: dict[str, FilaSession] = {}
+        self._dials: dict[str, asyncio.Task[FilaSession | TandaError]] = {}
+        self._dialled_at: dict[str, float] = {}
+
+    async def call(self, op: Op, body: bytes, *, idempotent: bool) -> Reader:
+        retry = Retry(self.settings.reconnect_wait)
+        while True:
+            session = None
+            try:
+                session = await self.any(retry.deadline)
+                return await session.request(op, body)
+            except TandaError as error:
+                await self.back_off(retry, error, session, idempotent=idempotent)
+
+    async def back_off(
+        self,
+        retry: Retry,
+        error: TandaError,
+        session: FilaSession | None,
+        *,
+        idempotent: bool,
+        queue: str | None = None,
+    ) -> None:
+        """Wait for the next attempt, or raise the request's final error."""
+        if session:
+            self.on_failure(session, error, queue)
+        if (delay := retry.delay(error, idempotent=idempotent)) is None:
+            raise retry.final(error) from error.__cause__
+        await asyncio.sleep(delay)
+
+    async def any(self, deadline: float) -> FilaSession:
+        """Return a connection for a request that every node takes."""
+        supervised = await self.supervisor.wait(deadline)
+        return self._live(self._addresses[self._cursor]) or supervised
+
+    def shortcut(self, queue: str) -> FilaSession | None:
+        """Return an open connection to the queue's leader, or prepare one for later requests."""
+        if (address := self._leaders.get(queue)) is None:
+            return None
+        if (session := self._live(address)) is None:
+            self._prepare(address)
+        return session
+
+    async def leader(self, queue: str, deadline: float) -> FilaSession:
+        """Return a connection to the queue's leader, or to a node that can name the leader."""
+        fallback = await self.any(deadline)
+        if address := self._leaders.get(queue):
+            with suppress(TandaError):
+                return await self._connect(address)
+            self._leaders.pop(queue, None)
+        return fallback
+
+    def learn(self, queue: str | None, address: str) -> bool:
+        """Remember a leader, unless its address is invalid or there are too many nodes."""
+        if address not in self._addresses:
+            try:
+                split_address(address)
+            except InvalidArgumentError:
+                return False
+            if len(self._addresses) >= _MAX_NODES:
+                return False
+            self._addresses.append(address)
+        if queue is not None:
+            if len(self._leaders) >= _MAX_ROUTES:
+                del self._leaders[next(iter(self._leaders))]
+            self._leaders[queue] = address
+        return True
+
+    def on_failure(self, session: FilaSession, error: TandaError, queue: str | None) -> None:
+        """Direct later requests away from a node that cannot serve them."""
+        if not is_transient(error):
+            return
+        failed = session.link.address
+        self._leaders = {queue: it for queue, it in self._leaders.items() if it != failed}
+        if not isinstance(error, ServerError):
+            return
+        leader = error.metadata.get("leader_addr", "")
+        if error.code == ErrorCode.NOT_LEADER and self.learn(queue, leader):
+            if queue is not None:
+                return
+            self._cursor = self._addresses.index(leader)
+        elif self._live(self._addresses[self._cursor]) in (session, None):
+            self._cursor = (self._cursor + 1) % len(self._addresses)
+        self._prepare(self._addresses[self._cursor])
+
+    async def close(self) -> None:
+        error = ClosedError("the client is closed")
+        try:
+            await self.supervisor.stop()
+            await cancel_all(self._dials.values())
+            live = [it for it in self._sessions.values() if not it.link.error]
+            for session in live:
+                session.send(Op.DISCONNECT, session.next_id())
+            await asyncio.gather(*(session.link.close(error) for session in live))
+        finally:
+            for session in self._sessions.values():
+                session.link.abort(error)
+
+    def _live(self, address: str) -> FilaSession | None:
+        session = self._sessions.get(address)
+        return session if session and not session.link.error else None
+
+    def _prepare(self, address: str) -> None:
+        due = monotonic() > self._dialled_at.get(address, -_REDIAL_DELAY) + _REDIAL_DELAY
+        if due and not self._live(address) and not self.supervisor.error:
+            self._start_dial(address)
+
+    async def _dial_any(self) -> FilaSession:
+        addresses = self._addresses[self._cursor :] + self._addresses[: self._cursor]
+        if live := next(filter(None, map(self._live, addresses)), None):
+            return live
+        # The node that was just lost comes last, because it may take the whole timeout to fail.
+        lost = self.supervisor.session
+        addresses.sort(key=lambda it: lost is not None and it == lost.link.address)
+        for address in addresses:
+            try:
+                session = await self._connect(address)
+            except TandaError as error:
+                failure = error
+                if isinstance(error, ServerError) and not error.retryable:
+                    break
+            else:
+                self._cursor = self._addresses.index(address)
+                return session
+        raise failure
+
+    async def _connect(self, address: str) -> FilaSession:
+        if session := self._live(address):
+            return session
+        if self.supervisor.error:
+            raise self.supervisor.error._copy()
+        dial = self._start_dial(address)
+        await asyncio.wait([dial])  # Unlike `await dial`, this leaves a shared dial running.
+        result = ClosedError("the client is closed") if dial.cancelled() else dial.result()
+        if isinstance(result, TandaError):
+            raise result._copy()
+        return result
+
+    def _start_dial(self, address: str) -> "asyncio.Task[FilaSession | TandaError]":
+        dial = self._dials.get(address)
+        if dial is None or dial.done():
+            self._dialled_at[address] = monotonic()
+            dial = self._dials[address] = asyncio.create_task(self._dial(address))
+        return dial
+
+    async def _dial(self, address: str) -> FilaSession | TandaError:
+        link, settings = Link(address), self.settings
+        session = FilaSession(link, settings)
+        host, port = split_address(address)
+        try:
+            async with link.opening(session, host, port, settings.tls, settings.connect_timeout):
+                await session.handshake(self._api_key)
+        except TandaError as error:
+            return error
+        link.keep_alive(self._keepalive)
+        self._sessions[address] = session
+        return session

@@ -1,0 +1,127 @@
+"""The protocol state of one Fila connection."""
+
+from typing import Protocol
+
+from .._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
+from .._link import Link
+from .._options import Settings
+from .._session import HANDSHAKE_FRAME_SIZE, Session, reject, resolve
+from . import _wire as wire
+from ._wire import ErrorCode, Op, Reader
+
+_VERSION = 1
+_CREDIT_FLOW_CONTROL = 1
+_DEFAULT_MAX_FRAME = 16 << 20
+_MAX_REQUEST_ID = 2**31 - 1
+_MAX_PARTIAL_BODIES = 1024
+
+
+class Sink(Protocol):
+    """Receives the frames of a subscription."""
+
+    def _on_deliveries(self, body: Reader) -> None: ...
+    def _on_interrupted(self, error: TandaError) -> None: ...
+
+
+class FilaSession(Session[tuple[int, bytes]]):
+    def __init__(self, link: Link, settings: Settings) -> None:
+        super().__init__(link, settings)
+        self.max_frame = HANDSHAKE_FRAME_SIZE
+        self.sinks: dict[int, Sink] = {}
+        self._last_id = 0
+        self._partial: dict[int, tuple[int, bytearray]] = {}
+        self._partial_size = 0
+
+    async def handshake(self, api_key: str | None) -> None:
+        key = wire.optional(wire.string, api_key)
+        body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL)
+        reply = await self.request(Op.HANDSHAKE, body, 0)
+        version, _node_id, max_frame, _capabilities = (
+            reply.u16(),
+            reply.u64(),
+            reply.u32(),
+            reply.u32(),
+        )
+        self.max_frame = max_frame or _DEFAULT_MAX_FRAME
+        if version != _VERSION:
+            raise wire.server_error(
+                ErrorCode.UNSUPPORTED_VERSION, f"the broker chose version {version}, not {_VERSION}"
+            )
+        if self.max_frame <= wire.HEADER.size:
+            raise ProtocolError(f"the broker's frame limit of {max_frame} bytes fits no body")
+        self._framer.limit = self._settings.max_receive_size
+
+    def next_id(self) -> int:
+        while True:
+            self._last_id = self._last_id % _MAX_REQUEST_ID + 1
+            if self._last_id not in self._requests and self._last_id not in self.sinks:
+                return self._last_id
+
+    async def request(self, op: Op, body: bytes = b"", request_id: int | None = None) -> Reader:
+        if request_id is None:
+            request_id = self.next_id()
+        reply = self._expect(request_id)
+        self.send(op, request_id, body)
+        reply_op, data = await reply
+        if reply_op != op.reply:
+            raise wire.invalid_reply(f"the reply to {op.name} has the opcode {reply_op:#04x}")
+        return Reader(data)
+
+    def send(self, op: Op, request_id: int, body: bytes = b"") -> None:
+        for frame in wire.frames(op, request_id, body, self.max_frame):
+            self.link.write(frame)
+
+    def on_idle(self) -> None:
+        self.send(Op.PING, self.next_id())
+
+    def on_lost(self, error: TandaError) -> None:
+        super().on_lost(error)
+        while self.sinks:
+            self.sinks.popitem()[1]._on_interrupted(error)
+
+    def _on_frame(self, frame: bytes) -> None:
+        op, flags, request_id = Reader(frame).unpack(wire.HEADER)
+        body = self._reassemble(op, flags, request_id, frame[wire.HEADER.size :])
+        if body is None:
+            return
+        if op == Op.PING:
+            if self.link.writable.is_set():  # A peer that does not read must not fill the buffer.
+                self.send(Op.PONG, request_id)
+        elif op == Op.DISCONNECT:
+            raise ConnectionLostError(f"{self.link.address} closed the connection")
+        elif op == Op.DELIVERY and request_id in self.sinks:
+            self.sinks[request_id]._on_deliveries(Reader(body))
+        elif op == Op.ERROR:
+            reader = Reader(body)
+            error = wire.server_error(reader.u8(), reader.string(), reader.string_map())
+            self._on_error(request_id, error)
+        elif request_id in self._requests:
+            resolve(self._requests[request_id], (op, body))
+
+    def _on_error(self, request_id: int, error: ServerError) -> None:
+        request = self._requests.get(request_id)
+        if request and not request.done():
+            reject(request, error)
+        elif sink := self.sinks.pop(request_id, None):
+            sink._on_interrupted(error)
+        elif request_id == 0:
+            self._on_fatal(error)
+
+    def _reassemble(self, op: int, flags: int, request_id: int, chunk: bytes) -> bytes | None:
+        if not flags & wire.CONTINUATION and request_id not in self._partial:
+            return chunk
+        first_op, body = self._partial.setdefault(request_id, (op, bytearray()))
+        if op != first_op:
+            raise ProtocolError(f"a body with the opcode {first_op:#04x} continues as {op:#04x}")
+        body += chunk
+        self._partial_size += len(chunk)
+        if self._partial_size > self._framer.limit or len(self._partial) > _MAX_PARTIAL_BODIES:
+            raise ProtocolError(
+                f"{len(self._partial)} unfinished bodies have {self._partial_size} bytes; the "
+                f"limits are {_MAX_PARTIAL_BODIES} and max_receive_size ({self._framer.limit})"
+            )
+        if flags & wire.CONTINUATION:
+            return None
+        del self._partial[request_id]
+        self._partial_size -= len(body)
+        return bytes(body)

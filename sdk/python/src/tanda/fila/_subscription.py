@@ -1,0 +1,182 @@
+"""A subscription that follows its queue's leader."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from time import monotonic
+
+from .._errors import ProtocolError, ServerError, TandaError
+from .._inbox import Inbox
+from .._options import require_positive
+from .._supervisor import cancel_all
+from . import _wire as wire
+from ._delivery import AsyncDelivery, Leases
+from ._records import Throttle, encode_throttle
+from ._router import Retry, Router
+from ._session import FilaSession
+from ._wire import ErrorCode, Op, Reader
+
+_EXPIRY_CHECK_INTERVAL = 1
+_CANCEL_TIMEOUT = 1
+
+
+class AsyncSubscription(Inbox[AsyncDelivery]):
+    """An async iterator of deliveries. Leaving its `async with` block cancels it."""
+
+    def __init__(
+        self,
+        router: Router,
+        leases: Leases,
+        queue: str,
+        prefetch: int,
+        throttles: Sequence[Throttle],
+    ) -> None:
+        super().__init__()
+        require_positive("prefetch", prefetch)
+        self.queue = queue
+        self._router = router
+        self._leases = leases
+        self._prefetch = prefetch
+        self._throttles = wire.array(wire.u16, encode_throttle, throttles)
+        self._session: FilaSession | None = None
+        self._id = 0
+        self._credit = 0
+        """What the broker may still send. `_credit + _untaken + len(_taken) <= _prefetch`."""
+        self._untaken = 0
+        self._taken: set[AsyncDelivery] = set()
+        self._late: list[AsyncDelivery] = []
+        self._changed = asyncio.Event()
+        self._interruption: TandaError | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    async def cancel(self) -> None:
+        """Stop the deliveries, and requeue those not yet taken. The others keep their leases."""
+        self._end()
+        self._late += self._pop_all()
+        await cancel_all([self._task])
+        session, self._session = self._session, None
+        with suppress(TandaError, TimeoutError):  # What is not requeued returns with its expiry.
+            async with asyncio.timeout(_CANCEL_TIMEOUT):
+                if session:
+                    await self._unsubscribe(session)
+                late, self._late = self._late, []
+                if self._router.supervisor.live:
+                    await asyncio.gather(*(it.requeue() for it in late), return_exceptions=True)
+
+    async def _unsubscribe(self, session: FilaSession) -> None:
+        session.send(Op.CANCEL_CONSUME, self._id)
+        try:
+            await session.request(Op.PING)  # Collects the deliveries that were on their way.
+        finally:
+            session.sinks.pop(self._id, None)
+
+    async def _open(self, on_end: Callable[["AsyncSubscription"], None]) -> None:
+        await self._subscribe()
+        self._task = asyncio.create_task(self._run(), name="tanda-subscription")
+        self._task.add_done_callback(lambda _: on_end(self))
+
+    async def _run(self) -> None:
+        try:
+            while True:
+                await self._grant_credit()
+                await self._resubscribe()
+        except TandaError as error:
+            self._end(error)
+
+    async def _grant_credit(self) -> None:
+        """Replace the credit of settled and expired deliveries, until an interruption."""
+        loop = asyncio.get_running_loop()
+        check_at = 0.0
+        while self._session and not self._interruption:
+            if (now := monotonic()) >= check_at:
+                self._taken = {it for it in self._taken if it._deadline > now}
+                check_at = now + _EXPIRY_CHECK_INTERVAL
+            if (room := self._room()) > 0:
+                self._credit += room
+                self._session.send(Op.CREDIT, self._id, wire.u32(room))
+            self._changed.clear()
+            timer = loop.call_later(_EXPIRY_CHECK_INTERVAL, self._changed.set)
+            try:
+                await self._changed.wait()
+            finally:
+                timer.cancel()
+
+    async def _resubscribe(self) -> None:
+        """Subscribe again, for as long as another attempt may succeed."""
+        session, error, self._session = self._session, self._interruption, None
+        assert session and error
+        if isinstance(error, ServerError) and not error.retryable:
+            raise error
+        self._router.on_failure(session, error, self.queue)
+        self._taken.clear()
+        self._credit = 0
+        while self._room() <= 0:  # A credit of 0 would mean no limit.
+            self._changed.clear()
+            await self._changed.wait()
+            self._taken.clear()
+        while True:
+            await asyncio.sleep(self._router.settings.reconnect_delay[0] / 4)
+            try:
+                return await self._subscribe()
+            except TandaError as error:
+                # A leader that this client cannot reach is an error, not a passing state.
+                unreachable = isinstance(error, ServerError) and error.code == ErrorCode.NOT_LEADER
+                if unreachable or not error.retryable:
+                    raise
+
+    async def _subscribe(self) -> None:
+        retry = Retry(self._router.settings.reconnect_wait)
+        while True:
+            session = None
+            try:
+                session = await self._router.leader(self.queue, retry.deadline)
+                return await self._consume(session)
+            except TandaError as error:
+                await self._router.back_off(
+                    retry, error, session, idempotent=True, queue=self.queue
+                )
+
+    async def _consume(self, session: FilaSession) -> None:
+        self._credit = max(self._prefetch - self._untaken, 1)
+        body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
+        self._id, self._interruption = session.next_id(), None
+        session.sinks[self._id] = self
+        try:
+            await session.request(Op.CONSUME, body, self._id)
+        except BaseException as error:
+            session.sinks.pop(self._id, None)
+            if isinstance(error, asyncio.CancelledError):
+                session.send(Op.CANCEL_CONSUME, self._id)
+            raise
+        self._session = session
+        self._router.learn(self.queue, session.link.address)
+
+    def _room(self) -> int:
+        return self._prefetch - self._credit - self._untaken - len(self._taken)
+
+    def _on_deliveries(self, body: Reader) -> None:
+        count = body.u32()
+        if count > self._credit:
+            raise ProtocolError(f"the broker sent {count} messages for a credit of {self._credit}")
+        for _ in range(count):
+            delivery = AsyncDelivery(body, self._leases, self._release)
+            self._credit -= 1
+            self._untaken += 1
+            if self._ended:
+                self._late.append(delivery)
+            else:
+                self._put(delivery)
+
+    def _on_interrupted(self, error: TandaError) -> None:
+        self._interruption = error
+        self._changed.set()
+
+    def _on_taken(self, delivery: AsyncDelivery) -> None:
+        self._untaken -= 1
+        self._taken.add(delivery)
+        if self._session is None:
+            self._changed.set()
+
+    def _release(self, delivery: AsyncDelivery) -> None:
+        self._taken.discard(delivery)
+        self._changed.set()

@@ -1,0 +1,171 @@
+"""The protocol state of one FireMQ connection."""
+
+import asyncio
+import itertools
+import logging
+import threading
+from contextlib import suppress
+from typing import Protocol
+
+from .. import __version__
+from .._errors import ProtocolError, StaleDeliveryError, TandaError
+from .._link import Link
+from .._options import Settings
+from .._session import Session, reject, resolve
+from . import _wire as wire
+from ._endpoint import Endpoint
+from ._message import Delivery
+from ._wire import Header, Op
+
+log = logging.getLogger("tanda")
+
+_HELLO, _CLOSE = -1, -2  # These two requests have no ID on the wire.
+_DEFAULT_MAX_FRAME = 16 << 20
+
+
+class Sink(Protocol):
+    """Receives the frames of a subscription."""
+
+    def _on_delivery(self, delivery: Delivery) -> None: ...
+    def _on_settled(self) -> None: ...
+    def _on_cancelled(self, error: TandaError) -> None: ...
+    def _on_lost(self) -> None: ...
+
+
+class Confirms(Protocol):
+    """Receives the outcomes of publishes."""
+
+    def on_confirm(self, header: Header) -> None: ...
+    def on_return(self, header: Header) -> None: ...
+    def on_lost(self, error: TandaError) -> None: ...
+
+
+class FireSession(Session[tuple[Header, bytes]]):
+    def __init__(self, link: Link, settings: Settings, confirms: Confirms) -> None:
+        super().__init__(link, settings)
+        self.max_frame = 0
+        """The broker's frame limit; 0 before `welcome`."""
+        self.flowing = asyncio.Event()
+        self.flowing.set()
+        self.sinks: dict[int, Sink] = {}
+        self.unsettled: dict[int, Sink | None] = {}
+        self._confirms = confirms
+        self._ids = itertools.count(1)
+        self._thread = threading.get_ident()
+
+    async def hello(self, endpoint: Endpoint, heartbeat: int, external: bool) -> int:
+        """Log in, and return the negotiated heartbeat interval."""
+        plain = {"mech": "plain", "user": endpoint.user, "pass": endpoint.password}
+        reply = self._expect(_HELLO)
+        if endpoint.websocket_path is None:
+            self.link.write(b"FMQ1")
+        hello = {
+            "ver": 1,
+            "vhost": endpoint.vhost,
+            "auth": {"mech": "external"} if external else plain,
+            "heartbeat": heartbeat,
+            "client": {"name": "tanda-client", "version": __version__, "lang": "python"},
+        }
+        self.link.write(wire.encode(Op.HELLO, hello))
+        welcome, _ = await reply
+        if welcome.get("ver") != 1:
+            raise ProtocolError(f"the broker speaks version {welcome.get('ver')}, not 1")
+        offered: int = welcome.get("heartbeat", 0)
+        return min(offered, heartbeat) or offered or heartbeat
+
+    async def request(self, op: Op, header: Header) -> tuple[Header, bytes]:
+        request_id = next(self._ids)
+        self.send(op, {"rid": request_id, **header})
+        return await self._expect(request_id)
+
+    async def goodbye(self) -> None:
+        """Wait until the broker has handled all earlier frames."""
+        self.send(Op.CLOSE, {"code": 200})
+        await self._expect(_CLOSE)
+
+    def send(self, op: Op, header: Header) -> None:
+        frame = wire.encode(op, header)
+        wire.check_size(frame, self.max_frame)
+        self.link.write(frame)
+
+    def settle(self, op: Op, header: Header) -> None:
+        """Send an ack or a nack, from any thread."""
+        if error := self.link.error:
+            raise StaleDeliveryError(f"the broker has requeued the delivery: {error}")
+        if threading.get_ident() == self._thread:
+            self._settle(op, header)
+        else:
+            with suppress(RuntimeError):  # The client has just closed, which requeues the message.
+                self._loop.call_soon_threadsafe(self._settle, op, header)
+
+    def on_idle(self) -> None:
+        self.send(Op.PING, {})
+
+    def on_lost(self, error: TandaError) -> None:
+        super().on_lost(error)
+        self.flowing.set()
+        self._confirms.on_lost(error)
+        for sink in self.sinks.values():
+            sink._on_lost()
+
+    def _settle(self, op: Op, header: Header) -> None:
+        tag = header["tag"]
+        if tag in self.unsettled and not self.link.error:
+            self.send(op, header)
+            for it in [it for it in self.unsettled if it <= tag] if header["multiple"] else [tag]:
+                if sink := self.unsettled.pop(it):
+                    sink._on_settled()
+
+    def _on_frame(self, frame: bytes) -> None:
+        op, header, payload = wire.decode(frame)
+        match op:
+            case Op.DELIVER:
+                self._on_deliver(header, payload)
+            case Op.CONFIRM:
+                self._confirms.on_confirm(header)
+            case Op.RETURN:
+                self._confirms.on_return(header)
+            case Op.ERROR:
+                self._on_error(header)
+            case Op.WELCOME:
+                self.max_frame = header.get("max_frame") or _DEFAULT_MAX_FRAME
+                self._framer.limit = self._settings.max_receive_size
+                self._on_reply(_HELLO, header, payload)
+            case Op.PING if self.link.writable.is_set():  # Pongs must not fill a blocked buffer.
+                self.send(Op.PONG, {})
+            case Op.FLOW:
+                self.flowing.clear() if header.get("pause") else self.flowing.set()
+            case Op.CANCELLED if sink := self.sinks.pop(header.get("sub", 0), None):
+                sink._on_cancelled(wire.server_error(header))
+            case Op.CLOSE if _CLOSE in self._requests:
+                self._on_reply(_CLOSE, header, payload)
+            case Op.CLOSE:
+                self.send(Op.CLOSE, {"code": 200})
+                self._on_fatal(wire.server_error(header))
+            case Op.OK | Op.GET_OK:
+                self._on_reply(header.get("rid", 0), header, payload)
+
+    def _on_deliver(self, header: Header, body: bytes) -> None:
+        if sink := self.sinks.get(header.get("sub", 0)):
+            sink._on_delivery(Delivery(self, header, body))
+        else:
+            self._requeue(header)
+
+    def _on_reply(self, request_id: int, header: Header, payload: bytes) -> None:
+        request = self._requests.get(request_id)
+        if request and not request.done():
+            resolve(request, (header, payload))
+        elif "tag" in header:  # The caller of `get` was cancelled.
+            self._requeue(header)
+
+    def _requeue(self, header: Header) -> None:
+        self.send(Op.NACK, {"tag": header.get("tag", 0), "requeue": True})
+
+    def _on_error(self, header: Header) -> None:
+        error = wire.server_error(header)
+        if request := self._requests.get(header.get("rid", 0) if self.max_frame else _HELLO):
+            reject(request, error)
+        elif not header.get("fatal") and not header.get("rid"):
+            log.warning("the broker refused an unconfirmed publish or a settlement: %s", error)
+        if header.get("fatal"):
+            self._on_fatal(error)

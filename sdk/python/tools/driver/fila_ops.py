@@ -1,0 +1,123 @@
+"""The `fila.*` and `worker.*` commands."""
+
+import asyncio
+from base64 import b64decode, b64encode
+from concurrent.futures import Future, wait
+
+from tanda import fila
+
+from .context import emit, in_seconds, results_json, unix_ms
+
+
+def key_parts(parts):
+    return [fila.KeyPart(**part) for part in parts or ()]
+
+
+def _throttle(limits, key=None, **fields):
+    limits = [fila.Limit(it["max_deliveries"], per=it["window_ms"] / 1000) for it in limits]
+    return fila.Throttle(limits=limits, key=key_parts(key), **fields)
+
+
+def _message(payload="", **fields):
+    return fila.Message(payload=b64decode(payload), **in_seconds(fields))
+
+
+def _receipt_json(receipt):
+    return {"id": str(receipt.id), "duplicate": receipt.duplicate}
+
+
+def _delivery_json(delivery):
+    plain = "queue", "headers", "fairness_key", "weight", "attempt", "redrives"
+    times = "enqueued_at", "leased_at", "lease_expires_at"
+    return {
+        "id": str(delivery.id),
+        "payload": b64encode(delivery.payload).decode(),
+        **{name: getattr(delivery, name) for name in plain},
+        **{f"{name}_ms": unix_ms(getattr(delivery, name)) for name in times},
+    }
+
+
+async def connect(context, client, addresses, **options):
+    await context.connect(fila, client, addresses, **options)
+
+
+async def send(context, client, message):
+    return _receipt_json(await context.call(client.producer.send, _message(**message)))
+
+
+async def send_batch(context, client, messages):
+    results = await context.call(client.producer.send_batch, [_message(**it) for it in messages])
+    return results_json(results, _receipt_json)
+
+
+async def send_many(context, client, messages):
+    messages = [_message(**it) for it in messages]
+    return await context.pipeline(client.producer.submit, messages, _receipt_json)
+
+
+async def subscribe(context, client, sub, throttles=(), **fields):
+    throttles = [_throttle(**it) for it in throttles]
+    subscription = await context.call(client.consumer.subscribe, throttles=throttles, **fields)
+    context.handles[sub] = subscription, _delivery_json
+
+
+async def ack(context, delivery):
+    await context.call(delivery.ack)
+
+
+async def nack(context, delivery, **fields):
+    await context.call(delivery.nack, **in_seconds(fields))
+
+
+async def extend(context, delivery, by_ms):
+    return {"lease_expires_at_ms": unix_ms(await context.call(delivery.extend, by_ms / 1000))}
+
+
+class _Job(Future):
+    def __init__(self, context, worker, delivery):
+        super().__init__()
+        self.set_running_or_notify_cancel()
+        self.names = {"worker": worker, "job": next(context.numbers)}
+        context.jobs[self.names["job"]] = self
+        emit({"event": "job", **self.names, "message": _delivery_json(delivery)})
+
+    def finish(self, error):
+        if not self.done():
+            self.set_result(error)
+
+    def report_cancelled(self):
+        emit({"event": "cancelled", **self.names})
+
+
+async def worker_start(context, client, worker, queue, concurrency):
+    def handle_blocking(delivery):
+        job = _Job(context, worker, delivery)
+        while wait([job], timeout=0.01).not_done:
+            if delivery.cancelled.is_set():
+                job.report_cancelled()
+                raise RuntimeError("cancelled")
+        if error := job.result():
+            raise RuntimeError(error)
+
+    async def handle(delivery):
+        job = _Job(context, worker, delivery)
+        try:
+            error = await asyncio.wrap_future(job)
+        except asyncio.CancelledError:
+            job.report_cancelled()
+            raise
+        if error:
+            raise RuntimeError(error)
+
+    handler = handle_blocking if context.blocking else handle
+    work = client.consumer.work
+    context.handles[worker] = await context.call(work, queue, handler, concurrency=concurrency)
+
+
+async def worker_finish(context, job, error=None):
+    context.jobs[job].finish(error)
+
+
+async def worker_stop(context, worker, timeout_ms):
+    context.handles[worker].stop(timeout_ms / 1000)
+    await context.call(context.handles[worker].wait)
