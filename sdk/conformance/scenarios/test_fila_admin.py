@@ -8,7 +8,8 @@ from suite.fila_peer import Code
 
 def test_queue_settings(fila, broker, name):
     def config():
-        return broker.api(f"tanda/queues/{name}")["config"]
+        config = broker.api(f"tanda/queues/{name}")["config"]
+        return config | config["retry"] | {f"backoff_{key}": value for key, value in config["retry"].items()}
 
     scripts = {"on_enqueue": "function on_enqueue(m) end", "on_failure": "function on_failure(m) end"}
     created = {

@@ -7,7 +7,6 @@ import uuid
 import pytest
 
 from suite.checks import has, now_ms, until
-from suite.clients import FILA_LISTENERS
 from suite.fila_peer import Code, Op, string
 
 
@@ -101,23 +100,26 @@ def test_unknown_outcome_of_a_cluster_is_not_retried(scripted):
     send.error("server", Code.NODE_NOT_READY, outcome_unknown=True)
 
 
-def test_refusing_node_is_left_for_another(connect, fila_peer, fila, broker, name):
-    """The scripted server is the only node that is up at first."""
+@pytest.mark.parametrize("code", [Code.AUTH_STATE_STALE, Code.NODE_NOT_READY], ids=["stale", "not-ready"])
+def test_refused_send_is_retried(connect, fila_peer, fila_proxy, fila, broker, name, code):
     fila.create(name)
-    for count, code in enumerate((Code.AUTH_STATE_STALE, Code.NODE_NOT_READY), 1):
-        proxy = connect.proxy(broker, FILA_LISTENERS)
-        proxy.take_down()
-        client = connect.start_fila(fila_peer.port, proxy.port)
-        server = fila_peer.accept()
-        server.welcome()
-        client.connecting.ok()
-        proxy.is_up = True
-        send = client.send(name)
-        server.refuse(server.expect(Op.ENQUEUE), code)
+    fila_proxy.take_down()
+    client = connect.start_fila(fila_peer.port, fila_proxy.port)
+    server = fila_peer.accept()
+    server.welcome()
+    client.connecting.ok()
+    fila_peer.stop_listening()
+    fila_proxy.is_up = True
+    send = client.send(name)
+    server.refuse(server.expect(Op.ENQUEUE), code)
+    # A node that was not ready has recovered; one with stale keys has not.
+    if code == Code.NODE_NOT_READY:
+        server.answer_in_background(server.confirm)
         send.ok()
-        broker.wait_for(name, depth=count)
-        server.close()
-        client.close().outcome()
+    else:
+        server.answer_in_background(lambda frame: server.refuse(frame, code))
+        send.ok()
+        broker.wait_for(name, depth=1)
 
 
 def test_trailing_bytes_are_ignored(scripted):

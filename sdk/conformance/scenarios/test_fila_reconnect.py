@@ -55,6 +55,19 @@ def test_lost_settlement_is_retried(connect, broker, fila_proxy, name, op, argum
         assert result["lease_expires_at_ms"] >= delivery["leased_at_ms"] + 600_000
 
 
+def test_ack_whose_answer_was_lost_is_not_reported_as_failed(connect, broker, fila_proxy, name):
+    fila = connect.fila(fila_proxy.port)
+    fila.fill(fila.create(name), [b"x"])
+    delivery = fila.subscribe(name).next()
+    fila_proxy.drops_replies = True
+    reply = fila.settle("ack", delivery)
+    broker.wait_for(name, in_flight=0)
+    fila_proxy.cut()
+    # The repeated ack finds no lease. The SDK may report success or an unknown outcome.
+    if reply.outcome().get("error"):
+        reply.error(outcome_unknown=True)
+
+
 @pytest.mark.parametrize(("resend", "key"), [(False, "k"), (True, None)], ids=["default", "without-key"])
 def test_unconfirmed_send_has_an_unknown_outcome(connect, broker, fila_proxy, name, resend, key):
     fila = connect.fila(fila_proxy.port, resend=resend or None)

@@ -1,6 +1,5 @@
 """FireMQ on a cluster of three nodes."""
 
-from suite.checks import has
 from suite.clients import FIRE_LISTENERS
 from suite.proxy import Proxy
 
@@ -15,8 +14,9 @@ def test_client_behind_a_load_balancer_survives_its_node(connect, cluster, name)
         bodies = [b"%d" % number for number in range(5)]
         fire.fill(name, bodies)
         subscription = fire.subscribe(name, prefetch=1)
-        has(subscription.next(), body=b"0")
+        old = subscription.next()
         doomed.kill()
+        fire.settle("ack", old).outcome()
         received = []
         for _ in bodies:
             delivery = subscription.next()

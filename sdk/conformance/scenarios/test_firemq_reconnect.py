@@ -92,8 +92,9 @@ def test_restart_loses_nothing_confirmed(connect, broker, fire_proxy, name):
     bodies = [b"%d" % number for number in range(20)]
     fire.fill(fire.declare(name), bodies)
     subscription = fire.subscribe(name, prefetch=1)
-    subscription.next()
+    old = subscription.next()
     broker.restart()
+    fire.settle("ack", old).outcome()
     for body in bodies:
         delivery = subscription.next()
         has(delivery, body=body)

@@ -3,8 +3,10 @@
 import socket
 import ssl
 import struct
+import threading
 import uuid
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -102,8 +104,15 @@ class FilaConnection:
         self.send(Op.ENQUEUE_RESULT, enqueue.request, enqueue.body[:4] + results + b"\0\0" + trailing)
         return [str(it) for it in ids]
 
-    def close(self) -> None:
-        self._stream.close()
+    def answer_in_background(self, answer: Callable[[Frame], object]) -> None:
+        """Answers each `Enqueue`, and closes the connection at anything else, such as `Disconnect`."""
+
+        def serve() -> None:
+            with self._stream, suppress(AssertionError, OSError):
+                while True:
+                    answer(self.expect(Op.ENQUEUE))
+
+        threading.Thread(target=serve, daemon=True).start()
 
 
 class FilaPeer(ExitStack):
@@ -113,6 +122,9 @@ class FilaPeer(ExitStack):
         self._listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._listener.settimeout(TIMEOUT_S)
         self.port: int = self._listener.getsockname()[1]
+
+    def stop_listening(self) -> None:
+        self._listener.close()
 
     def accept(self) -> FilaConnection:
         stream, _ = self._listener.accept()
