@@ -11,6 +11,7 @@
 package fila
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -51,9 +52,7 @@ type Client struct {
 // Dial connects to the first address that accepts it. addrs is a "host:port", or a comma-separated
 // list of a cluster's nodes. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
-	if opts == nil {
-		opts = &Options{}
-	}
+	opts = cmp.Or(opts, &Options{})
 	pool := newPool(*opts)
 	c := &Client{resend: opts.Resend, pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
 	if err := pool.start(ctx, addrs, c.requests); err != nil {

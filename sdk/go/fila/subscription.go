@@ -1,6 +1,7 @@
 package fila
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -36,9 +37,7 @@ type Subscription struct {
 // Subscribe returns once the queue's leader has accepted the subscription. ctx limits only this
 // call, and opts may be nil.
 func (c Consumer) Subscribe(ctx context.Context, queue string, opts *SubscribeOptions) (*Subscription, error) {
-	if opts == nil {
-		opts = &SubscribeOptions{}
-	}
+	opts = cmp.Or(opts, &SubscribeOptions{})
 	throttles, err := filawire.Append(nil, struct {
 		Throttles []Throttle `wire:"short"`
 	}{opts.Throttles})

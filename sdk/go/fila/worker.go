@@ -1,6 +1,7 @@
 package fila
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,7 +14,7 @@ import (
 var (
 	// ErrLeaseLost means that another consumer may have the message.
 	ErrLeaseLost = errors.New("the lease has ended")
-	// ErrShutdown means that the handler has outlasted [WorkOptions.ShutdownTimeout].
+	// ErrShutdown means that the handler has outlasted the shutdown timeout.
 	ErrShutdown = link.ErrShutdown
 )
 
@@ -25,7 +26,8 @@ type Handler func(ctx context.Context, d *Delivery) error
 type WorkOptions struct {
 	// Concurrency limits the handlers that run at once, and is the prefetch. The default is 10.
 	Concurrency int
-	// ShutdownTimeout is how long running handlers may take after a stop. The default is 30 s.
+	// ShutdownTimeout is how long running handlers may take after the context of [Consumer.Work]
+	// ends. The default is 30 s.
 	ShutdownTimeout time.Duration
 	Throttles       []Throttle
 }
@@ -55,36 +57,52 @@ func (e *retryError) Unwrap() error { return e.err }
 // cancels the handlers that outlast the shutdown timeout, and requeues their messages without
 // using an attempt. Work returns an error if the subscription fails or ends.
 func (c Consumer) Work(ctx context.Context, queue string, opts *WorkOptions, handler Handler) error {
-	if opts == nil {
-		opts = &WorkOptions{}
+	opts = cmp.Or(opts, &WorkOptions{})
+	w, err := c.StartWorker(ctx, queue, opts, handler)
+	if err == nil {
+		return w.loop.Run(ctx, opts.ShutdownTimeout)
+	} else if ctx.Err() != nil {
+		return nil
 	}
-	concurrency := link.Default(opts.Concurrency, 10)
-	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: concurrency, Throttles: opts.Throttles})
-	if err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
-		return err
-	}
-	w := worker{handler, make(chan struct{}, concurrency), ctx.Done(), c.client.pool.Log.With("queue", queue)}
-	return link.Work(ctx, opts.ShutdownTimeout, sub.Next, w.process, func(ctx context.Context) { sub.Close(ctx) })
+	return err
 }
 
-type worker struct {
+// Worker is [Consumer.Work] in the background.
+type Worker struct {
+	loop    *link.Worker
 	handler Handler
 	// slots bounds the handlers, because deliveries can exceed the prefetch after a reconnect, or
 	// while a handler that has lost its lease still runs.
-	slots    chan struct{}
-	stopping <-chan struct{}
-	log      *slog.Logger
+	slots chan struct{}
+	log   *slog.Logger
 }
 
-func (w worker) process(ctx context.Context, d *Delivery) {
+// StartWorker returns once the worker has subscribed. ctx limits only this call, and opts may be nil.
+func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptions, handler Handler) (*Worker, error) {
+	opts = cmp.Or(opts, &WorkOptions{})
+	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
+	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots), Throttles: opts.Throttles})
+	if err != nil {
+		return nil, err
+	}
+	w := &Worker{handler: handler, slots: slots, log: c.client.pool.Log.With("queue", queue)}
+	w.loop = link.StartWorker(ctx, sub, w.process)
+	return w, nil
+}
+
+// Shutdown takes no more messages and waits for the running handlers, which it cancels when ctx
+// ends. It returns the error that ended the subscription earlier, if any.
+func (w *Worker) Shutdown(ctx context.Context) error { return w.loop.Shutdown(ctx) }
+
+// Done returns a channel that is closed once the worker has stopped, after Shutdown or an error.
+func (w *Worker) Done() <-chan struct{} { return w.loop.Done() }
+
+func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Delivery) {
 	defer d.release()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stopRenewing := keepLease(d, cancel)
-	started, err := w.run(ctx, d)
+	started, err := w.run(ctx, stopping, d)
 	stopRenewing()
 
 	settling, done := link.Bounded(context.WithoutCancel(ctx))
@@ -111,45 +129,13 @@ func (w worker) process(ctx context.Context, d *Delivery) {
 	}
 }
 
-func (w worker) run(ctx context.Context, d *Delivery) (started bool, err error) {
+func (w *Worker) run(ctx context.Context, stopping <-chan struct{}, d *Delivery) (started bool, err error) {
 	select {
 	case w.slots <- struct{}{}:
 		defer func() { <-w.slots }()
 		return true, link.Recover(w.log, func() error { return w.handler(ctx, d) })
-	case <-w.stopping:
+	case <-stopping:
 	case <-ctx.Done():
 	}
 	return false, nil
-}
-
-// keepLease renews the lease after each third of its length until stop is called, and calls lost
-// if the lease ends. It uses only durations, because the broker's clock may differ.
-func keepLease(d *Delivery, lost context.CancelCauseFunc) (stop func()) {
-	length := max(d.LeaseExpiresAt.Sub(d.LeasedAt), 10*time.Millisecond)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	timer := time.AfterFunc(time.Until(d.received.Add(length/3)), func() {
-		defer close(done)
-		for renewed := d.received; ; {
-			now := time.Now()
-			attempt, cancel := context.WithDeadline(ctx, renewed.Add(length))
-			_, err := d.Extend(attempt, length)
-			expired := attempt.Err() == context.DeadlineExceeded
-			cancel()
-			if err == nil {
-				renewed = now
-			} else if expired || errors.Is(err, MessageNotFound) {
-				lost(ErrLeaseLost)
-				return
-			}
-			if link.Sleep(ctx, time.Until(now.Add(length/3))) != nil {
-				return
-			}
-		}
-	})
-	return func() {
-		if cancel(); !timer.Stop() {
-			<-done
-		}
-	}
 }

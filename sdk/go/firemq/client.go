@@ -11,6 +11,7 @@ package firemq
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -62,9 +63,7 @@ type Client struct {
 //
 // The user and the password default to guest. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, url string, opts *Options) (*Client, error) {
-	if opts == nil {
-		opts = &Options{}
-	}
+	opts = cmp.Or(opts, &Options{})
 	e, err := parseEndpoint(url, opts)
 	if err != nil {
 		return nil, err

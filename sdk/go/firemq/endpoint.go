@@ -41,7 +41,7 @@ func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
 			Vhost:     strings.TrimPrefix(u.Path, "/"),
 			Heartbeat: uint32(max(1, link.Default(opts.Heartbeat, 30*time.Second)/time.Second)),
 			Client:    Table{"name": cmp.Or(opts.Name, "tanda-go"), "lang": "go"},
-			Caps:      []any{"confirms", "credit", "mandatory", "exchange-bindings"},
+			Caps:      []string{"confirms", "credit", "mandatory", "exchange-bindings"},
 		},
 	}
 	if u.Scheme == "fires" || u.Scheme == "wss" {

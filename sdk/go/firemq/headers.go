@@ -10,9 +10,9 @@ type hello struct {
 		User      string `fire:"user"`
 		Password  string `fire:"pass"`
 	} `fire:"auth"`
-	Heartbeat uint32 `fire:"heartbeat"`
-	Client    Table  `fire:"client"`
-	Caps      []any  `fire:"caps"`
+	Heartbeat uint32   `fire:"heartbeat"`
+	Client    Table    `fire:"client"`
+	Caps      []string `fire:"caps"`
 }
 
 type welcome struct {

@@ -1,6 +1,7 @@
 package firemq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -40,9 +41,7 @@ type Subscription struct {
 // Subscribe returns once the broker has accepted the subscription. ctx limits only this call, and
 // opts may be nil.
 func (c *Client) Subscribe(ctx context.Context, queue string, opts *SubscribeOptions) (*Subscription, error) {
-	if opts == nil {
-		opts = &SubscribeOptions{}
-	}
+	opts = cmp.Or(opts, &SubscribeOptions{})
 	s := &Subscription{
 		conns: c.conns,
 		inbox: link.NewInbox[*Delivery](opts.Prefetch),

@@ -1,6 +1,7 @@
 package firemq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -36,9 +37,7 @@ type WorkOptions struct {
 // cancels the handlers that outlast the shutdown timeout. Work returns an error if the subscription
 // fails or ends.
 func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, handler Handler) error {
-	if opts == nil {
-		opts = &WorkOptions{}
-	}
+	opts = cmp.Or(opts, &WorkOptions{})
 	// The prefetch does not bound the handlers, which keep running across a reconnect.
 	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
 	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots)})
@@ -49,14 +48,7 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 		return err
 	}
 	log := c.conns.Log.With("queue", queue)
-	next := func(ctx context.Context) (*Delivery, error) {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-		}
-		return sub.Next(ctx)
-	}
-	process := func(ctx context.Context, d *Delivery) {
+	process := func(ctx context.Context, _ <-chan struct{}, d *Delivery) {
 		defer func() { <-slots }()
 		settle := d.Ack
 		if err := link.Recover(log, func() error { return handler(ctx, d) }); errors.Is(err, ErrReject) {
@@ -68,5 +60,19 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 			log.Warn("cannot settle a message", "error", err)
 		}
 	}
-	return link.Work(ctx, opts.ShutdownTimeout, next, process, func(ctx context.Context) { sub.Close(ctx) })
+	return link.StartWorker(ctx, limited{sub, slots}, process).Run(ctx, opts.ShutdownTimeout)
+}
+
+// limited is a subscription whose Next first takes a slot.
+type limited struct {
+	*Subscription
+	slots chan<- struct{}
+}
+
+func (l limited) Next(ctx context.Context) (*Delivery, error) {
+	select {
+	case l.slots <- struct{}{}:
+	case <-ctx.Done():
+	}
+	return l.Subscription.Next(ctx)
 }

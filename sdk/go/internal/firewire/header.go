@@ -99,6 +99,13 @@ func readField(b []byte, f reflect.Value) ([]byte, error) {
 		return b, err
 	case f.Kind() == reflect.Struct:
 		return readStruct(b, f)
+	case f.Kind() == reflect.Slice:
+		n, b, err := msgp.ReadArrayHeaderBytes(b)
+		for ; n > 0 && err == nil; n-- {
+			f.Set(reflect.Append(f, reflect.Zero(f.Type().Elem())))
+			b, err = readField(b, f.Index(f.Len()-1))
+		}
+		return b, err
 	}
 	value, b, err := readValue(b, 1)
 	if err != nil {

@@ -1,0 +1,230 @@
+package fila
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
+	"tanda.invalid/tanda/internal/testenv"
+)
+
+type replier func(op filawire.Op, fields ...any)
+
+// peer answers handshakes and pings, and passes other frames to script, which can cut the
+// connection by returning false.
+func peer(t *testing.T, script func(f filawire.Frame, reply replier) bool) string {
+	return testenv.Listen(t, func(c net.Conn) {
+		for {
+			raw, err := link.ReadFrame(c, 1<<20)
+			if err != nil {
+				return
+			}
+			f, _, _ := new(filawire.Assembler).Add(raw)
+			reply := func(op filawire.Op, fields ...any) {
+				c.Write(filawire.Frame{Op: op, ID: f.ID, Body: encode(fields...)}.Append(nil, 64))
+			}
+			switch f.Op {
+			case filawire.Handshake:
+				reply(filawire.HandshakeOK, handshakeReply{Version: 1, Capabilities: 1})
+			case filawire.Ping:
+				reply(filawire.Pong)
+			default:
+				if !script(f, reply) {
+					return
+				}
+			}
+		}
+	})
+}
+
+func connect(t *testing.T, addr string, opts *Options) *Client {
+	client, err := Dial(t.Context(), addr, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close(context.Background()) })
+	return client
+}
+
+func deliveries(n int, length time.Duration) []Delivery {
+	list := make([]Delivery, n)
+	for i := range list {
+		now := time.Now().Add(-time.Hour) // The broker's clock may differ.
+		list[i] = Delivery{ID: ID{byte(i)}, Queue: "q", LeasedAt: now, LeaseExpiresAt: now.Add(length)}
+	}
+	return list
+}
+
+func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
+	for name, test := range map[string]struct {
+		handler Handler
+		op      filawire.Op
+		fields  []any
+	}{
+		"nil": {func(context.Context, *Delivery) error { return nil }, filawire.Ack, nil},
+		"panic": {
+			func(context.Context, *Delivery) error { panic("oops") },
+			filawire.Nack, []any{"panic: oops", false},
+		},
+		"delay": {
+			func(context.Context, *Delivery) error { return RetryAfter(time.Second, errors.New("busy\xff")) },
+			filawire.Nack, []any{"busy?", true, time.Second},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.CheckGoroutines(t)
+			ctx, stop := context.WithCancel(t.Context())
+			settled := make(chan filawire.Frame, 1)
+			client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+				switch f.Op {
+				case filawire.Consume:
+					reply(f.Op.Reply(), "consumer")
+					reply(filawire.Delivery, deliveries(1, time.Minute))
+				case filawire.Ack, filawire.Nack:
+					settled <- f
+					stop()
+					reply(f.Op.Reply(), []Code{0})
+				}
+				return true
+			}), nil)
+			if err := client.Consumer().Work(ctx, "q", nil, test.handler); err != nil {
+				t.Fatal(err)
+			}
+			want := append(encode([]lease{{First: "q"}}), encode(test.fields...)...)
+			if f := <-settled; f.Op != test.op || !bytes.Equal(f.Body, want) {
+				t.Fatalf("sent %#x %q, want %#x %q", f.Op, f.Body, test.op, want)
+			}
+		})
+	}
+}
+
+func TestWorkerCancelsAHandlerWhoseRenewalHasNoAnswer(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		switch f.Op {
+		case filawire.Consume:
+			reply(f.Op.Reply(), "consumer")
+			reply(filawire.Delivery, deliveries(1, 60*time.Millisecond))
+		case filawire.Ack, filawire.Nack:
+			t.Error("the worker settled a lost lease")
+		}
+		return true
+	}), nil)
+	ctx, stop := context.WithCancel(t.Context())
+	var cause error
+	err := client.Consumer().Work(ctx, "q", nil, func(ctx context.Context, _ *Delivery) error {
+		<-ctx.Done()
+		cause = context.Cause(ctx)
+		stop()
+		return cause
+	})
+	if err != nil || cause != ErrLeaseLost {
+		t.Fatalf("error %v, cause %v", err, cause)
+	}
+	client.Close(ctx)
+}
+
+func TestSubscriptionEndsIfTheBrokerIgnoresCredit(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		if f.Op == filawire.Consume {
+			reply(f.Op.Reply(), "consumer")
+			reply(filawire.Delivery, deliveries(3, time.Minute))
+		}
+		return true
+	}), nil)
+	sub, err := client.Consumer().Subscribe(t.Context(), "q", &SubscribeOptions{Prefetch: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	items := 0
+	for _, err = range sub.All(t.Context()) {
+		items++
+	}
+	if items != 3 || !errors.Is(err, InvalidFrame) {
+		t.Fatalf("%d items, the last with the error %v", items, err)
+	}
+}
+
+func TestCloseFailsUnansweredRequestsAtItsDeadline(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	received := make(chan struct{}, 1)
+	client := connect(t, peer(t, func(filawire.Frame, replier) bool {
+		link.Notify(received)
+		return true
+	}), &Options{MaxInFlight: 1})
+	pending, err := client.Producer().EnqueueAsync(t.Context(), Message{Queue: "q"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-received
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if _, err := client.Producer().EnqueueAsync(ctx, Message{Queue: "q"}); err != context.DeadlineExceeded {
+		t.Errorf("an enqueue beyond MaxInFlight returned %v", err)
+	}
+	if err := client.Close(ctx); err != context.DeadlineExceeded {
+		t.Errorf("Close returned %v", err)
+	}
+	if _, err := pending.Wait(t.Context()); !errors.Is(err, tanda.ErrClosed) || !errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Errorf("the pending enqueue returned %v", err)
+	}
+}
+
+func TestRouteHintKeepsTheOrderOfMessages(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	var stored atomic.Int32
+	store := func(f filawire.Frame, reply replier, hints ...routeHint) bool {
+		var messages []Message
+		if filawire.Decode(f.Body, &messages); f.Op == filawire.Enqueue {
+			for _, m := range messages {
+				if n := stored.Add(1); uint32(n) != m.Weight {
+					t.Errorf("message %d arrived as number %d", m.Weight, n)
+				}
+			}
+			reply(f.Op.Reply(), make([]result[Receipt], len(messages)), short[routeHint]{hints})
+		}
+		return true
+	}
+	var redirected atomic.Bool
+	leader := peer(t, func(f filawire.Frame, reply replier) bool {
+		redirected.Store(true)
+		return store(f, reply)
+	})
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		time.Sleep(5 * time.Millisecond) // Forwarding is slower than the direct route.
+		return store(f, reply, routeHint{"q", 2, leader})
+	}), nil)
+	for n := uint32(1); !redirected.Load(); n++ {
+		if _, err := client.Producer().EnqueueAsync(t.Context(), Message{Queue: "q", Weight: n}); err != nil || n > 5000 {
+			t.Fatalf("message %d: %v", n, err)
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func TestSecretsAreRedacted(t *testing.T) {
+	var text bytes.Buffer
+	key := NewAPIKey{Secret: "hunter2"}
+	fmt.Fprintf(&text, "%v %#v %+v", key, key, Options{APIKey: key.Secret})
+	slog.New(slog.NewJSONHandler(&text, nil)).Info("", "key", key)
+	for addr, key := range map[string]Secret{"user:hunter2@127.0.0.1:1": "", "127.0.0.1:1": "hunter2\xff"} {
+		_, err := Dial(t.Context(), addr, &Options{APIKey: key})
+		if fmt.Fprintln(&text, err); !errors.Is(err, tanda.ErrInvalid) {
+			t.Errorf("Dial returned %v", err)
+		}
+	}
+	if strings.Contains(text.String(), "hunter2") {
+		t.Fatal(text.String())
+	}
+}

@@ -1,0 +1,144 @@
+package firemq
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/firewire"
+	"tanda.invalid/tanda/internal/link"
+	"tanda.invalid/tanda/internal/testenv"
+)
+
+// connect dials a peer that accepts every request, and then passes each frame to script. The script
+// can cut the connection by returning false.
+func connect(t *testing.T, opts *Options, script func(c net.Conn, f firewire.Frame) bool) *Client {
+	testenv.CheckGoroutines(t)
+	addr := testenv.Listen(t, func(c net.Conn) {
+		c.Read(make([]byte, len("FMQ1")))
+		for {
+			raw, err := link.ReadFrame(c, 1<<20)
+			f, _ := firewire.Split(raw)
+			var e event
+			switch f.Decode(&e); {
+			case err != nil || f.Op == firewire.Close:
+				return
+			case f.Op == firewire.Hello:
+				c.Write(encode(firewire.Welcome, &welcome{Version: 1}))
+			case e.ID != 0 && f.Op != firewire.Get:
+				c.Write(encode(firewire.OK, &event{ID: e.ID}))
+			}
+			if !script(c, f) {
+				return
+			}
+		}
+	})
+	client, err := Dial(t.Context(), "fire://"+addr, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close(context.Background()) })
+	return client
+}
+
+func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	settled := make(chan string, 3)
+	client := connect(t, nil, func(c net.Conn, f firewire.Frame) bool {
+		var s settlement
+		switch f.Decode(&s); f.Op {
+		case firewire.Subscribe, firewire.Credit:
+			if tag := len(settled); tag < 3 {
+				c.Write(encode(firewire.Deliver, &event{Sub: 1, Tag: uint64(tag + 1), Key: fmt.Sprint(tag)}))
+			}
+		case firewire.Ack, firewire.Nack:
+			if settled <- fmt.Sprint(f.Op == firewire.Ack, s.Requeue); len(settled) == 3 {
+				stop()
+			}
+		}
+		return true
+	})
+	err := client.Work(ctx, "q", &WorkOptions{Concurrency: 1}, func(_ context.Context, d *Delivery) error {
+		if d.Key == "2" {
+			panic("oops")
+		}
+		return map[string]error{"1": fmt.Errorf("wrapped: %w", ErrReject)}[d.Key]
+	})
+	if got := <-settled + ", " + <-settled + ", " + <-settled; err != nil || got != "true false, false false, false true" {
+		t.Fatalf("acked and requeued: %s; error %v", got, err)
+	}
+}
+
+func TestAbandonedGetRequeuesItsMessage(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	abandoned, requeued := make(chan struct{}), make(chan settlement, 1)
+	client := connect(t, nil, func(c net.Conn, f firewire.Frame) bool {
+		var s settlement
+		switch f.Decode(&s); f.Op {
+		case firewire.Get:
+			cancel()
+			<-abandoned
+			c.Write(encode(firewire.GetOK, &event{ID: 1, Tag: 7}))
+		case firewire.Nack:
+			requeued <- s
+		}
+		return true
+	})
+	_, err := client.Get(ctx, "q")
+	close(abandoned)
+	if s := <-requeued; !errors.Is(err, context.Canceled) || s != (settlement{Tag: 7, Requeue: true}) {
+		t.Fatalf("sent %+v; error %v", s, err)
+	}
+}
+
+func TestCloseDuringAReconnect(t *testing.T) {
+	states := make(chan tanda.State, 2)
+	client := connect(t, &Options{Resend: true, Reconnect: tanda.Reconnect{
+		MinDelay: time.Hour, MaxDelay: time.Hour,
+		OnChange: func(state tanda.State, _ error) { states <- state },
+	}}, func(_ net.Conn, f firewire.Frame) bool { return f.Op != firewire.Publish })
+	confirmation, err := client.PublishAsync(t.Context(), Message{})
+	if state := <-states; err != nil || state != tanda.Reconnecting {
+		t.Fatalf("state %s, error %v", state, err)
+	}
+	if err, state := client.Close(t.Context()), <-states; err != nil || state != tanda.Closed {
+		t.Fatalf("state %s, error %v", state, err)
+	}
+	if err := confirmation.Wait(t.Context()); !errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Fatalf("the unconfirmed publish gave %v", err)
+	}
+}
+
+func TestURLs(t *testing.T) {
+	for url, want := range map[string]string{
+		"fire://h":                    "h:5673 false   guest guest",
+		"fires://u:p%40@[::1]/a%2Fb":  "[::1]:5674 true  a/b u p@",
+		"ws://h/?vhost=dev":           "h:15672 false http://h:15672/fire dev guest guest",
+		"wss://u:@h:1/proxy/fire?x=1": "h:1 true http://h:1/proxy/fire  u ",
+	} {
+		e, err := parseEndpoint(url, &Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		auth := e.hello.Auth
+		if got := fmt.Sprintln(e.addr, e.tls != nil, e.webSocket, e.hello.Vhost, auth.User, auth.Password); got != want+"\n" {
+			t.Errorf("%s gave %q, want %q", url, got, want)
+		}
+	}
+	for _, url := range []string{
+		"amqp://u:hunter2@h", "fire://u:hunter2%@h", "fire://u:hunter2", "fire://u:1/hunter2@h", "u:hunter2@h", "fire://",
+	} {
+		if _, err := parseEndpoint(url, &Options{}); !errors.Is(err, tanda.ErrInvalid) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s gave %v", url, err)
+		}
+	}
+	if _, err := parseEndpoint("fire://h", &Options{TLS: &tls.Config{}}); !errors.Is(err, tanda.ErrInvalid) {
+		t.Errorf("TLS options without TLS gave %v", err)
+	}
+}

@@ -1,0 +1,88 @@
+// Package testenv has the helpers that the tests of both clients share.
+package testenv
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"net"
+	"os"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Hex is bytes that JSON has in hexadecimal.
+type Hex []byte
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (h *Hex) UnmarshalText(text []byte) (err error) {
+	*h, err = hex.DecodeString(string(text))
+	return err
+}
+
+// Vector is an entry of the repository's test vectors.
+type Vector struct {
+	Name, Opcode, Op, Number string
+	RequestID                uint32 `json:"request_id"`
+	Frame, Body, Payload     Hex
+	Fields, Header           json.RawMessage
+}
+
+// Vectors loads the test vectors of a protocol.
+func Vectors(t testing.TB, protocol string) (frames, malformed []Vector) {
+	var file struct{ Frames, Malformed []Vector }
+	text, err := os.ReadFile("../../../test-vectors/" + protocol + "/frames.json")
+	if err == nil {
+		err = json.Unmarshal(text, &file)
+	}
+	if err != nil || len(file.Frames) == 0 || len(file.Malformed) == 0 {
+		t.Fatalf("cannot load the vectors of %s: %v", protocol, err)
+	}
+	return file.Frames, file.Malformed
+}
+
+// Listen runs serve for each connection to the returned address, until the test ends.
+func Listen(t *testing.T, serve func(net.Conn)) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	running.Add(1)
+	go func() {
+		defer running.Done()
+		for {
+			c, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			running.Add(1)
+			go func() {
+				defer running.Done()
+				defer c.Close()
+				c.SetDeadline(time.Now().Add(10 * time.Second))
+				serve(c)
+			}()
+		}
+	}()
+	t.Cleanup(func() {
+		listener.Close()
+		running.Wait()
+	})
+	return listener.Addr().String()
+}
+
+// CheckGoroutines fails the test if goroutines that it has started outlast it. A goroutine gets a
+// moment to exit after it has signalled its end.
+func CheckGoroutines(t *testing.T) {
+	before := runtime.NumGoroutine()
+	t.Cleanup(func() {
+		for start := time.Now(); runtime.NumGoroutine() > before; time.Sleep(time.Millisecond) {
+			if time.Since(start) > time.Second {
+				stacks := make([]byte, 1<<16)
+				t.Fatalf("goroutines are left:\n%s", stacks[:runtime.Stack(stacks, true)])
+			}
+		}
+	})
+}

@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# Installs the module in both ways that the README describes, and runs the README's first example
+# against the broker in TANDA_ADDR.
+set -euo pipefail
+sdk=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+work=$(mktemp -d)
+worker=
+trap '[ -z "$worker" ] || kill "$worker"; chmod -R u+w "$work"; rm -rf "$work"' EXIT
+
+# A repository with the same layout, which includes uncommitted changes.
+mkdir -p "$work/repo/sdk"
+cp -R "$sdk" "$work/repo/sdk/go"
+git -C "$work/repo" init --quiet
+git -C "$work/repo" add .
+git -C "$work/repo" -c user.name=check -c user.email=check@tanda.invalid commit --quiet --message check
+commit=$(git -C "$work/repo" rev-parse HEAD)
+export GOPRIVATE=tanda.invalid GIT_ALLOW_PROTOCOL=file:https GIT_CONFIG_COUNT=1
+export GIT_CONFIG_KEY_0="url.file://$work/repo.insteadOf" GIT_CONFIG_VALUE_0=https://tanda.invalid/repo
+
+# A separate module cache keeps this commit out of the user's, which serves the dependencies.
+go -C "$sdk" mod download
+GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
+export GOPROXY GOMODCACHE="$work/modules"
+
+for source in "$sdk" "tanda.invalid/repo.git/sdk/go@$commit"; do
+    cd "$(mktemp -d "$work/app.XXXX")"
+    awk '/^```go$/ { inside = 1; next } inside && /^```$/ { exit } inside' "$sdk/README.md" >main.go
+    mkdir feed
+    cat >feed/main.go <<'GO'
+package main
+
+import (
+	"context"
+	"os"
+
+	"tanda.invalid/tanda/fila"
+)
+
+func main() {
+	ctx := context.Background()
+	client, err := fila.Dial(ctx, os.Getenv("TANDA_ADDR"), nil)
+	if err == nil {
+		client.Admin().CreateQueue(ctx, fila.QueueConfig{Name: "jobs"}) // It may exist.
+		_, err = client.Producer().Enqueue(ctx, fila.Message{Queue: "jobs", Payload: []byte(os.Args[1])})
+	}
+	if err != nil {
+		panic(err)
+	}
+}
+GO
+    go mod init example.com/app 2>/dev/null
+    go mod edit -replace "tanda.invalid/tanda=$source"
+    go mod tidy
+    go build -ldflags='-s -w' -o bin/ . ./feed
+    bin/feed "job $PWD"
+    bin/app 2>log &
+    worker=$!
+    for _ in $(seq 100); do grep -qF "processing job $PWD" log || sleep 0.1; done
+    grep -F "processing job $PWD" log || { cat log; exit 1; }
+    kill -INT "$worker"
+    wait "$worker"
+    worker=
+    echo "installed from $source"
+done
