@@ -1,4 +1,4 @@
-// Installs the package outside the checkout, from a tarball and from the last commit's git URL,
+// Installs the package outside the checkout, from a tarball and from a git URL of the last commit,
 // and uses it through ESM, CommonJS and its types.
 
 import assert from "node:assert/strict";
@@ -79,11 +79,28 @@ async function check(folder, source) {
   console.log(`the README's example ran from ${source}`);
 }
 
+/** Clones the repository and adds a branch whose root is this folder, as `git subtree` does. */
+function splitBranch(folder) {
+  const clone = join(folder, "tanda.git");
+  run("../..", "git", "clone", "--quiet", "--bare", "--shared", ".", clone);
+  const identity = ["-c", "user.name=check", "-c", "user.email=check@example.com"];
+  const args = [...identity, "commit-tree", "-m", "Split", "HEAD:sdk/typescript"];
+  run(
+    clone,
+    "git",
+    "branch",
+    "--force",
+    "typescript",
+    `${execFileSync("git", args, { cwd: clone })}`.trim(),
+  );
+  return clone;
+}
+
 const temporary = mkdtempSync(join(tmpdir(), "tanda-client-"));
 try {
   run(".", "npm", "pack", "--silent", "--pack-destination", temporary);
   await check(join(temporary, "tarball"), join(temporary, readdirSync(temporary)[0]));
-  await check(join(temporary, "git"), `git+${pathToFileURL("../..")}#path:sdk/typescript`);
+  await check(join(temporary, "git"), `git+${pathToFileURL(splitBranch(temporary))}#typescript`);
 } finally {
   rmSync(temporary, { recursive: true });
 }
