@@ -134,7 +134,7 @@ def test_drain_keeps_leases_and_subscriptions(connect, cluster, create, name):
 def test_stale_authentication_is_reported_and_retried(connect, cluster, create, name):
     isolated, *others = cluster.nodes
     create(isolated, name)
-    fila = connect.fila(*cluster.nodes)
+    fila = connect.fila(*cluster.nodes, resend=True)
     for node in others:
         node.process.send_signal(signal.SIGSTOP)
     try:
@@ -144,7 +144,7 @@ def test_stale_authentication_is_reported_and_retried(connect, cluster, create, 
         has(refusal, kind="server", retryable=True)
         # A stale node answers NodeNotReady once it knows of no leader.
         assert refusal["code"] in (Code.AUTH_STATE_STALE, Code.NODE_NOT_READY)
-        send = fila.send(name)
+        send = fila.send(name, idempotency_key="without a quorum")
         send.assert_pending()
     finally:
         cluster.repair()

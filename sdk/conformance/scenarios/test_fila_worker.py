@@ -72,6 +72,23 @@ def test_shutdown_drains(connect, fila, broker, name):
     worker.assert_quiet()
 
 
+def test_shutdown_leaves_no_delivery_in_transit_leased(connect, fila, broker, fila_proxy, name):
+    fila.create(name, max_attempts=1, visibility_timeout_ms=600_000)
+    worker = connect.worker(connect.fila(fila_proxy.port), name, concurrency=2)
+    # A first job proves that the worker has read its subscription's confirmation.
+    fila.send(name).ok()
+    worker.finish(worker.next())
+    broker.wait_for(name, depth=0, in_flight=0)
+    fila_proxy.passes_replies.clear()
+    fila.send(name).ok()
+    broker.wait_for(name, in_flight=1)
+    stopping = worker.stop()
+    broker.wait_for(name, active_consumers=0)
+    fila_proxy.passes_replies.set()
+    stopping.ok()
+    broker.wait_for(name, depth=1, in_flight=0)
+
+
 def test_shutdown_deadline_cancels_the_handler(connect, fila, broker, name):
     fila.fill(fila.create(name), [b"x"])
     worker = connect.worker(fila, name, concurrency=1)

@@ -14,6 +14,9 @@ class Proxy:
         self.is_up = True
         self.drops_requests = False
         self.drops_replies = False
+        # While cleared, replies are delayed.
+        self.passes_replies = threading.Event()
+        self.passes_replies.set()
         self.accepted = 0
         self.request_bytes = 0
         self._upstream = upstream
@@ -32,6 +35,7 @@ class Proxy:
         self._clients.difference_update(clients)
         self.drops_requests = self.drops_replies = False
         shut_down(*clients)
+        self.passes_replies.set()
 
     def take_down(self) -> None:
         self.is_up = False
@@ -71,6 +75,8 @@ class Proxy:
                     break
                 if source is client:
                     self.request_bytes += len(data)
+                else:
+                    self.passes_replies.wait()
                 if not drops:
                     sink.sendall(data)
         shut_down(source, sink)
