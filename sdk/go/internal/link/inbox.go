@@ -20,6 +20,7 @@ type Inbox[T any] struct {
 	unsettled int         // Buffered deliveries, and those that the application holds.
 	credit    int         // Deliveries that the broker may still send.
 	grant     func(n int) // Nil until the broker has accepted the subscription.
+	readers   int         // Calls of Next that wait.
 	items     []T
 	err       error
 	changed   Cond
@@ -78,13 +79,15 @@ func (b *Inbox[T]) Next(ctx context.Context) (T, error) {
 		if len(b.items) > 0 {
 			item := b.items[0]
 			b.items[0], b.items = zero, b.items[1:]
-			b.replenish()
 			return item, nil
 		}
 		if b.err != nil {
 			return zero, b.err
 		}
+		b.readers++
+		b.replenish()
 		b.changed.Wait(ctx, &b.mu)
+		b.readers--
 	}
 	return zero, context.Cause(ctx)
 }
@@ -97,11 +100,11 @@ func (b *Inbox[T]) Release() {
 	b.replenish()
 }
 
-// replenish grants credit in halves of the prefetch. It grants less if nothing else can arrive,
-// because the application may hold its other deliveries until it gets one more.
+// replenish grants credit in halves of the prefetch. It grants less if a reader waits and nothing
+// can arrive, because the application may hold its other deliveries until it gets one more.
 func (b *Inbox[T]) replenish() {
 	due := b.prefetch - b.unsettled - b.credit
-	starved := b.credit == 0 && len(b.items) == 0
+	starved := b.readers > 0 && b.credit == 0 && len(b.items) == 0
 	if b.grant != nil && b.err == nil && due > 0 && (starved || 2*due >= b.prefetch) {
 		b.credit += due
 		b.grant(due)

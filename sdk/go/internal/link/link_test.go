@@ -1,6 +1,7 @@
 package link
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,14 @@ func TestInboxGrantsCreditInHalves(t *testing.T) {
 			t.Fatalf("got %d, %v; want %d", got, err, want)
 		}
 	}
-	step("nothing else can arrive", 4, 2, 1)
+	step("no reader waits", 4, 2)
+	ctx, cancel := context.WithCancel(t.Context())
+	b.Start(func(n int) {
+		grants = append(grants, n)
+		cancel()
+	})
+	b.Next(ctx)
+	step("a reader waits", 4, 2, 1)
 	if credit := b.Open(); credit != 1 {
 		t.Fatalf("credit %d after a reconnect with 3 unsettled", credit)
 	}
