@@ -24,13 +24,15 @@ async function openFila(keepaliveMs = 0) {
 
 async function openFire(greeting = frame("firemq", "welcome")) {
   const socket = fakeSocket();
-  const settings = { hello: {}, connectTimeoutMs: 1000, maxInFlight: 2, onFlow() {} };
+  const errors = [];
+  const onError = (error) => errors.push(error.code);
+  const settings = { hello: {}, connectTimeoutMs: 1000, maxInFlight: 2, onFlow() {}, onError };
   const connection = new FireConnection("peer", settings);
   const opening = connection.open(socket.dial, signal);
   await turn();
   connection.receiveBytes(greeting);
   await opening;
-  return { connection, socket };
+  return { connection, socket, errors };
 }
 
 test("a reply may arrive one byte at a time", async () => {
@@ -95,6 +97,13 @@ test("publishing stops at the in-flight limit and during a pause", async () => {
   assert.equal(connection.writable, false);
   connection.receiveBytes(frame("firemq", "flow off"));
   assert.equal(connection.writable, true);
+  connection.destroy();
+});
+
+test("an error that answers no request is reported, and the connection stays open", async () => {
+  const { connection, errors } = await openFire();
+  connection.receiveBytes(frame("firemq", "error of a request"));
+  assert.deepEqual([errors, connection.error], [[404], undefined]);
   connection.destroy();
 });
 

@@ -23,8 +23,7 @@ export function fakeSocket() {
   const socket = {
     sent: [],
     buffered: 0,
-    dial(receiver, onOpen) {
-      socket.receiver = receiver;
+    dial(_, onOpen) {
       onOpen();
       return socket;
     },

@@ -1,5 +1,5 @@
 import { abortable, deferred } from "./async.js";
-import { concat, Reader, Writer } from "./bytes.js";
+import { Reader, Writer } from "./bytes.js";
 import { ClosedError, ConnectionError, messageOf, ProtocolError, TandaError } from "./errors.js";
 
 /** The largest frame or reassembled reply that the client accepts. */
@@ -32,8 +32,9 @@ export abstract class Connection {
   readonly #closed = deferred<TandaError>();
   readonly #out = new Writer();
   #transport: Transport | undefined;
-  #partial: Uint8Array[] = [];
-  #missing = 0;
+  /** The start of the next frame, which has `#needed` bytes as far as is known. */
+  readonly #partial = new Writer();
+  #needed = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
   #silentTicks = 0;
 
@@ -54,22 +55,22 @@ export abstract class Connection {
   /** Receives part of a byte stream. */
   receiveBytes(chunk: Uint8Array): void {
     this.#silentTicks = 0;
-    this.#partial.push(chunk);
-    this.#missing -= chunk.length;
-    if (this.#missing > 0) return;
-    let rest = this.#partial.length > 1 ? concat(this.#partial) : chunk;
-    this.#missing = 0;
-    while (rest.length >= 4 && !this.error) {
-      const size = new Reader(rest).uint(4);
-      if (!this.#accepts(size)) return;
-      if (rest.length < 4 + size) {
-        this.#missing = 4 + size - rest.length;
+    let rest = chunk;
+    if (this.#partial.length > 0) {
+      this.#partial.bytes(chunk);
+      if (this.#partial.length < this.#needed) return;
+      rest = this.#partial.take();
+    }
+    while (!this.error) {
+      this.#needed = 4 + (rest.length < 4 ? 0 : new Reader(rest).uint(4));
+      if (!this.#accepts(this.#needed - 4)) break;
+      if (rest.length < this.#needed) {
+        this.#partial.bytes(rest);
         break;
       }
-      this.receiveFrame(rest.subarray(4, 4 + size));
-      rest = rest.subarray(4 + size);
+      this.receiveFrame(rest.subarray(4, this.#needed));
+      rest = rest.subarray(this.#needed);
     }
-    this.#partial = rest.length > 0 ? [rest] : [];
   }
 
   /** Receives one frame without its length prefix. */
@@ -89,7 +90,7 @@ export abstract class Connection {
     if (this.error) return;
     this.#flush();
     this.error = error;
-    this.#partial = [];
+    this.#partial.take();
     clearInterval(this.#timer);
     this.#transport?.close();
     this.#closed.resolve(error);

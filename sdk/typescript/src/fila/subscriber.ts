@@ -4,6 +4,7 @@ import { Inbox } from "../core/subscription.js";
 import { type Cluster, isFailover } from "./cluster.js";
 import type { Stream } from "./connection.js";
 import { Delivery } from "./delivery.js";
+import { hasCode } from "./errors.js";
 import type { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
 
@@ -55,7 +56,7 @@ export class Subscriber {
   async #follow(first: Stream): Promise<void> {
     let error: unknown = await first.ended;
     while (!this.inbox.ended) {
-      if (!isFailover(error)) throw error;
+      if (!isFailover(error) && !hasCode(error, "ChannelFull")) throw error;
       this.#stream = undefined;
       await sleep(RESUBSCRIBE_DELAY_MS, this.#cluster.link.signal);
       error = await this.#attach().then(

@@ -30,6 +30,8 @@ export interface FireOptions extends ClientOptions {
   heartbeatSeconds?: number;
   /** The client's name in the management API. */
   name?: string;
+  /** Receives errors that answer no call, such as the refusal of a message without a confirm. */
+  onError?: (error: FireError) => void;
 }
 
 /**
@@ -65,7 +67,8 @@ export class FireClient {
     const link: Link<FireConnection> = new Link(() => {
       const { connectTimeoutMs, maxInFlight } = link;
       const onFlow = (paused: boolean) => link.report({ state: paused ? "paused" : "resumed" });
-      const settings = { hello, connectTimeoutMs, maxInFlight, onFlow };
+      const onError = (error: FireError) => queueMicrotask(() => options.onError?.(error));
+      const settings = { hello, connectTimeoutMs, maxInFlight, onFlow, onError };
       return this.#open(new FireConnection(`${endpoint.host}:${endpoint.port}`, settings), dial);
     }, options);
     this.#link = link;

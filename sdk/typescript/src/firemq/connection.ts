@@ -13,6 +13,8 @@ export interface Settings {
   connectTimeoutMs: number;
   maxInFlight: number;
   onFlow(paused: boolean): void;
+  /** Receives an error that answers no request. */
+  onError(error: FireError): void;
 }
 
 /** Receives the frames of one subscription. */
@@ -133,6 +135,7 @@ export class FireConnection extends Connection {
     this.#requests.clear();
     this.#unconfirmed.clear();
     this.#welcome?.resolve();
+    this.#onFlow(false);
     this.#progress.notify();
   }
 
@@ -169,8 +172,10 @@ export class FireConnection extends Connection {
 
   #onError(header: Fields): void {
     const error = errorOf(header);
-    this.#takeRequest(header)?.reject(error);
+    const request = this.#takeRequest(header);
+    request?.reject(error);
     if (header.flag("fatal") || this.#welcome) this.destroy(error);
+    else if (!request) this.#settings.onError(error);
   }
 
   #onCloseFrame(header: Fields): void {
