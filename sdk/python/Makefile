@@ -1,9 +1,10 @@
 # `examples`, `install-check` and `bench` use the broker that TANDA_ADDR, TANDA_FIREMQ_URL and
 # TANDA_AMQP_URL name.
 OUT := $(abspath ../../target/sdk/python)
+# A cache prefix would hide the bytecode of the standard library and of the installed tools.
+unexport PYTHONPYCACHEPREFIX
 BIN := $(OUT)/venv/bin
 PYTHON := PYTHONPATH=$(CURDIR)/src $(BIN)/python
-export PYTHONPYCACHEPREFIX := $(OUT)/pycache
 
 .PHONY: setup fix lint test driver examples install-check bench
 
@@ -27,8 +28,8 @@ test: setup
 	$(BIN)/pytest
 
 driver: setup
-	printf '#!/bin/sh\nexport PYTHONPATH="%s" PYTHONPYCACHEPREFIX="%s"\nexec "%s" -m driver "$$@"\n' \
-		'$(CURDIR)/src:$(CURDIR)/tools' '$(PYTHONPYCACHEPREFIX)' '$(BIN)/python' > $(OUT)/driver
+	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -m driver "$$@"\n' \
+		'$(CURDIR)/src:$(CURDIR)/tools' '$(BIN)/python' > $(OUT)/driver
 	chmod +x $(OUT)/driver
 
 examples: setup

@@ -122,9 +122,7 @@ class _Client(Protocol):
 class Pipeline(Generic[A, T]):
     """Passes items from any thread to `submit` in order, with one wake-up for many items."""
 
-    def __init__(
-        self, portal: Portal, submit: Callable[[A], Awaitable["asyncio.Future[T]"]]
-    ) -> None:
+    def __init__(self, portal: Portal, submit: Callable[[A, Future[T]], Awaitable[None]]) -> None:
         self._portal = portal
         self._submit = submit
         self._queue: deque[tuple[A, Future[T]]] = deque()
@@ -132,7 +130,7 @@ class Pipeline(Generic[A, T]):
         self._scheduled = False
 
     def submit(self, item: A) -> Future[T]:
-        future: Future[T] = Future()
+        future: Future[T] = _Submitted()
         self._queue.append((item, future))
         if len(self._queue) >= _HANDOFF_MAX:
             self._portal.run(self._catch_up())
@@ -171,10 +169,8 @@ class Pipeline(Generic[A, T]):
             self._scheduled = False
             while self._queue:
                 item, future = self._queue.popleft()
-                if not future.set_running_or_notify_cancel():
-                    continue
                 try:
-                    (await self._submit(item)).add_done_callback(functools.partial(_copy, future))
+                    await self._submit(item, future)
                 except TandaError as error:
                     future.set_exception(error)
                 except asyncio.CancelledError:
@@ -182,8 +178,7 @@ class Pipeline(Generic[A, T]):
                     future.set_exception(ClosedError("the client is closed"))
 
 
-def _copy(target: Future[T], source: "asyncio.Future[T]") -> None:
-    if error := source.exception():
-        target.set_exception(error)
-    else:
-        target.set_result(source.result())
+class _Submitted(Future[T]):
+    def cancel(self) -> bool:
+        """A submitted message cannot be recalled."""
+        return False

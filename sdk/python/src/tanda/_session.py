@@ -1,9 +1,10 @@
 """The part of a connection's protocol state that Fila and FireMQ share."""
 
 import asyncio
+import concurrent.futures
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeAlias, TypeVar
 
 from ._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
 from ._link import Link
@@ -13,13 +14,16 @@ T = TypeVar("T")
 
 HANDSHAKE_FRAME_SIZE = 65536
 
+Promise: TypeAlias = "asyncio.Future[T] | concurrent.futures.Future[T]"
+"""The core completes a blocking caller's future directly, because chaining two is costly."""
 
-def resolve(future: "asyncio.Future[T]", result: T) -> None:
+
+def resolve(future: "Promise[T]", result: T) -> None:
     if not future.done():
         future.set_result(result)
 
 
-def reject(future: "asyncio.Future[Any]", error: TandaError) -> None:
+def reject(future: "Promise[Any]", error: TandaError) -> None:
     if not future.done():
         future.set_exception(error)
 

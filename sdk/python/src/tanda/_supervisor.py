@@ -39,21 +39,22 @@ class Supervisor(Generic[S]):
         self._on_closed = on_closed
         self._settings = settings
         self._changed = asyncio.Event()
+        self._starting = asyncio.Lock()
         self._last_failure: TandaError | None = None
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
+        async with self._starting:
+            if self._task is None and not self.error:
+                session = await self._dial()
+                if self.error:  # The client was closed meanwhile.
+                    await session.link.close(self.error)
+                else:
+                    self.session = session
+                    self._task = asyncio.create_task(self._run(session), name="tanda-reconnect")
+                    self._announce(State.CONNECTED)
         if self.error:
             raise self.error._copy()
-        if self._task is None:
-            session = await self._dial()
-            if self.error or self._task:  # A concurrent call has closed or connected the client.
-                await session.link.close(ClosedError("the client is closed"))
-                return await self.start()
-            self.session = session
-            self._task = asyncio.create_task(self._run(session), name="tanda-reconnect")
-            self._announce(State.CONNECTED)
-        return None
 
     @property
     def live(self) -> S | None:

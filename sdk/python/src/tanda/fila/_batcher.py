@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import struct
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -9,7 +10,7 @@ from time import monotonic
 from typing import Generic, TypeVar
 
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, TandaError
-from .._session import reject, resolve
+from .._session import Promise, reject, resolve
 from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
@@ -33,20 +34,22 @@ class _Call(Generic[T]):
     queue: str
     data: bytes
     idempotent: bool
-    future: "asyncio.Future[T]"
-    retry: Retry
+    future: "Promise[T]"
+    deadline: float
+    retry: Retry | None = None
 
 
 class Batcher(Generic[T]):
     """Sends the items of one loop iteration together, so that no item waits for a timer.
 
-    `read` decodes the part of an item's result that follows its error code.
+    An item's result is an error code and the `struct` format `fields`, whose values go to `build`.
     """
 
-    def __init__(self, router: Router, op: Op, read: Callable[[Reader], T]) -> None:
+    def __init__(self, router: Router, op: Op, fields: str, build: Callable[..., T]) -> None:
         self._router = router
         self._op = op
-        self._read = read
+        self._result = struct.Struct(">B" + fields)
+        self._build = build
         self._numbers = itertools.count()
         self._waiting: list[_Call[T]] = []
         self._in_flight: dict[asyncio.Task[None], tuple[FilaSession, set[str]]] = {}
@@ -54,18 +57,16 @@ class Batcher(Generic[T]):
         self._task: asyncio.Task[None] | None = None
         self.window = Window(router.settings.max_in_flight)
 
-    async def submit(self, item: Item) -> "asyncio.Future[T]":
+    async def submit(self, item: Item, future: "Promise[T]") -> None:
         queue, data, idempotent = item
         if not self.window.try_acquire(len(data)):
             await self.window.acquire(len(data))
         if error := self._router.supervisor.error:
             self.window.release(len(data))
             raise error._copy()
-        future: asyncio.Future[T] = asyncio.Future()
-        retry = Retry(self._router.settings.reconnect_wait)
-        self._waiting.append(_Call(next(self._numbers), queue, data, idempotent, future, retry))
+        deadline = monotonic() + self._router.settings.reconnect_wait
+        self._waiting.append(_Call(next(self._numbers), queue, data, idempotent, future, deadline))
         self._wake()
-        return future
 
     async def close(self) -> None:
         """Fail the remaining items. The router must be closed."""
@@ -98,7 +99,7 @@ class Batcher(Generic[T]):
 
     async def _dispatch(self) -> None:
         try:
-            default = await self._router.any(self._waiting[0].retry.deadline)
+            default = await self._router.any(self._waiting[0].deadline)
         except TandaError as error:
             self._fail_waiting(error)
             return
@@ -154,7 +155,8 @@ class Batcher(Generic[T]):
         try:
             if (found := reply.u32()) != count:
                 raise ProtocolError(f"the reply has {found} results for {count} items")
-            results = [(reply.u8(), self._read(reply)) for _ in range(count)]
+            rows = self._result.iter_unpack(reply.take(count * self._result.size))
+            results = [(row[0], self._build(*row[1:])) for row in rows]
             for _ in range(reply.u16() if self._op == Op.ENQUEUE else 0):
                 queue, _node_id, address = reply.string(), reply.u64(), reply.string()
                 self._router.learn(queue, address)
@@ -163,6 +165,8 @@ class Batcher(Generic[T]):
         return results
 
     def _retry(self, call: _Call[T], error: TandaError) -> None:
+        call.retry = call.retry or Retry(self._router.settings.reconnect_wait)
+        call.deadline = call.retry.deadline
         delay = call.retry.delay(error, idempotent=call.idempotent)
         if delay is None or self._router.supervisor.error:
             self._fail(call, error)
@@ -176,11 +180,11 @@ class Batcher(Generic[T]):
         now = monotonic()
         calls, self._waiting = self._waiting, []
         for call in calls:
-            if isinstance(error, ConnectionLostError) and call.retry.deadline > now:
+            if isinstance(error, ConnectionLostError) and call.deadline > now:
                 self._waiting.append(call)
             else:
                 self._fail(call, error)
 
     def _fail(self, call: _Call[T], error: TandaError) -> None:
         self.window.release(len(call.data))
-        reject(call.future, call.retry.final(error))
+        reject(call.future, call.retry.final(error) if call.retry else error._copy())

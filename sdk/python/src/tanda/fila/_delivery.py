@@ -1,5 +1,6 @@
 """Leased messages and their settlement."""
 
+import asyncio
 import json
 import struct
 from collections.abc import AsyncIterator, Callable
@@ -25,9 +26,9 @@ class Leases:
     """The batchers that settle and extend a client's deliveries."""
 
     def __init__(self, router: Router) -> None:
-        self.acks = Batcher(router, Op.ACK, lambda _: None)
-        self.nacks = Batcher(router, Op.NACK, lambda _: None)
-        self.extensions = Batcher(router, Op.EXTEND_LEASE, Reader.u64)
+        self.acks = Batcher(router, Op.ACK, "", lambda: None)
+        self.nacks = Batcher(router, Op.NACK, "", lambda: None)
+        self.extensions = Batcher(router, Op.EXTEND_LEASE, "Q", wire.timestamp)
 
 
 class Envelope:
@@ -114,9 +115,9 @@ class AsyncDelivery(Envelope):
     async def extend(self, seconds: float) -> datetime:
         """Let the lease end `seconds` from now, and return that time by the broker's clock."""
         start = monotonic()
-        expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
+        expires_at = await self._call(self._leases.extensions, wire.millis(seconds))
         self._deadline = start + seconds
-        return wire.timestamp(expires_ms)
+        return expires_at
 
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
@@ -139,8 +140,10 @@ class AsyncDelivery(Envelope):
 
     async def _call(self, batcher: Batcher[T], fields: bytes) -> T:
         data = wire.string(self.queue) + self.id.bytes + fields
+        future: asyncio.Future[T] = asyncio.Future()
+        await batcher.submit((self.queue, data, True), future)
         try:
-            return await (await batcher.submit((self.queue, data, True)))
+            return await future
         except LeaseLostError:
             self._release(self)
             raise

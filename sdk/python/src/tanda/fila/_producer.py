@@ -3,15 +3,14 @@
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
-from typing import NamedTuple
 from uuid import UUID
 
-from .._errors import TandaError
+from .._errors import ProtocolError, TandaError
 from .._window import submit_all
 from . import _wire as wire
 from ._batcher import Batcher, Item
 from ._router import Router
-from ._wire import Op, Reader
+from ._wire import Op
 
 
 @dataclass(slots=True)
@@ -32,11 +31,27 @@ class Message:
     """The queue stores only the first message with this key."""
 
 
-class Receipt(NamedTuple):
-    """The broker's confirmation. For a duplicate, `id` is that of the first message."""
+class Receipt:
+    """The broker's confirmation of a message."""
 
-    id: UUID
+    __slots__ = ("_id", "duplicate")
+
     duplicate: bool
+    """Whether the queue already had the message, and so did not store it again."""
+
+    def __init__(self, message_id: bytes, duplicate: int) -> None:
+        if duplicate > 1:
+            raise ProtocolError(f"a duplicate flag is {duplicate}, not 0 or 1")
+        self._id = message_id
+        self.duplicate = duplicate == 1
+
+    @property
+    def id(self) -> UUID:
+        """The message's ID, or for a duplicate that of the first message."""
+        return UUID(bytes=self._id)
+
+    def __repr__(self) -> str:
+        return f"<Receipt {self.id}, duplicate={self.duplicate}>"
 
 
 def encode_message(message: Message) -> bytes:
@@ -53,16 +68,12 @@ def encode_message(message: Message) -> bytes:
     )
 
 
-def _read_receipt(reader: Reader) -> Receipt:
-    return Receipt(UUID(bytes=reader.take(16)), reader.flag())
-
-
 class AsyncProducer:
     """Sends messages. Concurrent calls share requests."""
 
     def __init__(self, router: Router) -> None:
         self._resend = router.settings.resend
-        self._batcher = Batcher(router, Op.ENQUEUE, _read_receipt)
+        self._batcher = Batcher(router, Op.ENQUEUE, "16sB", Receipt)
 
     async def send(self, message: Message) -> Receipt:
         """Send a message, and return once it is on disk."""
@@ -73,7 +84,9 @@ class AsyncProducer:
 
         The call waits only while `max_in_flight` messages are unconfirmed.
         """
-        return await self._batcher.submit(self._encode(message))
+        future: asyncio.Future[Receipt] = asyncio.Future()
+        await self._batcher.submit(self._encode(message), future)
+        return future
 
     async def send_batch(self, messages: Iterable[Message]) -> list[Receipt | TandaError]:
         """Send the messages in order, and return the receipt or the error of each."""

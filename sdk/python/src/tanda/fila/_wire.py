@@ -155,7 +155,7 @@ def string(value: str) -> bytes:
 
 def blob(value: bytes | str) -> bytes:
     data = value.encode() if isinstance(value, str) else value
-    return u32(len(data)) + data
+    return _unsigned(4, len(data)) + data
 
 
 def optional(encode: Callable[[T], bytes], value: T | None) -> bytes:

@@ -218,7 +218,9 @@ class AsyncClient:
 
         The call waits while `max_in_flight` messages are unconfirmed.
         """
-        return await self._publisher.submit(self._publisher.encode(message))
+        future: asyncio.Future[None] = asyncio.Future()
+        await self._publisher.submit(self._publisher.encode(message), future)
+        return future
 
     async def publish_batch(self, messages: Iterable[Message]) -> list[TandaError | None]:
         """Publish the messages in order, and return the error of each, or None for a confirm."""
@@ -294,6 +296,8 @@ class AsyncClient:
             link.keep_alive(2 * heartbeat)
         try:
             await self._restore(session)
+            if link.error:
+                raise link.error._copy()
         except BaseException:
             link.abort(ConnectionLostError("the client could not restore its subscriptions"))
             raise

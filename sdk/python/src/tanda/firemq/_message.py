@@ -6,7 +6,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import KW_ONLY, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Self
 
-from .._errors import StaleDeliveryError
+from .._errors import ProtocolError, StaleDeliveryError
 from . import _wire as wire
 
 if TYPE_CHECKING:
@@ -81,6 +81,8 @@ class Delivery:
         self.redelivered = header.get("redelivered", False)
         self.headers = header.get("headers", {})
         props = wire.checked(header.get("props", {}), _PROPERTY_TYPES)
+        if props.get("priority", 0) > 255:
+            raise ProtocolError(f"a message has the priority {props['priority']}, above 255")
         self.properties = Properties(**{key: props[key] for key in props.keys() & _PROPERTY_TYPES})
         self._session = session
         self._tag: int = header.get("tag", 0)

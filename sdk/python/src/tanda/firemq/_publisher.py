@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from .._errors import NackedError, TandaError, UnroutableError
 from .._options import Settings
-from .._session import reject, resolve
+from .._session import Promise, reject, resolve
 from .._supervisor import Supervisor
 from .._window import Window
 from . import _wire as wire
@@ -26,7 +26,7 @@ _SEQ_OFFSET = 15
 @dataclass(slots=True)
 class _Publish:
     frame: bytearray
-    future: "asyncio.Future[None]"
+    future: "Promise[None]"
     error: TandaError | None = None
     """A return, which precedes the confirm."""
     resent: bool = False
@@ -62,7 +62,7 @@ class Publisher:
             header["props"] = props
         return wire.encode(Op.PUBLISH, header, body.encode() if isinstance(body, str) else body)
 
-    async def submit(self, frame: bytearray) -> "asyncio.Future[None]":
+    async def submit(self, frame: bytearray, future: "Promise[None]") -> None:
         if not self.window.try_acquire(len(frame)):
             await self.window.acquire(len(frame))
         try:
@@ -71,9 +71,7 @@ class Publisher:
         except BaseException:
             self.window.release(len(frame))
             raise
-        publish = _Publish(frame, asyncio.Future())
-        self._send(session, publish)
-        return publish.future
+        self._send(session, _Publish(frame, future))
 
     async def post(self, frame: bytearray) -> None:
         """Publish without a confirm."""

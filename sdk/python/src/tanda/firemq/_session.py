@@ -159,7 +159,9 @@ class FireSession(Session[tuple[Header, bytes]]):
             self._requeue(header)
 
     def _requeue(self, header: Header) -> None:
-        self.send(Op.NACK, {"tag": header.get("tag", 0), "requeue": True})
+        # A peer that does not read must not fill the buffer. Closing requeues the message too.
+        if self.link.writable.is_set():
+            self.send(Op.NACK, {"tag": header.get("tag", 0), "requeue": True})
 
     def _on_error(self, header: Header) -> None:
         error = wire.server_error(header)

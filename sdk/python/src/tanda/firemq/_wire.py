@@ -53,6 +53,20 @@ class Op(enum.IntEnum):
     GET_OK = 0x38
 
 
+_FROM_BROKER = {
+    Op.WELCOME,
+    Op.CLOSE,
+    Op.OK,
+    Op.ERROR,
+    Op.FLOW,
+    Op.CONFIRM,
+    Op.RETURN,
+    Op.DELIVER,
+    Op.CANCELLED,
+    Op.GET_OK,
+}
+
+
 def encode(op: int, header: Header, payload: bytes = b"") -> bytearray:
     """Return a frame with its length prefix."""
     try:
@@ -74,7 +88,8 @@ def decode(frame: bytes) -> tuple[int, Header, bytes]:
         header = msgpack.unpackb(frame[5:end], strict_map_key=False) if end > 5 else {}
     except (ValueError, TypeError) as error:
         raise ProtocolError(f"a header is not valid MessagePack: {type(error).__name__}") from None
-    return frame[0], checked(header, _FIELD_TYPES), frame[end:]
+    op = frame[0]
+    return op, checked(header, _FIELD_TYPES if op in _FROM_BROKER else {}), frame[end:]
 
 
 def checked(fields: object, types: dict[str, type]) -> Header:

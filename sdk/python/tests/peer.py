@@ -1,0 +1,85 @@
+"""Test vectors, and scripted peers on loopback sockets."""
+
+import json
+import socket
+import struct
+import threading
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import msgpack
+
+
+def vectors(protocol, kind):
+    path = Path(__file__).parents[3] / "test-vectors" / protocol / "frames.json"
+    return json.loads(path.read_text())[kind]
+
+
+def by_name(vector):
+    return vector["name"]
+
+
+def fila_frame(op, request_id, body=b"", flags=0):
+    return struct.pack(">IBBI", 6 + len(body), op, flags, request_id) + body
+
+
+def fire_frame(op, header, body=b""):
+    packed = msgpack.packb(header)
+    return struct.pack(">IBI", 5 + len(packed) + len(body), op, len(packed)) + packed + body
+
+
+class Connection:
+    """The broker's end of a connection."""
+
+    def __init__(self, sock):
+        sock.settimeout(10)
+        self.send = sock.sendall
+        self.input = sock.makefile("rb")
+
+    def frames(self):
+        while len(prefix := self.input.read(4)) == 4:
+            yield self.input.read(int.from_bytes(prefix))
+
+    def fila(self):
+        """Answer the handshake and pings, and yield the other frames."""
+        for frame in self.frames():
+            op, _, request_id = struct.unpack(">BBI", frame[:6])
+            if op == 0x01:
+                self.send(fila_frame(0x02, 0, struct.pack(">HQII", 1, 0, 0, 1)))
+            elif op == 0x03:
+                self.send(fila_frame(0x04, request_id))
+            else:
+                yield op, request_id, frame[6:]
+
+    def fire(self, **welcome):
+        """Answer `hello` and `close`, and yield the other frames."""
+        assert self.input.read(4) == b"FMQ1"
+        for frame in self.frames():
+            end = 5 + int.from_bytes(frame[1:5])
+            if frame[0] == 0x01:
+                self.send(fire_frame(0x02, {"ver": 1, **welcome}))
+            elif frame[0] == 0x05:
+                self.send(fire_frame(0x05, {"code": 200}))
+            else:
+                yield frame[0], msgpack.unpackb(frame[5:end]), frame[end:]
+
+
+@contextmanager
+def peer(*scripts):
+    """Run each script on one connection, in order, and yield the address."""
+
+    def serve():
+        for script in scripts:
+            with suppress(OSError), listener.accept()[0] as sock:
+                connection = Connection(sock)
+                with connection.input:
+                    script(connection)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(10)
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield f"127.0.0.1:{listener.getsockname()[1]}"
+        finally:
+            thread.join()
