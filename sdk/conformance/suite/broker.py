@@ -18,7 +18,6 @@ CARGO_TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 API_KEY = "the-bootstrap-key-of-the-conformance-suite"
 FILA_FRAME_BYTES_MAX = 256 * 1024
 FIREMQ_FRAME_BYTES_MAX = 2 * 1024 * 1024
-LISTENERS = ("fila", "fila-tls", "firemq", "firemq-tls", "http", "http-tls", "amqp")
 
 
 def scenario_flags(certificates: Certificates) -> list[str]:
@@ -45,7 +44,10 @@ class Broker:
         self._directory = directory
         binary = ROOT / os.environ.get("TANDA", CARGO_TARGET / "debug/tanda")
         assert binary.is_file(), f"{binary} does not exist: build the broker, or set TANDA"
-        listeners = [f"--{name}=127.0.0.1:{(fixed_ports or {}).get(name, 0)}" for name in LISTENERS]
+        names = ["fila", "firemq", "http", "amqp"]
+        if any(flag.startswith("--tls-certificate") for flag in flags):
+            names += ["fila-tls", "firemq-tls", "http-tls"]
+        listeners = [f"--{name}=127.0.0.1:{(fixed_ports or {}).get(name, 0)}" for name in names]
         unused = ["--no-amqp-tls", "--no-amaquet", "--no-amaquet-tls"]
         self._command = [str(binary), "serve", "--data-dir=data", *listeners, *unused, *flags]
         self._launch()

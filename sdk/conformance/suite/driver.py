@@ -84,6 +84,8 @@ class Driver:
             start_new_session=True,
         )
         threading.Thread(target=self._read, daemon=True).start()
+        # The answer to an unknown command shows that the driver has started, which takes a browser long.
+        self.call("unknown").future.result(6 * TIMEOUT_S)
 
     def call(self, op: str, **arguments: Any) -> Reply:
         """Sends a command without waiting. Arguments that are None are omitted."""
