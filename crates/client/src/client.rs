@@ -23,6 +23,7 @@ use crate::shell::nodes::Nodes;
 use crate::shell::retry::Failover;
 use crate::shell::siblings::Siblings;
 use crate::shell::{Handle, TaskConfig, start, start_in_background};
+use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
 
 /// Default connect timeout.
@@ -101,6 +102,7 @@ impl Default for ClientBuilder {
             connection: ConnectionConfig::default(),
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
             reconnect: ReconnectPolicy::default(),
+            listener: StateListener::default(),
         };
         Self {
             address: format!("127.0.0.1:{DEFAULT_PORT}"),
@@ -141,6 +143,17 @@ impl ClientBuilder {
     /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.config.reconnect = policy;
+        self
+    }
+
+    /// Calls `listener` when the client loses its connection, restores it, or closes. In a cluster,
+    /// moves to a leader and the additional connections of subscriptions are not reported.
+    /// The listener runs on the client's task, so it must not block.
+    pub fn on_state_change(
+        mut self,
+        listener: impl Fn(ConnectionState) + Send + Sync + 'static,
+    ) -> Self {
+        self.config.listener = StateListener::new(listener);
         self
     }
 
@@ -212,12 +225,11 @@ impl ClientBuilder {
             let (sender, commands) = mpsc::unbounded_channel();
             let mut driver = settings.driver(true, Role::Sibling);
             driver.on_command(first);
-            start_in_background(
-                Servers::Cluster(nodes),
-                settings.config.clone(),
-                driver,
-                commands,
-            );
+            let config = TaskConfig {
+                listener: StateListener::default(),
+                ..settings.config.clone()
+            };
+            start_in_background(Servers::Cluster(nodes), config, driver, commands);
             sender
         }));
         self.connect_to(Servers::Cluster(nodes), Some(siblings))

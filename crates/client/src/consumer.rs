@@ -16,6 +16,7 @@ use crate::shell::retry::Retry;
 use crate::shell::subscriptions::{Flow, NewSubscription, SlotId};
 use crate::subscription::{Source, Subscription};
 use crate::throttle::{Throttle, check_all};
+use crate::worker::Worker;
 
 /// Default limit on the unread bytes of an unlimited subscription.
 const BUFFER_BYTES_MAX_DEFAULT: usize = 256 * 1024 * 1024;
@@ -66,6 +67,11 @@ impl Consumer {
             buffer_bytes_max: BUFFER_BYTES_MAX_DEFAULT,
             throttles: Vec::new(),
         }
+    }
+
+    /// Starts building a worker for a queue. Call [`run_until`](Worker::run_until) to run it.
+    pub fn worker(&self, queue: impl Into<Arc<str>>) -> Worker {
+        Worker::new(self.subscribe(queue))
     }
 
     /// Acknowledges messages in one request, from any queues. One result per message, in order.

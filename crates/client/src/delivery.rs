@@ -155,7 +155,9 @@ impl Delivery {
     /// Acknowledges the message, removing it from the queue.
     ///
     /// # Errors
-    /// `MessageNotFound` if the lease has expired; another consumer may have the message.
+    /// `MessageNotFound` if the lease has expired; another consumer may have the message. A
+    /// settlement whose response is lost is sent again, and an error then has an
+    /// [unknown outcome](RequestError::outcome_unknown), because the first may have succeeded.
     pub async fn ack(&self) -> Result<(), RequestError> {
         self.settle(Settlement::Ack).await
     }
@@ -203,6 +205,11 @@ impl Delivery {
         }
     }
 
+    /// Whether the message was settled, or a settlement found its lease gone.
+    pub(crate) fn is_released(&self) -> bool {
+        self.is_released.load(Ordering::Relaxed)
+    }
+
     /// Returns `true` on the first call; the caller must then notify [`source`](Self::source).
     pub(crate) fn mark_released(&self) -> bool {
         !self.is_released.swap(true, Ordering::Relaxed)
@@ -214,8 +221,7 @@ impl Delivery {
 
     async fn settle(&self, settlement: Settlement<'_>) -> Result<(), RequestError> {
         let result = settlement.send_one(self).await;
-        // A rejection also means that the lease is gone.
-        if matches!(result, Ok(()) | Err(RequestError::Rejected(_))) {
+        if result.as_ref().err().is_none_or(RequestError::ends_lease) {
             self.release();
         }
         result

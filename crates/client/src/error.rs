@@ -131,7 +131,8 @@ pub enum RequestError {
     /// A throttle of the subscription is invalid; nothing was sent.
     #[error("{0}")]
     InvalidThrottle(InvalidThrottle),
-    /// The cluster lost its leader while it handled the request, which may have taken effect.
+    /// The request may have taken effect: the cluster lost its leader while it handled the request,
+    /// or the server rejected a repetition of a request whose response was lost.
     #[error("the request may have taken effect: {0}")]
     OutcomeUnknown(Rejection),
 }
@@ -207,6 +208,11 @@ impl RequestError {
             | Self::InvalidThrottle(_)
             | Self::OutcomeUnknown(_) => self,
         }
+    }
+
+    /// Whether a settlement's error means that the lease is gone.
+    pub(crate) fn ends_lease(&self) -> bool {
+        matches!(self, Self::Rejected(_)) || self.code() == Some(ErrorCode::MessageNotFound)
     }
 
     pub(crate) fn from_code(code: ErrorCode) -> Self {

@@ -34,6 +34,10 @@
 //! # }
 //! ```
 //!
+//! # Workers
+//! A [`Worker`] runs a handler for each message of a queue. It limits concurrency, renews leases,
+//! settles each message by the handler's result, and shuts down gracefully.
+//!
 //! # Delivery guarantees
 //! A confirmed message is on the broker's disk. A delivered message is leased, and is redelivered
 //! unless it is acknowledged before the lease expires, so consumers must tolerate duplicates.
@@ -46,9 +50,10 @@
 //!
 //! If the server is overloaded, the client retries according to [`OverloadRetry`]. After a
 //! disconnect it reconnects according to [`ReconnectPolicy`] and restores its subscriptions.
-//! In-flight requests are retried if they are read-only, and otherwise fail with an unknown
-//! outcome. A producer can also resend messages that have an idempotency key
+//! In-flight settlements, lease extensions and read-only requests are retried; other requests fail
+//! with an unknown outcome. A producer can also resend messages that have an idempotency key
 //! ([`resend_after_loss`](Producer::resend_after_loss)).
+//! [`ClientBuilder::on_state_change`] reports disconnects and reconnects.
 //!
 //! # Clusters
 //! [`ClientBuilder::address`] takes several nodes. The client moves its connection to a queue's
@@ -106,9 +111,11 @@ mod property_key;
 mod settle;
 mod shared_error;
 mod shell;
+mod state;
 mod subscription;
 mod throttle;
 mod tls;
+mod worker;
 
 pub use client::{Client, ClientBuilder};
 pub use consumer::{Consumer, Subscribe};
@@ -121,10 +128,12 @@ pub use producer::{BatchConfirm, Confirm, Producer, Receipt};
 pub use property_key::{KeyPart, PropertyKey};
 pub use settle::Settled;
 pub use shell::dial::Dial;
+pub use state::ConnectionState;
 pub use subscription::Subscription;
 pub use tanda_wire::fila::{EncodeError, ErrorCode, Headers};
 pub use throttle::{AtMost, InvalidThrottle, Throttle, ThrottleProblem, WhenThrottleKeyMissing};
 pub use tls::{Tls, TlsBuilder, TlsError, TlsProblem};
+pub use worker::{Worker, WorkerError};
 
 /// Compiles the Rust samples of the manual.
 #[cfg(doctest)]

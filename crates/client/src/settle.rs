@@ -228,11 +228,7 @@ pub(crate) fn release_settled(deliveries: &[Delivery], results: &[Result<(), Req
     let settled = deliveries
         .iter()
         .zip(results)
-        .filter(|(_, result)| match result {
-            Ok(()) => true,
-            // A rejection also means that the lease is gone.
-            Err(error) => matches!(error, RequestError::Rejected(_)),
-        });
+        .filter(|(_, result)| result.as_ref().err().is_none_or(RequestError::ends_lease));
     let mut run: Option<(&Arc<Source>, u64)> = None;
     for (delivery, _) in settled.filter(|(delivery, _)| delivery.mark_released()) {
         let source = delivery.source();

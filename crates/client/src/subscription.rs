@@ -136,6 +136,11 @@ impl Subscription {
         self.source.handle.send(Command::Cancel(self.source.slot));
     }
 
+    /// Like [`cancel`](Self::cancel), but the stream also has the deliveries that are in flight.
+    pub(crate) fn drain(&self) {
+        self.source.handle.send(Command::Drain(self.source.slot));
+    }
+
     fn poll_delivery(
         &mut self,
         cx: &mut Context<'_>,

@@ -23,6 +23,7 @@ use crate::policy::ReconnectPolicy;
 use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
+use crate::state::StateListener;
 use crate::tls::Tls;
 
 /// Default connect timeout.
@@ -303,6 +304,7 @@ impl AmaquetClientBuilder {
             connection: self.connection,
             connect_timeout_ms: self.connect_timeout_ms,
             reconnect: self.reconnect,
+            listener: StateListener::default(),
         };
         let (ids, shared) = (RequestIds::new(), Arc::new(Shared::default()));
         let (sender, commands) = mpsc::unbounded_channel();

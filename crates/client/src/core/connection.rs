@@ -168,6 +168,11 @@ impl<C> Connection<C> {
         }
     }
 
+    /// Like [`cancel`](Self::cancel), but deliveries already in flight are still reported.
+    pub(crate) fn stop_deliveries(&mut self, request_id: u32) {
+        self.write_control(request_id, &CancelConsume {});
+    }
+
     /// Sends `Disconnect` and ends all subscriptions. The server responds to pending requests, then
     /// closes.
     pub fn disconnect(&mut self) {

@@ -25,6 +25,7 @@ use crate::policy::ReconnectPolicy;
 use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
+use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
 
 /// Default connect timeout.
@@ -349,6 +350,7 @@ pub struct FireClientBuilder {
     heartbeat_s: Option<u16>,
     connect_timeout_ms: u64,
     reconnect: ReconnectPolicy,
+    listener: StateListener,
     publishes_max: usize,
 }
 
@@ -371,6 +373,7 @@ impl FireClientBuilder {
             heartbeat_s: None,
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
             reconnect: ReconnectPolicy::default(),
+            listener: StateListener::default(),
             publishes_max: PUBLISHES_MAX,
         }
     }
@@ -404,6 +407,16 @@ impl FireClientBuilder {
     /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.reconnect = policy;
+        self
+    }
+
+    /// Calls `listener` when the client loses its connection, restores it, or closes. The listener
+    /// runs on the client's task, so it must not block.
+    pub fn on_state_change(
+        mut self,
+        listener: impl Fn(ConnectionState) + Send + Sync + 'static,
+    ) -> Self {
+        self.listener = StateListener::new(listener);
         self
     }
 
@@ -467,6 +480,7 @@ impl FireClientBuilder {
             connection,
             connect_timeout_ms: self.connect_timeout_ms,
             reconnect: self.reconnect,
+            listener: self.listener,
         };
         let shared = Arc::new(Shared::default());
         let (sender, commands) = mpsc::unbounded_channel();

@@ -138,14 +138,16 @@ impl Drive for Driver {
             // `attach` reopens it.
             Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
             Command::Credit(slot) => {
-                self.siblings().into_iter().for_each(|it| it.grant(slot));
+                self.forward(slot, Command::Credit(slot));
                 self.grant(slot);
             }
             Command::Cancel(slot) => {
                 self.siblings().into_iter().for_each(|it| it.cancel(slot));
-                if let Some(request_id) = self.subscriptions.remove(slot) {
-                    self.cancel(request_id);
-                }
+                self.remove(slot);
+            }
+            Command::Drain(slot) => {
+                self.forward(slot, Command::Drain(slot));
+                self.drain(slot);
             }
             Command::Close(closer) => {
                 self.closers.push(closer);
@@ -309,6 +311,7 @@ impl Driver {
             }
             Group::Subscribe(job) => job.new.write_consume(out),
             Group::Resubscribe(slot, _) => subscriptions.write_reopen(*slot, out),
+            Group::Drain(_) => Ok(()),
         });
         if let Err((group, error)) = written {
             for job in group.into_jobs() {
@@ -322,6 +325,28 @@ impl Driver {
             && let Some(connection) = &mut self.connection
         {
             connection.grant(request_id, credit);
+        }
+    }
+
+    fn forward(&mut self, slot: SlotId, command: Command) {
+        if let Some(siblings) = self.siblings() {
+            siblings.forward(slot, command);
+        }
+    }
+
+    fn drain(&mut self, slot: SlotId) {
+        match (self.subscriptions.begin_drain(slot), &mut self.connection) {
+            (Some(request_id), Some(connection)) if connection.is_open() => {
+                connection.stop_deliveries(request_id);
+                self.request(Opcode::Ping, Group::Drain(slot));
+            }
+            _ => self.remove(slot),
+        }
+    }
+
+    fn remove(&mut self, slot: SlotId) {
+        if let Some(request_id) = self.subscriptions.remove(slot) {
+            self.cancel(request_id);
         }
     }
 
@@ -342,10 +367,10 @@ impl Driver {
                 self.opening.remove(&slot);
                 self.subscriptions.insert(job.new, request_id);
                 if job.reply.send(Ok(())).is_err() {
-                    self.subscriptions.remove(slot);
-                    self.cancel(request_id);
+                    self.remove(slot);
                 }
             }
+            Group::Drain(slot) => self.remove(slot),
             Group::Resubscribe(slot, _) => {
                 if self.subscriptions.attach(slot, request_id) {
                     // Grant the credit released since the request was sent.
@@ -445,7 +470,7 @@ impl Driver {
     fn fail(&mut self, job: Job, error: &RequestError) {
         match job {
             Job::Enqueue(job) => job.reply.fail(job.retry.final_error(error)),
-            Job::Settle(job) => job.reply.fail(error.clone()),
+            Job::Settle(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
             Job::Subscribe(job) => {
                 self.opening.remove(&job.new.slot);

@@ -19,6 +19,8 @@ pub(crate) enum Command {
     /// Grants due credit to a subscription.
     Credit(SlotId),
     Cancel(SlotId),
+    /// Cancels a subscription, but first passes on the deliveries that are in flight.
+    Drain(SlotId),
     /// Gives a task that has not connected yet a subscription of another task.
     Adopt(Box<Slot>),
     /// Closes the client after earlier commands. The sender is dropped when it is closed.
@@ -49,6 +51,8 @@ impl Handle {
     /// Waits for capacity for a request of this size.
     pub(crate) async fn permit(&self, bytes: usize) -> Result<OwnedSemaphorePermit, RequestError> {
         let permit = self.budget.permit(bytes).await;
+        // A request to a task that has ended is known not to be sent.
+        let permit = permit.filter(|_| !self.commands.is_closed());
         permit.ok_or_else(|| RequestError::closed(false))
     }
 

@@ -124,6 +124,8 @@ pub(crate) enum Group {
     Call(CallJob),
     Subscribe(Box<SubscribeJob>),
     Resubscribe(SlotId, Retry),
+    /// A `Ping`, whose answer follows the subscription's last delivery.
+    Drain(SlotId),
 }
 
 impl Group {
@@ -134,6 +136,7 @@ impl Group {
             Self::Call(job) => vec![Job::Call(job)],
             Self::Subscribe(job) => vec![Job::Subscribe(job)],
             Self::Resubscribe(slot, retry) => vec![Job::Resubscribe(slot, retry)],
+            Self::Drain(_) => Vec::new(),
         }
     }
 }
@@ -151,8 +154,10 @@ impl Job {
 
     /// Notes that an attempt may have taken effect, and returns whether to send the job again.
     pub(crate) const fn repeats_after_unknown_outcome(&mut self) -> bool {
-        if let Self::Enqueue(job) = self {
-            job.retry.may_have_run = true;
+        if let Self::Enqueue(EnqueueJob { retry, .. }) | Self::Settle(SettleJob { retry, .. }) =
+            self
+        {
+            retry.may_have_run = true;
         }
         self.is_repeatable()
     }
@@ -161,8 +166,8 @@ impl Job {
     const fn is_repeatable(&self) -> bool {
         match self {
             Self::Enqueue(job) => job.is_repeatable,
-            // A repeated ack would fail with MessageNotFound if the first one succeeded.
-            Self::Settle(_) => false,
+            // Leases outlive connections.
+            Self::Settle(_) => true,
             Self::Call(job) => job.is_repeatable,
             // A subscription ends with its connection, so the first attempt leaves nothing behind.
             Self::Subscribe(_) => true,

@@ -1,5 +1,7 @@
 //! Decodes result frames and distributes their items to the batched requests.
 
+use std::iter::repeat_n;
+
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::enqueue::{EnqueueItemResult, EnqueueResult};
@@ -25,7 +27,14 @@ pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) -> Option<&str>
 /// Completes all jobs of one `Ack`, `Nack` or `ExtendLease`.
 pub(super) fn answer_settle(jobs: Vec<SettleJob>, body: &[u8]) {
     let kind = jobs.first().map_or(SettleKind::Ack, |job| job.kind);
-    let results = decode_settle(kind, body);
+    let mut results = decode_settle(kind, body);
+    // A repeated settlement finds no lease if its first attempt succeeded.
+    let retries = jobs.iter().flat_map(|job| repeat_n(&job.retry, job.count));
+    for (result, retry) in results.iter_mut().flatten().zip(retries) {
+        if let Err(error) = result {
+            *error = retry.final_error(error);
+        }
+    }
     answer_all(
         jobs.into_iter().map(|job| (job.count, job.reply)).collect(),
         results,

@@ -22,7 +22,7 @@ pub(crate) struct Retry {
     failover_tries: u32,
     /// When the cluster first rejected the request.
     refused_at_ms: Option<u64>,
-    /// An earlier attempt may have stored the messages.
+    /// An earlier attempt may have taken effect.
     pub(super) may_have_run: bool,
 }
 

@@ -34,10 +34,10 @@ impl Siblings {
         self.tasks.insert(slot, (self.spawn)(leader, first));
     }
 
-    pub(super) fn grant(&self, slot: SlotId) {
+    pub(super) fn forward(&self, slot: SlotId, command: Command) {
         if let Some(task) = self.tasks.get(&slot) {
             // The subscription may have ended.
-            drop(task.send(Command::Credit(slot)));
+            drop(task.send(command));
         }
     }
 

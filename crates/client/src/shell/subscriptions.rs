@@ -73,6 +73,8 @@ pub(crate) struct Slot {
     request_id: Option<u32>,
     /// Messages received across all connections.
     delivered: u64,
+    /// It waits only for deliveries in flight, and is not reopened.
+    is_draining: bool,
 }
 
 /// All subscriptions that are open or will be reopened.
@@ -100,6 +102,7 @@ impl Subscriptions {
             subscription,
             request_id: Some(request_id),
             delivered: 0,
+            is_draining: false,
         };
         self.slots.insert(slot, entry);
     }
@@ -107,16 +110,25 @@ impl Subscriptions {
     /// Marks all subscriptions as not open after a disconnect.
     pub(crate) fn detach(&mut self) {
         self.by_request.clear();
+        self.slots.retain(|_, slot| !slot.is_draining);
         self.slots
             .values_mut()
             .for_each(|slot| slot.request_id = None);
     }
 
-    /// Marks the subscription of a request as not open.
+    /// Marks the subscription of a request as not open, and returns it if it should be reopened.
     pub(crate) fn detach_request(&mut self, request_id: u32) -> Option<SlotId> {
         let slot = self.by_request.remove(&request_id)?;
-        self.slots.get_mut(&slot)?.request_id = None;
-        Some(slot)
+        let entry = self.slots.get_mut(&slot)?;
+        entry.request_id = None;
+        (!entry.is_draining).then_some(slot)
+    }
+
+    /// Marks a subscription as draining, and returns its request ID if it is open.
+    pub(crate) fn begin_drain(&mut self, slot: SlotId) -> Option<u32> {
+        let entry = self.slots.get_mut(&slot)?;
+        entry.is_draining = true;
+        entry.request_id
     }
 
     pub(crate) fn slots(&self) -> impl Iterator<Item = SlotId> {

@@ -16,6 +16,7 @@ use super::endpoint::{Drive, Endpoint, OpenError};
 use super::job::Loss;
 use super::link::Link;
 use crate::policy::ReconnectPolicy;
+use crate::state::{ConnectionState, StateListener};
 
 /// Commands processed per loop iteration.
 const COMMANDS_PER_TURN: usize = 1_024;
@@ -28,6 +29,7 @@ pub(crate) struct TaskConfig<C> {
     pub(crate) connection: C,
     pub(crate) connect_timeout_ms: u64,
     pub(crate) reconnect: ReconnectPolicy,
+    pub(crate) listener: StateListener,
 }
 
 type Config<V> = TaskConfig<<<V as Drive>::Endpoint as Endpoint>::Config>;
@@ -219,6 +221,11 @@ impl<D: Dial, V: Drive> Task<D, V> {
         while let Ok(command) = self.inbox.commands.try_recv() {
             self.driver.on_command(command);
         }
+        self.report(ConnectionState::Closed);
+    }
+
+    fn report(&self, state: ConnectionState) {
+        self.connector.config.listener.report(state);
     }
 
     /// Serves one connection until it is lost. Returns `None` after a graceful close.
@@ -313,6 +320,9 @@ impl<D: Dial, V: Drive> Task<D, V> {
                 self.driver.give_up(&loss);
                 return None;
             }
+            if attempt == 0 {
+                self.report(ConnectionState::Reconnecting);
+            }
             let delay_ms = policy.delay_ms(attempt, random());
             let wake_at_ms = self.clock.now_ms().saturating_add(delay_ms);
             let mut waiting = Waiting {
@@ -329,6 +339,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
             match opened {
                 Ok((link, connection)) => {
                     self.driver.attach(connection);
+                    self.report(ConnectionState::Connected);
                     return Some(link);
                 }
                 Err(error) => {

@@ -20,6 +20,7 @@ mod overload;
 mod produce;
 mod reconnect;
 mod tls;
+mod worker;
 
 impl Network {
     /// Lets the next connection of the client succeed.
@@ -114,6 +115,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
 
     /// Delivers messages with these numbers, from queue `q`.
     async fn deliver(&mut self, request_id: u32, numbers: std::ops::Range<usize>) {
+        self.lease(request_id, numbers, 10).await;
+    }
+
+    /// Like `deliver`, with leases of this length.
+    async fn lease(&mut self, request_id: u32, numbers: std::ops::Range<usize>, lease_ms: u64) {
         let mut out = Vec::new();
         write_frame(&mut out, Opcode::Delivery, request_id, |out| {
             let mut writer = DeliveryWriter::new(out);
@@ -133,7 +139,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
                     redrive_count: 0,
                     enqueued_at_ms: 10,
                     leased_at_ms: 20,
-                    lease_expires_at_ms: 30,
+                    lease_expires_at_ms: 20 + lease_ms,
                 };
                 let item = DeliveryItem {
                     meta,

@@ -10,6 +10,8 @@ use futures_core::Stream;
 use futures_sink::Sink;
 use tanda_wire::firemq::frame::{LENGTH_BYTES, PREAMBLE};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::http::header::{HeaderValue, SEC_WEBSOCKET_PROTOCOL};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
@@ -34,7 +36,13 @@ impl<D: Dial> Dial for WebDial<D> {
         let config = WebSocketConfig::default()
             .max_message_size(bytes_max)
             .max_frame_size(bytes_max);
-        let opening = client_async_with_config(self.url.as_str(), stream, Some(config));
+        let mut request = self.url.as_str().into_client_request().map_err(io_error)?;
+        let headers = request.headers_mut();
+        headers.insert(
+            SEC_WEBSOCKET_PROTOCOL,
+            HeaderValue::from_static("firemq.v1"),
+        );
+        let opening = client_async_with_config(request, stream, Some(config));
         let (socket, _) = Box::pin(opening).await.map_err(io_error)?;
         Ok(WebStream {
             socket: Box::pin(socket),

@@ -25,7 +25,7 @@ async fn subscribe(client: &Client, peer: &mut Peer, prefetch: u32) -> (Subscrip
 }
 
 /// Answers an `Ack` with Ok for each item, and returns their IDs.
-async fn answer_acks(peer: &mut Peer) -> Vec<[u8; 16]> {
+pub(super) async fn answer_acks(peer: &mut Peer) -> Vec<[u8; 16]> {
     let sent = peer.expect(Opcode::Ack).await;
     let batch = AckBatch::decode_header(&sent.body).unwrap();
     let ids: Vec<[u8; 16]> = batch.map(|item| item.unwrap().message_id).collect();

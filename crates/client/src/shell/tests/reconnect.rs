@@ -6,10 +6,14 @@ use tanda_wire::fila::consume::{Consume, ConsumeOk, Credit};
 use tanda_wire::fila::control::{Disconnect, Ping};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::queue_admin::ListQueuesResult;
+use tanda_wire::fila::settle::AckResult;
 use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::{Network, connect, connect_with};
-use crate::{Client, ConnectError, Message, ReconnectPolicy, RequestError, SubscriptionError};
+use super::{Network, connect, connect_with, id};
+use crate::{
+    Client, ConnectError, ConnectionState, Message, MessageId, ReconnectPolicy, RequestError,
+    SubscriptionError,
+};
 
 fn message(payload: &'static str) -> Message {
     Message::to("q").payload(payload)
@@ -38,6 +42,58 @@ async fn a_send_fails_if_its_response_is_lost_and_the_next_succeeds() {
     peer.accept().await;
     assert_eq!(peer.confirm().await, [b"next"]);
     confirm.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_ack_that_finds_no_lease_has_an_unknown_outcome() {
+    let (client, mut peer, network) = connect().await;
+    let ids = [("q", MessageId::from_bytes(id(0)))];
+    let repeated = client.consumer().submit_ack_ids(ids).await.unwrap();
+    peer.expect(Opcode::Ack).await;
+    let mut next = network.peer();
+    drop(peer);
+    // The client has noticed the loss by then, and has not reconnected yet.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    let fresh = client.consumer().submit_ack_ids(ids).await.unwrap();
+    next.accept().await;
+    let sent = next.expect(Opcode::Ack).await;
+    let results = vec![ErrorCode::MessageNotFound; 2];
+    next.send(sent.id(), &AckResult { results }).await;
+    assert!(matches!(
+        repeated.await[..],
+        [Err(RequestError::OutcomeUnknown(_))]
+    ));
+    assert!(matches!(fresh.await[..], [Err(RequestError::Rejected(_))]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_listener_hears_each_change_of_state_once() {
+    let (report, states) = std::sync::mpsc::channel();
+    let builder = Client::builder().on_state_change(move |state| report.send(state).unwrap());
+    let (client, peer, network) = connect_with(builder).await;
+    network.refuse();
+    drop(peer);
+    let mut peer = network.peer();
+    peer.accept().await;
+    let producer = client.producer();
+    tokio::join!(producer.send(message("m")), peer.confirm())
+        .0
+        .unwrap();
+    let close = async move { peer.expect(Opcode::Disconnect).await };
+    tokio::join!(client.close(), close);
+    let expected = [
+        ConnectionState::Reconnecting,
+        ConnectionState::Connected,
+        ConnectionState::Closed,
+    ];
+    assert_eq!(states.try_iter().collect::<Vec<_>>(), expected);
+    assert!(
+        !producer
+            .send(message("late"))
+            .await
+            .unwrap_err()
+            .outcome_unknown()
+    );
 }
 
 #[tokio::test(start_paused = true)]

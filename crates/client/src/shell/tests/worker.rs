@@ -1,0 +1,238 @@
+//! The worker, on a paused clock.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tanda_wire::fila::consume::{Consume, ConsumeOk};
+use tanda_wire::fila::control::Pong;
+use tanda_wire::fila::error::ErrorFrame;
+use tanda_wire::fila::settle::{
+    ExtendBatch, ExtendItemResult, ExtendLeaseResult, NackBatch, NackResult,
+};
+use tanda_wire::fila::{ErrorCode, Opcode, REQUEUE_ERROR};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use super::consume::answer_acks;
+use super::{Peer, Sent, connect, id};
+use crate::{Delivery, Worker, WorkerError};
+
+const LEASE_MS: u64 = 3_000;
+
+/// Ends a handler. It is closed if the handler was cancelled; dropping it makes the handler panic.
+type Finish = oneshot::Sender<Result<(), String>>;
+
+struct Running {
+    peer: Peer,
+    subscription: u32,
+    started: mpsc::UnboundedReceiver<(Arc<Delivery>, Finish)>,
+    stop: Option<oneshot::Sender<()>>,
+    task: JoinHandle<Result<(), WorkerError>>,
+}
+
+impl Running {
+    /// Starts a worker, and delivers as many messages as it asks for, which must be `credit`.
+    async fn start(credit: u32, configure: impl FnOnce(Worker) -> Worker) -> Self {
+        let (client, mut peer, _network) = connect().await;
+        let (report, started) = mpsc::unbounded_channel();
+        let (stop, stopped) = oneshot::channel();
+        let handler = move |delivery| {
+            let (finish, result) = oneshot::channel();
+            report.send((delivery, finish)).unwrap();
+            async { result.await.unwrap() }
+        };
+        let worker = configure(client.consumer().worker("q"));
+        let task = tokio::spawn(worker.run_until(async { drop(stopped.await) }, handler));
+        let sent = peer.expect(Opcode::Consume).await;
+        assert_eq!(Consume::decode(&sent.body).unwrap().credit, credit);
+        peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
+        peer.lease(sent.id(), 0..credit as usize, LEASE_MS).await;
+        Self {
+            peer,
+            subscription: sent.id(),
+            started,
+            stop: Some(stop),
+            task,
+        }
+    }
+
+    async fn handler(&mut self) -> Finish {
+        self.started.recv().await.unwrap().1
+    }
+
+    /// Starts the shutdown, during which the messages `in_flight` arrive.
+    async fn stop(&mut self, in_flight: Option<usize>) {
+        self.stop = None;
+        self.peer.expect(Opcode::CancelConsume).await;
+        let ping = self.peer.expect(Opcode::Ping).await;
+        if let Some(number) = in_flight {
+            self.peer
+                .lease(self.subscription, number..number + 1, LEASE_MS)
+                .await;
+            assert_eq!(self.answer_nack().await.0, id(number));
+        }
+        self.peer.send(ping.id(), &Pong {}).await;
+    }
+
+    /// The next request, apart from credit and repeated cancels.
+    async fn expect(&mut self, opcode: Opcode) -> Sent {
+        loop {
+            let sent = self.peer.next().await.unwrap();
+            if !matches!(sent.header.opcode, Opcode::Credit | Opcode::CancelConsume) {
+                assert_eq!(sent.header.opcode, opcode);
+                return sent;
+            }
+        }
+    }
+
+    /// Answers a nack of one message, and returns its ID, error and delay.
+    async fn answer_nack(&mut self) -> ([u8; 16], String, Option<u64>) {
+        let sent = self.expect(Opcode::Nack).await;
+        let mut batch = NackBatch::decode_header(&sent.body).unwrap();
+        let item = batch.next().unwrap().unwrap();
+        let results = vec![ErrorCode::Ok];
+        self.peer.send(sent.id(), &NackResult { results }).await;
+        (item.message_id, item.error.to_owned(), item.retry_after_ms)
+    }
+
+    /// Answers the renewals of one frame, and returns their number.
+    async fn answer_renewals(&mut self, error_code: ErrorCode) -> usize {
+        let sent = self.expect(Opcode::ExtendLease).await;
+        let answer = |item: Result<tanda_wire::fila::settle::ExtendItem<'_>, _>| {
+            assert_eq!(item.ok().map(|it| it.extend_by_ms), Some(LEASE_MS));
+            ExtendItemResult {
+                error_code,
+                lease_expires_at_ms: 1,
+            }
+        };
+        let batch = ExtendBatch::decode_header(&sent.body).unwrap();
+        let results: Vec<_> = batch.map(answer).collect();
+        let count = results.len();
+        let answer = ExtendLeaseResult { results };
+        self.peer.send(sent.id(), &answer).await;
+        count
+    }
+}
+
+async fn elapsed_ms<T>(future: impl Future<Output = T>) -> u128 {
+    let start = Instant::now();
+    future.await;
+    start.elapsed().as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_message_is_renewed_and_starts_when_a_handler_returns() {
+    let mut worker = Running::start(3, |it| it.concurrency(2).prefetch(3)).await;
+    let (first, _second) = (worker.handler().await, worker.handler().await);
+    for _ in 0..5 {
+        assert_eq!(worker.answer_renewals(ErrorCode::Ok).await, 3);
+    }
+    assert!(worker.started.is_empty());
+    first.send(Ok(())).unwrap();
+    assert_eq!(answer_acks(&mut worker.peer).await, [id(0)]);
+    assert_eq!(worker.started.recv().await.unwrap().0.payload(), b"2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_is_nacked_with_as_much_text_as_fits() {
+    let mut worker = Running::start(1, |it| it).await;
+    let error = "é".repeat(40_000);
+    worker.handler().await.send(Err(error)).unwrap();
+    assert_eq!(
+        worker.answer_nack().await,
+        (id(0), "é".repeat(32_767), None)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_is_nacked() {
+    let mut worker = Running::start(1, |it| it).await;
+    drop(worker.handler().await);
+    assert_eq!(worker.answer_nack().await.1, "the handler panicked");
+    worker.peer.expect(Opcode::Credit).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_the_handler_settled_is_left_alone() {
+    let mut worker = Running::start(1, |it| it).await;
+    let (delivery, finish) = worker.started.recv().await.unwrap();
+    let retry = delivery.retry_after(Duration::from_secs(1), "later");
+    tokio::join!(retry, worker.answer_nack()).0.unwrap();
+    worker.peer.expect(Opcode::Credit).await;
+    sleep(Duration::from_millis(2 * LEASE_MS)).await;
+    finish.send(Ok(())).unwrap();
+    worker.stop(None).await;
+    worker.task.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_renewal_cancels_the_handler_and_returns_its_credit() {
+    let mut worker = Running::start(1, |it| it).await;
+    let (_kept, mut finish) = worker.started.recv().await.unwrap();
+    worker.answer_renewals(ErrorCode::MessageNotFound).await;
+    assert_eq!(elapsed_ms(finish.closed()).await, 0);
+    worker.peer.expect(Opcode::Credit).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unanswered_renewal_cancels_the_handler_when_the_lease_ends() {
+    let mut worker = Running::start(1, |it| it).await;
+    let mut finish = worker.handler().await;
+    assert_eq!(elapsed_ms(finish.closed()).await, LEASE_MS.into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_requeues_waiting_messages_and_waits_for_handlers() {
+    let mut worker = Running::start(2, |it| it.prefetch(2)).await;
+    let finish = worker.handler().await;
+    worker.stop(None).await;
+    let requeued = (id(1), REQUEUE_ERROR.to_owned(), Some(0));
+    assert_eq!(worker.answer_nack().await, requeued);
+    assert_eq!(worker.answer_renewals(ErrorCode::Ok).await, 1);
+    assert!(!worker.task.is_finished());
+    finish.send(Ok(())).unwrap();
+    assert_eq!(answer_acks(&mut worker.peer).await, [id(0)]);
+    worker.task.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_requeues_a_delivery_in_flight() {
+    let mut worker = Running::start(1, |it| it).await;
+    worker.handler().await.send(Ok(())).unwrap();
+    answer_acks(&mut worker.peer).await;
+    worker.peer.expect(Opcode::Credit).await;
+    worker.stop(Some(1)).await;
+    worker.task.await.unwrap().unwrap();
+    assert!(worker.started.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_that_times_out_cancels_the_handler_and_requeues() {
+    let timeout = Duration::from_millis(500);
+    let mut worker = Running::start(1, |it| it.shutdown_timeout(timeout)).await;
+    let mut finish = worker.handler().await;
+    worker.stop(None).await;
+    assert_eq!(elapsed_ms(finish.closed()).await, 500);
+    assert_eq!(worker.answer_nack().await.1, REQUEUE_ERROR);
+    worker.task.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ended_subscription_is_returned_after_the_handlers_finish() {
+    let mut worker = Running::start(1, |it| it).await;
+    let finish = worker.handler().await;
+    let error = ErrorFrame {
+        error_code: ErrorCode::QueueNotFound,
+        message: "deleted",
+        metadata: vec![],
+    };
+    worker.peer.send(worker.subscription, &error).await;
+    worker.peer.expect(Opcode::CancelConsume).await;
+    worker.answer_renewals(ErrorCode::Ok).await;
+    finish.send(Ok(())).unwrap();
+    answer_acks(&mut worker.peer).await;
+    let result = worker.task.await.unwrap();
+    assert!(matches!(result, Err(WorkerError::Subscription(_))));
+}

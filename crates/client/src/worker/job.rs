@@ -1,0 +1,108 @@
+//! One delivery's way through a worker: waiting for a slot, the handler, renewals and settlement.
+
+use std::fmt::Display;
+use std::future::{Future, pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use tanda_wire::fila::REQUEUE_ERROR;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::delivery::Delivery;
+
+/// What the tasks of one worker share.
+pub(super) struct Jobs<H> {
+    pub(super) handler: H,
+    /// One permit per running handler. Closed at shutdown, so that no further handler starts.
+    pub(super) slots: Semaphore,
+    /// Set when the shutdown times out.
+    pub(super) is_cancelled: watch::Sender<bool>,
+}
+
+enum Outcome {
+    Done,
+    Failed(String),
+    Interrupted,
+}
+
+impl<H, F, E> Jobs<H>
+where
+    H: Fn(Arc<Delivery>) -> F,
+    F: Future<Output = Result<(), E>>,
+    E: Display,
+{
+    pub(super) async fn process(self: Arc<Self>, delivery: Delivery) {
+        let delivery = Arc::new(delivery);
+        let mut is_cancelled = self.is_cancelled.subscribe();
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.handle(&delivery) => outcome,
+            _ = is_cancelled.wait_for(|it| *it) => Outcome::Interrupted,
+            () = renew_until_lost(&delivery) => return delivery.release(),
+        };
+        // A second settlement could hit the lease of the message's next delivery.
+        if delivery.is_released() {
+            return;
+        }
+        // If the settlement fails, the lease expires and the broker redelivers the message.
+        drop(match outcome {
+            Outcome::Done => delivery.ack().await,
+            Outcome::Failed(mut error) => {
+                error.truncate(error.floor_char_boundary(u16::MAX.into()));
+                delivery.nack(&error).await
+            }
+            Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
+        });
+        // The handler may have kept a reference, which must not hold the prefetch slot.
+        delivery.release();
+    }
+
+    async fn handle(&self, delivery: &Arc<Delivery>) -> Outcome {
+        let Ok(_slot) = self.slots.acquire().await else {
+            return Outcome::Interrupted;
+        };
+        let mut handler = pin!(async {
+            match (self.handler)(Arc::clone(delivery)).await {
+                Ok(()) => Outcome::Done,
+                Err(error) => Outcome::Failed(error.to_string()),
+            }
+        });
+        poll_fn(|cx| {
+            catch_unwind(AssertUnwindSafe(|| handler.as_mut().poll(cx)))
+                .unwrap_or_else(|_panic| Poll::Ready(Outcome::Failed(PANICKED.to_owned())))
+        })
+        .await
+    }
+}
+
+/// Returns when the lease is lost, or can no longer be assumed to hold.
+async fn renew_until_lost(delivery: &Delivery) {
+    // Only the difference of the broker's times is used, so the clocks need not agree.
+    let lease_ms = delivery
+        .lease_expires_at_ms()
+        .saturating_sub(delivery.leased_at_ms());
+    let lease = Duration::from_millis(lease_ms);
+    let mut renewed_at = Instant::now();
+    while renewed_at.elapsed() < lease {
+        sleep(lease / 3).await;
+        if delivery.is_released() {
+            break;
+        }
+        let (sent_at, left) = (Instant::now(), lease.saturating_sub(renewed_at.elapsed()));
+        match timeout(left, delivery.extend_lease(lease)).await {
+            Ok(Ok(_)) => renewed_at = sent_at,
+            Ok(Err(error)) if error.retryable() => {}
+            Ok(Err(_)) | Err(_) => break,
+        }
+    }
+    // A handler that has settled its message needs no lease.
+    if delivery.is_released() {
+        pending::<()>().await;
+    }
+}
+
+const PANICKED: &str = "the handler panicked";
