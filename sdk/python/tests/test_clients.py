@@ -141,7 +141,13 @@ def test_close_fails_what_the_deadline_leaves_unconfirmed():
     with peer(ignore_fire) as address:
         client = firemq.Client(f"fire://{address}", max_in_flight=2)
         futures = [client.submit(firemq.Message("jobs", b"")) for _ in range(4)]
+        finished = []
+        futures[0].add_done_callback(finished.append)
+        with pytest.raises(TimeoutError):
+            futures[0].result(0.01)
         client.close(timeout=0.2)
+    futures[1].add_done_callback(finished.append)
+    assert finished == futures[:2]
     errors = [future.exception(0) for future in futures]
     assert all(isinstance(it, tanda.ClosedError) for it in errors)
     assert [it.outcome_unknown for it in errors] == [True, True, False, False]
@@ -284,6 +290,29 @@ def test_firemq_restores_in_order_and_follows_a_new_name():
         (FireOp.DECLARE_QUEUE, None),
         (FireOp.BIND, "second"),
         (FireOp.SUBSCRIBE, "second"),
+    ]
+
+
+def test_a_multiple_ack_settles_once_and_returns_credit():
+    seen = []
+
+    def script(connection):
+        for op, header, _ in connection.fire():
+            seen.append((op, header))
+            if op == FireOp.SUBSCRIBE:
+                connection.send(fire_frame(FireOp.OK, {"rid": header["rid"]}))
+                for tag in (1, 2):
+                    connection.send(fire_frame(FireOp.DELIVER, {"sub": 1, "tag": tag}))
+
+    with peer(script) as address, firemq.Client(f"fire://{address}") as client:
+        subscription = client.subscribe("jobs", prefetch=4)
+        first, second = subscription.receive(5), subscription.receive(5)
+        assert subscription.receive(0) is None
+        second.ack(multiple=True)
+        first.nack()
+    assert seen[1:] == [
+        (FireOp.ACK, {"tag": 2, "multiple": True}),
+        (FireOp.CREDIT, {"sub": 1, "credit": 2}),
     ]
 
 

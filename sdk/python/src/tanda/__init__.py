@@ -16,6 +16,7 @@ from ._errors import (
     TandaError,
     UnroutableError,
 )
+from ._future import Future
 from ._options import Options, State
 
 __version__ = "0.1.0"
@@ -23,6 +24,7 @@ __version__ = "0.1.0"
 __all__ = [
     "ClosedError",
     "ConnectionLostError",
+    "Future",
     "InvalidArgumentError",
     "LeaseLostError",
     "NackedError",

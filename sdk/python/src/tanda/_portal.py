@@ -1,16 +1,17 @@
 """Runs an asyncio client on a background thread, for the blocking clients."""
 
 import asyncio
+import concurrent.futures
 import functools
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
-from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from time import monotonic
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
 from ._errors import ClosedError, TandaError
+from ._future import Future
 from ._inbox import Inbox
 from ._options import State
 
@@ -20,6 +21,7 @@ R = TypeVar("R")
 T = TypeVar("T")
 
 _HANDOFF_MAX = 1024
+_CLEANUP_TIMEOUT = 2
 
 
 class Portal:
@@ -39,12 +41,12 @@ class Portal:
         future = self.spawn(coroutine)
         try:
             return future.result()
-        except CancelledError:
+        except concurrent.futures.CancelledError:
             raise ClosedError("the client is closed")._copy(outcome_unknown=True) from None
         finally:
             future.cancel()
 
-    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         with self._lock:
             if self.closed:
                 coroutine.close()
@@ -77,6 +79,9 @@ class Portal:
     def _serve(self) -> None:
         with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
             runner.run(self._stop.wait())
+            # An interrupted `close` still has to release its sockets.
+            if tasks := asyncio.all_tasks(self._loop):
+                runner.run(asyncio.wait(tasks, timeout=_CLEANUP_TIMEOUT))
 
 
 class Facade(Generic[A]):
@@ -130,7 +135,7 @@ class Pipeline(Generic[A, T]):
         self._scheduled = False
 
     def submit(self, item: A) -> Future[T]:
-        future: Future[T] = _Submitted()
+        future: Future[T] = Future()
         self._queue.append((item, future))
         if len(self._queue) >= _HANDOFF_MAX:
             self._portal.run(self._catch_up())
@@ -176,9 +181,3 @@ class Pipeline(Generic[A, T]):
                 except asyncio.CancelledError:
                     # Only closing cancels this task. `submit` now fails the other items at once.
                     future.set_exception(ClosedError("the client is closed"))
-
-
-class _Submitted(Future[T]):
-    def cancel(self) -> bool:
-        """A submitted message cannot be recalled."""
-        return False

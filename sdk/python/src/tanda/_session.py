@@ -1,31 +1,18 @@
 """The part of a connection's protocol state that Fila and FireMQ share."""
 
 import asyncio
-import concurrent.futures
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Generic, TypeVar
 
 from ._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
+from ._future import reject
 from ._link import Link
 from ._options import Settings
 
 T = TypeVar("T")
 
 HANDSHAKE_FRAME_SIZE = 65536
-
-Promise: TypeAlias = "asyncio.Future[T] | concurrent.futures.Future[T]"
-"""The core completes a blocking caller's future directly, because chaining two is costly."""
-
-
-def resolve(future: "Promise[T]", result: T) -> None:
-    if not future.done():
-        future.set_result(result)
-
-
-def reject(future: "Promise[Any]", error: TandaError) -> None:
-    if not future.done():
-        future.set_exception(error)
 
 
 class Framer:
@@ -75,7 +62,7 @@ class Session(ABC, Generic[T]):
     @abstractmethod
     def _on_frame(self, frame: bytes) -> None: ...
 
-    def _expect(self, request_id: int) -> "asyncio.Future[T]":
+    def _expect(self, request_id: int) -> asyncio.Future[T]:
         """Return the future of a request's reply."""
         future: asyncio.Future[T] = self._loop.create_future()
         if self.link.error:

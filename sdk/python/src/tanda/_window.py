@@ -54,7 +54,7 @@ class Window:
 
 
 async def submit_all(
-    items: Iterable[A], submit: Callable[[A], Awaitable["asyncio.Future[T]"]]
+    items: Iterable[A], submit: Callable[[A], Awaitable[asyncio.Future[T]]]
 ) -> list[T | TandaError]:
     """Submit the items in order, and return the result or the error of each."""
     futures: list[asyncio.Future[T] | TandaError] = []

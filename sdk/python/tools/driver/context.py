@@ -67,10 +67,18 @@ class Context:
         futures = []
         for message in messages:
             try:
-                futures.append(asyncio.wrap_future(await self.call(submit, message)))
+                futures.append(await self.call(submit, message))
             except tanda.TandaError as error:
-                futures.append(asyncio.sleep(0, error))
-        return results_json(await asyncio.gather(*futures, return_exceptions=True), to_json)
+                futures.append(error)
+        return results_json([await self._outcome(it) for it in futures], to_json)
+
+    async def _outcome(self, future):
+        if isinstance(future, Exception):
+            return future
+        try:
+            return await (self.in_thread(future.result) if self.blocking else future)
+        except tanda.TandaError as error:
+            return error
 
 
 def emit(value):

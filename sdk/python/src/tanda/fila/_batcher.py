@@ -10,7 +10,7 @@ from time import monotonic
 from typing import Generic, TypeVar
 
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, TandaError
-from .._session import Promise, reject, resolve
+from .._future import AnyFuture, reject, resolve
 from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
@@ -34,7 +34,7 @@ class _Call(Generic[T]):
     queue: str
     data: bytes
     idempotent: bool
-    future: "Promise[T]"
+    future: AnyFuture[T]
     deadline: float
     retry: Retry | None = None
 
@@ -57,7 +57,7 @@ class Batcher(Generic[T]):
         self._task: asyncio.Task[None] | None = None
         self.window = Window(router.settings.max_in_flight)
 
-    async def submit(self, item: Item, future: "Promise[T]") -> None:
+    async def submit(self, item: Item, future: AnyFuture[T]) -> None:
         queue, data, idempotent = item
         if not self.window.try_acquire(len(data)):
             await self.window.acquire(len(data))
@@ -118,7 +118,7 @@ class Batcher(Generic[T]):
         groups: dict[FilaSession, list[_Call[T]]] = defaultdict(list)
         calls, self._waiting = self._waiting, []
         for call in calls:
-            if call.future.cancelled():
+            if call.future.done():  # The caller was cancelled.
                 self.window.release(len(call.data))
             else:
                 groups[targets[call.queue]].append(call)

@@ -4,11 +4,12 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Self, Unpack
 
 from .._errors import ClosedError, InvalidArgumentError, TandaError
+from .._future import Future
 from .._options import Options, State, require_positive
 from .._portal import Facade, Pipeline, Portal, blocking, receive
 from ._admin import AsyncAdmin

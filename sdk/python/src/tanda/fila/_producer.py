@@ -79,7 +79,7 @@ class AsyncProducer:
         """Send a message, and return once it is on disk."""
         return await (await self.submit(message))
 
-    async def submit(self, message: Message) -> "asyncio.Future[Receipt]":
+    async def submit(self, message: Message) -> asyncio.Future[Receipt]:
         """Start sending a message, and return a future of its receipt.
 
         The call waits only while `max_in_flight` messages are unconfirmed.

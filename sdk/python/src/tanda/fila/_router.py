@@ -230,7 +230,7 @@ class Router:
             raise result._copy()
         return result
 
-    def _start_dial(self, address: str) -> "asyncio.Task[FilaSession | TandaError]":
+    def _start_dial(self, address: str) -> asyncio.Task[FilaSession | TandaError]:
         dial = self._dials.get(address)
         if dial is None or dial.done():
             self._dialled_at[address] = monotonic()

@@ -3,9 +3,10 @@
 from typing import Protocol
 
 from .._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
+from .._future import reject, resolve
 from .._link import Link
 from .._options import Settings
-from .._session import HANDSHAKE_FRAME_SIZE, Session, reject, resolve
+from .._session import HANDSHAKE_FRAME_SIZE, Session
 from . import _wire as wire
 from ._wire import ErrorCode, Op, Reader
 

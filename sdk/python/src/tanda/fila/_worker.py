@@ -99,7 +99,7 @@ class AsyncWorker:
             else:
                 await self._handler(delivery)
 
-    async def _renew(self, delivery: AsyncDelivery, handler: "asyncio.Task[None]") -> None:
+    async def _renew(self, delivery: AsyncDelivery, handler: asyncio.Task[None]) -> None:
         """Extend the lease until the handler ends. Raise an error if the lease is lost."""
         duration = delivery._duration
         while True:
@@ -119,7 +119,7 @@ class AsyncWorker:
                 if lost and not delivery._settled:
                     raise
 
-    async def _settle(self, delivery: AsyncDelivery, handler: "asyncio.Task[None]") -> None:
+    async def _settle(self, delivery: AsyncDelivery, handler: asyncio.Task[None]) -> None:
         error = None if handler.cancelled() else handler.exception()
         if error:
             log.error("the handler failed on %r", delivery, exc_info=error)

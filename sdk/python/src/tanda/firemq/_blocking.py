@@ -1,11 +1,11 @@
 """The blocking client, a facade of the asyncio client."""
 
 from collections.abc import Iterable, Iterator
-from concurrent.futures import Future
 from contextlib import suppress
 from typing import Self, Unpack
 
 from .._errors import ClosedError, TandaError
+from .._future import Future
 from .._options import Options, State
 from .._portal import Facade, Pipeline, Portal, blocking, receive
 from ._client import DEFAULT_URL, Arguments, AsyncClient

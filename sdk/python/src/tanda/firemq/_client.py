@@ -213,7 +213,7 @@ class AsyncClient:
         else:
             await self._publisher.post(self._publisher.encode(message))
 
-    async def submit(self, message: Message) -> "asyncio.Future[None]":
+    async def submit(self, message: Message) -> asyncio.Future[None]:
         """Start publishing a message, and return a future of its confirm.
 
         The call waits while `max_in_flight` messages are unconfirmed.

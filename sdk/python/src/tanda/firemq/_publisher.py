@@ -6,8 +6,8 @@ from collections import OrderedDict
 from dataclasses import dataclass
 
 from .._errors import NackedError, TandaError, UnroutableError
+from .._future import AnyFuture, reject, resolve
 from .._options import Settings
-from .._session import Promise, reject, resolve
 from .._supervisor import Supervisor
 from .._window import Window
 from . import _wire as wire
@@ -26,7 +26,7 @@ _SEQ_OFFSET = 15
 @dataclass(slots=True)
 class _Publish:
     frame: bytearray
-    future: "Promise[None]"
+    future: AnyFuture[None]
     error: TandaError | None = None
     """A return, which precedes the confirm."""
     resent: bool = False
@@ -62,7 +62,7 @@ class Publisher:
             header["props"] = props
         return wire.encode(Op.PUBLISH, header, body.encode() if isinstance(body, str) else body)
 
-    async def submit(self, frame: bytearray, future: "Promise[None]") -> None:
+    async def submit(self, frame: bytearray, future: AnyFuture[None]) -> None:
         if not self.window.try_acquire(len(frame)):
             await self.window.acquire(len(frame))
         try:

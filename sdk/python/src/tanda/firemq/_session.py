@@ -9,9 +9,10 @@ from typing import Protocol
 
 from .. import __version__
 from .._errors import ProtocolError, StaleDeliveryError, TandaError
+from .._future import reject, resolve
 from .._link import Link
 from .._options import Settings
-from .._session import Session, reject, resolve
+from .._session import Session
 from . import _wire as wire
 from ._endpoint import Endpoint
 from ._message import Delivery

@@ -1,0 +1,90 @@
+"""The result of a message that a blocking client has submitted."""
+
+import asyncio
+import logging
+import threading
+from collections.abc import Callable
+from typing import Any, Generic, TypeAlias, TypeVar
+
+from ._errors import TandaError
+
+T = TypeVar("T")
+
+log = logging.getLogger("tanda")
+
+
+class Future(Generic[T]):
+    """The waiting half of `concurrent.futures.Future`, which would double the cost of a message."""
+
+    __slots__ = ("_callbacks", "_done", "_error", "_pending", "_value")
+
+    _value: T
+
+    def __init__(self) -> None:
+        self._callbacks: list[Callable[[Future[T]], object]] = []
+        self._done = False
+        self._error: TandaError | None = None
+        self._pending = threading.Lock()
+        self._pending.acquire()
+
+    def done(self) -> bool:
+        """Return whether the result or the error is known."""
+        return self._done
+
+    def result(self, timeout: float | None = None) -> T:
+        """Wait for the result, or raise the message's error. Raise `TimeoutError` after `timeout`."""
+        if error := self.exception(timeout):
+            raise error
+        return self._value
+
+    def exception(self, timeout: float | None = None) -> TandaError | None:
+        """Wait like `result`, and return the message's error, or None if it succeeded."""
+        if not self._done:
+            if not self._pending.acquire(timeout=-1 if timeout is None else max(timeout, 0)):
+                raise TimeoutError(f"the message is still unconfirmed after {timeout} s")
+            self._pending.release()
+        return self._error
+
+    def add_done_callback(self, callback: Callable[["Future[T]"], object]) -> None:
+        """Call `callback` with this future: now if it is done, or else on the client's thread."""
+        self._callbacks.append(callback)
+        if self._done:
+            self._run_callbacks()
+
+    def set_result(self, value: T) -> None:
+        self._value = value
+        self._finish()
+
+    def set_exception(self, error: TandaError) -> None:
+        self._error = error
+        self._finish()
+
+    def _finish(self) -> None:
+        self._done = True
+        self._pending.release()
+        if self._callbacks:
+            self._run_callbacks()
+
+    def _run_callbacks(self) -> None:
+        while True:
+            try:
+                callback = self._callbacks.pop(0)  # Atomic, so two threads never share a callback.
+            except IndexError:
+                return
+            try:
+                callback(self)
+            except Exception:
+                log.exception("the callback of a future failed")
+
+
+AnyFuture: TypeAlias = asyncio.Future[T] | Future[T]
+
+
+def resolve(future: AnyFuture[T], result: T) -> None:
+    if not future.done():
+        future.set_result(result)
+
+
+def reject(future: AnyFuture[Any], error: TandaError) -> None:
+    if not future.done():
+        future.set_exception(error)
