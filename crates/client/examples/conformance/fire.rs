@@ -144,7 +144,6 @@ async fn topology(client: &FireClient, op: &str, command: Arguments<'_>) -> Repl
         };
         binding.key(command.text("key")).arguments(arguments)
     };
-    let declared = |it: DeclaredQueue| json!({ "name": it.name, "messages": it.messages, "consumers": it.consumers });
     let counted = |messages| json!({ "messages": messages });
     let (if_unused, if_empty) = (command.flag("if_unused"), command.flag("if_empty"));
     Ok(match op {
@@ -175,6 +174,15 @@ async fn topology(client: &FireClient, op: &str, command: Arguments<'_>) -> Repl
         "unbind" => client.unbind(binding(arguments)).await.map(done),
         _ => return Err(Failure::unsupported(op)),
     }?)
+}
+
+fn declared(queue: DeclaredQueue) -> Value {
+    let DeclaredQueue {
+        name,
+        messages,
+        consumers,
+    } = queue;
+    json!({ "name": name, "messages": messages, "consumers": consumers })
 }
 
 fn message(message: Arguments<'_>, resend: bool) -> Result<Message, Failure> {

@@ -11,7 +11,6 @@ use tokio::sync::oneshot;
 use super::backlog::Backlog;
 use super::batches::Batches;
 use super::endpoint::Drive;
-use super::gather::write_body;
 use super::handle::Command;
 use super::job::{Group, Job, Loss};
 use super::nodes::Redirect;
@@ -296,23 +295,7 @@ impl Driver {
             return;
         };
         let subscriptions = &self.subscriptions;
-        let written = connection.request(opcode, group, |group, out| match group {
-            Group::Enqueue(jobs) => {
-                write_body(jobs, out);
-                Ok(())
-            }
-            Group::Settle(jobs) => {
-                write_body(jobs, out);
-                Ok(())
-            }
-            Group::Call(job) => {
-                out.extend_from_slice(&job.body);
-                Ok(())
-            }
-            Group::Subscribe(job) => job.new.write_consume(out),
-            Group::Resubscribe(slot, _) => subscriptions.write_reopen(*slot, out),
-            Group::Drain(_) => Ok(()),
-        });
+        let written = connection.request(opcode, group, |it, out| it.write(subscriptions, out));
         if let Err((group, error)) = written {
             for job in group.into_jobs() {
                 self.fail(job, &RequestError::Unencodable(error));

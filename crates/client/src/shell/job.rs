@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_wire::fila::Opcode;
+use tanda_wire::fila::{EncodeError, Opcode};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use super::gather::write_body;
 use super::retry::Retry;
-use super::subscriptions::{NewSubscription, SlotId};
+use super::subscriptions::{NewSubscription, SlotId, Subscriptions};
 use crate::error::RequestError;
 use crate::producer::Receipt;
 
@@ -129,6 +130,23 @@ pub(crate) enum Group {
 }
 
 impl Group {
+    /// Appends the request's body.
+    pub(super) fn write(
+        &self,
+        subscriptions: &Subscriptions,
+        out: &mut Vec<u8>,
+    ) -> Result<(), EncodeError> {
+        match self {
+            Self::Enqueue(jobs) => write_body(jobs, out),
+            Self::Settle(jobs) => write_body(jobs, out),
+            Self::Call(job) => out.extend_from_slice(&job.body),
+            Self::Subscribe(job) => job.new.write_consume(out)?,
+            Self::Resubscribe(slot, _) => subscriptions.write_reopen(*slot, out)?,
+            Self::Drain(_) => {}
+        }
+        Ok(())
+    }
+
     pub(crate) fn into_jobs(self) -> Vec<Job> {
         match self {
             Self::Enqueue(jobs) => jobs.into_iter().map(Job::Enqueue).collect(),

@@ -27,7 +27,7 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// | the handler | the worker |
 /// |---|---|
 /// | returns `Ok` | acknowledges the message |
-/// | returns `Err`, or panics | nacks it with the error's text, so the queue's retry policy applies |
+/// | returns `Err`, or panics | nacks it with the error's text |
 /// | has settled the message, as with [`Delivery::retry_after`] | leaves it alone |
 /// | is still running | renews the lease after each third of its length |
 ///
