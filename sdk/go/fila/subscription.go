@@ -159,7 +159,7 @@ func (s *Subscription) deliver(body []byte) error {
 // deliveries that are on their way the time to arrive.
 func (s *Subscription) stop(st *stream) {
 	st.cancel()
-	ctx, cancel := context.WithTimeout(s.client.pool.alive, time.Second)
+	ctx, cancel := context.WithTimeout(s.client.pool.alive, 5*time.Second)
 	defer cancel()
 	link.Await(ctx, st.mux.ping())
 	st.end(tanda.ErrClosed)
