@@ -32,7 +32,7 @@ class Future(Generic[T]):
         return self._done
 
     def result(self, timeout: float | None = None) -> T:
-        """Wait for the result, or raise the message's error. Raise `TimeoutError` after `timeout`."""
+        """Wait for the result. Raise the message's error, or `TimeoutError` after `timeout`."""
         if error := self.exception(timeout):
             raise error
         return self._value

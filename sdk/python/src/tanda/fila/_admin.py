@@ -75,7 +75,7 @@ class AsyncAdmin:
         """Create a queue and its dead-letter queue, `NAME.dlq`, and return the queue's ID.
 
         None selects the broker's default. `ordering` is true to deliver one message at a time, or
-        a key to deliver one at a time for each value. `on_enqueue` and `on_failure` are Lua scripts.
+        a key to deliver one at a time for each value. `on_enqueue` and `on_failure` are Lua code.
         With `exist_ok`, an existing queue keeps its settings, and the result is None.
         """
         body = (
@@ -219,7 +219,7 @@ class AsyncAdmin:
     async def throttle_bucket(
         self, name: str, *values: str, shared: bool = False
     ) -> records.Bucket:
-        """Return the bucket of a key's `values`, or the `shared` bucket of messages without them."""
+        """Return the bucket of a key's `values`, or the `shared` one of messages without them."""
         body = string(name) + u8(shared) + wire.array(wire.u16, string, values)
         return await self._call(Op.GET_THROTTLE_BUCKET, name, body, _one(records.Bucket))
 

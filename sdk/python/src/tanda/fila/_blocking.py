@@ -156,7 +156,7 @@ class Worker(Facade[AsyncWorker]):
         self._portal.post(self._inner.stop, grace)
 
     def wait(self) -> None:
-        """Wait until the worker has stopped. Raise the error that ended its subscription, if any."""
+        """Wait until the worker has stopped. Raise any error that ended its subscription."""
         with suppress(ClosedError):
             self._portal.run(self._inner.wait())
         if self._inner._error:
@@ -194,8 +194,8 @@ class Consumer(Facade[AsyncConsumer]):
 
         Returning acks the message and raising nacks it, unless the handler has settled it. The
         worker renews the lease, and sets `Delivery.cancelled` if the lease is lost. When the worker
-        stops or the client closes, running handlers get `grace` seconds before it is set too. Python
-        cannot interrupt a thread, so `Client.close` waits for a handler that ignores it.
+        stops or the client closes, running handlers get `grace` seconds before it is set too.
+        Python cannot interrupt a thread, so `Client.close` waits for a handler that ignores it.
         """
         require_positive("concurrency", concurrency)
         if inspect.iscoroutinefunction(handler):  # The worker would ack without running it.

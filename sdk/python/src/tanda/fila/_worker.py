@@ -47,7 +47,7 @@ class AsyncWorker:
         self._stopping.set()
 
     async def wait(self) -> None:
-        """Wait until the worker has stopped. Raise the error that ended its subscription, if any."""
+        """Wait until the worker has stopped. Raise any error that ended its subscription."""
         await asyncio.wait([self._task])
         if self._error:
             raise self._error._copy()

@@ -48,7 +48,7 @@ class AsyncClient:
     server-named queue then has a new name, but the client still accepts the first one.
 
     Args:
-        url: `fire://USER:PASSWORD@HOST:PORT/VHOST` or `ws://USER:PASSWORD@HOST:PORT/fire?vhost=VHOST`;
+        url: `fire://USER:PASSWORD@HOST:PORT/VHOST`, or `ws://...:PORT/fire?vhost=VHOST`;
             `fires` and `wss` add TLS. The user and the password default to `guest`.
         heartbeat: The heartbeat interval to propose, in seconds.
         external_auth: Whether to log in with the client certificate, not with a password.

@@ -66,7 +66,7 @@ class WebSocketLink(Link):
         if self.writable.is_set():
             self._send()
         else:
-            protocol.data_to_send()  # A peer that does not read must not fill the buffer with pongs.
+            protocol.data_to_send()  # Pongs must not fill a blocked buffer.
         if protocol.close_rcvd:
             raise ConnectionLostError(f"{self.address} closed the WebSocket: {protocol.close_rcvd}")
 
