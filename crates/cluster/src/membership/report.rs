@@ -7,8 +7,8 @@ use tanda_node::NodeStats;
 use crate::peers::Status;
 
 const STATUS_MS: u64 = 200;
-/// An unchanged status is sent only once in this many intervals.
-const REPEAT_EVERY: u64 = 3;
+/// An unchanged status is not sent again within this time.
+const REPEAT_MS: u64 = 500;
 /// The interval while a response waits for the other nodes.
 const URGENT_MS: u64 = 5;
 /// Generous estimates of what starting the engine costs.
@@ -20,8 +20,8 @@ pub(crate) struct Reporter {
     pub(crate) sequence: u64,
     sent_at: Millis,
     due_at: Millis,
-    /// The last status without its clocks, and the number of equal ones since.
-    last: Option<(Status, u64)>,
+    /// The last status without its clocks, and the time from which it is repeated.
+    last: Option<(Status, Millis)>,
     /// The term in which the start of the engine was announced, and the estimate of its time.
     start: (u32, u32),
     /// The newest term whose leader this node has seen.
@@ -66,10 +66,17 @@ impl Reporter {
             engine_clock: status.engine_clock.map(|(term, _)| (term, Millis(0))),
             ..status.clone()
         };
-        let same = self.last.take().filter(|it| it.0 == content);
-        let count = same.map_or(0, |(_, count)| count + 1);
-        self.last = Some((content, count));
-        !status.wants_reply && count > 0 && count % REPEAT_EVERY != 1
+        let repeat_at = match &self.last {
+            Some((last, at)) if *last == content && !status.wants_reply => {
+                if status.clock < *at {
+                    return true;
+                }
+                status.clock.after_ms(REPEAT_MS)
+            }
+            Some(_) | None => status.clock,
+        };
+        self.last = Some((content, repeat_at));
+        false
     }
 
     /// Returns whether the group has a new leader.
