@@ -211,6 +211,26 @@ fn an_auto_delete_queue_waits_for_its_consumers() {
 }
 
 #[test]
+fn a_consumer_does_not_attach_to_another_queue_of_the_same_name() {
+    for payloads in [&[][..], &["a"]] {
+        for_each_outage(|it, c, outage| {
+            it.call(c, c.subscribe(2, consumer("q", None)));
+            it.fill("q", payloads);
+            assert_eq!(it.seen(c), payloads);
+            outage(it);
+            let (other, vhost, name) = (it.connect(2), VhostId::DEFAULT, "q".to_owned());
+            it.call(
+                other,
+                other.admin(1, AdminRequest::DeleteQueue { vhost, name }),
+            );
+            it.call(other, other.declare(2, queue("q")));
+            heal(it);
+            assert_eq!(it.seen(c), ["ended"]);
+        });
+    }
+}
+
+#[test]
 fn an_exclusive_consumer_keeps_its_place() {
     for_each_outage(|it, c, outage| {
         let spec = SubscribeSpec {

@@ -201,7 +201,7 @@ pub(crate) fn describe(event: &Event) -> String {
     }
     match event {
         Event::Queue(_, QueueEvent::Published(_)) => "published".to_owned(),
-        Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed".to_owned(),
+        Event::Queue(_, QueueEvent::Subscribed(..)) => "subscribed".to_owned(),
         Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "refused".to_owned(),
         Event::Queue(_, QueueEvent::SubscriptionEnded(_)) => "ended".to_owned(),
         Event::Queue(_, QueueEvent::Got(_)) => "empty".to_owned(),

@@ -85,7 +85,7 @@ pub(crate) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event
             Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))
         }
         Request::Sub(sub, SubRequest::Subscribe(_)) => match script.byte() {
-            0..=200 => Event::Queue(sub.token, QueueEvent::Subscribed(1)),
+            0..=200 => Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1))),
             _ => Event::Queue(
                 sub.token,
                 QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
@@ -125,7 +125,7 @@ pub(crate) fn any(script: &mut Script<'_>, token: u32) -> Event {
     };
     match script.byte() % 10 {
         0 => Event::Queue(token, QueueEvent::Published(results(script, 2))),
-        1 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        1 => Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
         2 => Event::Queue(
             token,
             QueueEvent::SubscribeFailed(SubscribeError::AccessRefused("no".to_owned())),

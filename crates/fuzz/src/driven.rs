@@ -87,7 +87,7 @@ impl<D: Dialect> Driven<D> {
     }
 
     pub(crate) fn event(&mut self, mut event: Event) {
-        if let Event::Queue(token, QueueEvent::Subscribed(_))
+        if let Event::Queue(token, QueueEvent::Subscribed(..))
         | Event::Watch(token, WatchEvent::Started(_)) = &event
             && self.consumers.len() < TOKENS_MAX
         {

@@ -203,7 +203,7 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
         Event::Queue(_, event) => match event {
             QueueEvent::Delivery(_)
             | QueueEvent::Got(_)
-            | QueueEvent::Subscribed(_)
+            | QueueEvent::Subscribed(..)
             | QueueEvent::Left(_)
             | QueueEvent::SubscriptionEnded(_) => true,
             QueueEvent::Committed(..)
@@ -275,7 +275,7 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             QueueEvent::Published(_)
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
-            | QueueEvent::Subscribed(_)
+            | QueueEvent::Subscribed(..)
             | QueueEvent::Reasons(_)
             | QueueEvent::Routed(_)
             | QueueEvent::Placed(_)
@@ -301,7 +301,7 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Got(_)
-            | QueueEvent::Subscribed(_)
+            | QueueEvent::Subscribed(..)
             | QueueEvent::SubscribeFailed(_),
         )
         | Event::Admin { token, .. }
@@ -340,7 +340,7 @@ fn event_bytes(event: &Event) -> usize {
                 got.and_then(|got| got.batch.as_ref())
                     .map_or(0, delivery_bytes)
             }
-            QueueEvent::Subscribed(_)
+            QueueEvent::Subscribed(..)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Placed(_)
             | QueueEvent::Left(_)

@@ -53,7 +53,7 @@ pub struct AttachedConsumer {
     pub token: u32,
     /// The kind of the consumer.
     pub state: ConsumerState,
-    /// The queue; `None` before the first delivery, when `spec` names it.
+    /// The queue. Another one may have the name in `spec` by now.
     pub queue: Option<QueueId>,
     /// The options with which the consumer started.
     pub spec: SubscribeSpec,

@@ -108,8 +108,8 @@ pub enum QueueEvent {
     Committed(Vec<PublishResult>, Vec<SettleResult>),
     /// Reply to `Get`.
     Got(Result<Got, GetError>),
-    /// Reply to `Subscribe`, with the broker's number for the consumer; precedes its deliveries.
-    Subscribed(u64),
+    /// Reply to `Subscribe`, with the consumer's number and its queue; precedes its deliveries.
+    Subscribed(u64, QueueId),
     /// Reply to a rejected `Subscribe`.
     SubscribeFailed(SubscribeError),
     /// Messages for a subscription.

@@ -462,7 +462,7 @@ impl Harness {
         };
         let out = self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         assert!(
-            matches!(out[0].event, Event::Queue(_, QueueEvent::Subscribed(_))),
+            matches!(out[0].event, Event::Queue(_, QueueEvent::Subscribed(..))),
             "{out:?}"
         );
         sub

@@ -293,7 +293,7 @@ impl World {
         });
         let is_welcome = matches!(
             events.as_slice(),
-            [Event::Queue(token, QueueEvent::Subscribed(consumer))]
+            [Event::Queue(token, QueueEvent::Subscribed(consumer, _))]
                 if (*token, *consumer) == (sub.token, expected)
         );
         assert!(is_welcome, "{events:?}");

@@ -102,7 +102,7 @@ fn a_subscription_says_why_it_is_refused() {
         let sub = SubId { conn, token };
         b.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         match b.out.remove(0).event {
-            Event::Queue(_, QueueEvent::Subscribed(_)) => Ok(()),
+            Event::Queue(_, QueueEvent::Subscribed(..)) => Ok(()),
             Event::Queue(_, QueueEvent::SubscribeFailed(error)) => Err(error),
             other => panic!("not {other:?}"),
         }

@@ -379,7 +379,7 @@ impl Dispatcher {
         };
         let is_ended = |it: &Request| matches!(it, Request::Sub(_, SubRequest::Unsubscribe(_)));
         if let Request::Sub(_, SubRequest::Subscribe(spec)) = &it.request
-            && let Event::Queue(_, QueueEvent::Subscribed(_)) = event
+            && let Event::Queue(_, QueueEvent::Subscribed(..)) = event
         {
             self.subscriptions.add(token, group, spec);
             if it.followers.iter().any(is_ended) {

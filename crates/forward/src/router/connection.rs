@@ -207,9 +207,10 @@ impl Connection {
             }
             (
                 Request::Sub(sub, SubRequest::Subscribe(spec)),
-                Event::Queue(_, QueueEvent::Subscribed(number)),
+                Event::Queue(_, QueueEvent::Subscribed(number, queue)),
             ) => {
-                self.consumers.on_subscribed(sub.token, *number, spec);
+                self.consumers
+                    .on_subscribed(sub.token, *number, *queue, spec);
                 for follower in followers {
                     if let Request::Sub(_, change) = follower {
                         self.consumers.on_change(sub.token, &change);

@@ -71,8 +71,15 @@ impl Consumers {
         }
     }
 
-    pub(super) fn on_subscribed(&mut self, token: u32, number: u64, spec: SubscribeSpec) {
-        let consumer = Consumer::new(number, token, ConsumerState::Live, spec);
+    pub(super) fn on_subscribed(
+        &mut self,
+        token: u32,
+        number: u64,
+        queue: QueueId,
+        spec: SubscribeSpec,
+    ) {
+        let mut consumer = Consumer::new(number, token, ConsumerState::Live, spec);
+        consumer.queue = Some(queue);
         self.by_holder.insert(holder_of(number), consumer);
         self.subscriptions.insert(token, holder_of(number));
     }

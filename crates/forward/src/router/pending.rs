@@ -168,7 +168,7 @@ impl Kind {
             QueueEvent::Settled(_) => Self::Settle,
             QueueEvent::Committed(..) => Self::Transaction,
             QueueEvent::Got(_) => Self::Get,
-            QueueEvent::Subscribed(_) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
+            QueueEvent::Subscribed(..) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
             QueueEvent::Reasons(_)
             | QueueEvent::Routed(_)
             | QueueEvent::Placed(_)

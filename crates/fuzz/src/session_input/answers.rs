@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     DeliveryBatch, DeliveryItem, Event, GetError, MessageId, Millis, PublishError, PublishResult,
-    QueueEvent, QueueRequest, Request, SettleError, Span, SubRequest, SubscribeError,
+    QueueEvent, QueueId, QueueRequest, Request, SettleError, Span, SubRequest, SubscribeError,
     SubscriptionEnd,
 };
 use tanda_wire::fila::enqueue::encode_content;
@@ -134,7 +134,7 @@ fn subscribed(script: &mut Script<'_>, token: u32) -> Event {
         2 => SubscribeError::TooMany { max: script.u32() },
         _ => {
             let consumer = script.u64();
-            return Event::Queue(token, QueueEvent::Subscribed(consumer));
+            return Event::Queue(token, QueueEvent::Subscribed(consumer, QueueId(1)));
         }
     };
     Event::Queue(token, QueueEvent::SubscribeFailed(error))

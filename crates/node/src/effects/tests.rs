@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    DeliveryBatch, MessageId, Millis, PublishResult, QueueEvent, SubscriptionEnd, WatchEvent,
+    DeliveryBatch, MessageId, Millis, PublishResult, QueueEvent, QueueId, SubscriptionEnd,
+    WatchEvent,
 };
 
 use super::*;
@@ -48,7 +49,7 @@ fn subscribed(conn: ConnId, after: u64, token: u32) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::Queue(token, QueueEvent::Subscribed(1)),
+        event: Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
     }
 }
 
@@ -70,7 +71,7 @@ fn name(released: (ConnId, Event)) -> String {
         Event::Queue(token, QueueEvent::Published(_)) => format!("published {token}"),
         Event::Queue(token, QueueEvent::Reasons(_)) => format!("reasons {token}"),
         Event::Queue(token, QueueEvent::Settled(_)) => format!("settled {token}"),
-        Event::Queue(token, QueueEvent::Subscribed(_)) => format!("subscribed {token}"),
+        Event::Queue(token, QueueEvent::Subscribed(..)) => format!("subscribed {token}"),
         Event::Queue(token, QueueEvent::SubscribeFailed(_)) => format!("refused {token}"),
         Event::Queue(token, QueueEvent::Delivery(batch)) => {
             format!("delivery {token}:{}", batch.items[0].id.0)

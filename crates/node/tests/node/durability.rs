@@ -73,7 +73,7 @@ fn subscribed_comes_before_the_first_delivery() {
         .map(|(conn, event)| {
             assert_eq!(*conn, CONSUMER);
             match event {
-                Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
+                Event::Queue(_, QueueEvent::Subscribed(..)) => "subscribed",
                 Event::Queue(_, QueueEvent::Delivery(_)) => "delivery",
                 other => panic!("{other:?}"),
             }

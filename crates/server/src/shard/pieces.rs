@@ -155,7 +155,7 @@ impl Pieces {
             }
             Event::Queue(
                 _,
-                QueueEvent::Subscribed(_)
+                QueueEvent::Subscribed(..)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_)

@@ -64,7 +64,7 @@ impl Link {
             Event::Queue(
                 _,
                 QueueEvent::Committed(..)
-                | QueueEvent::Subscribed(_)
+                | QueueEvent::Subscribed(..)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
                 | QueueEvent::SubscriptionEnded(_)
@@ -229,7 +229,7 @@ fn memory_bytes(event: &Event) -> usize {
             | QueueEvent::Settled(_)
             | QueueEvent::Committed(..)
             | QueueEvent::Reasons(_)
-            | QueueEvent::Subscribed(_)
+            | QueueEvent::Subscribed(..)
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Delivery(_)
             | QueueEvent::SubscriptionEnded(_)

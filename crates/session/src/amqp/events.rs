@@ -32,7 +32,7 @@ impl Open {
                 self.on_published(link, token, &results)
             }
             Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
-            Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
+            Event::Queue(token, QueueEvent::Subscribed(..)) => self.on_subscribed(link, token),
             Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
                 return self.on_subscribe_failed(link, token, error);
             }

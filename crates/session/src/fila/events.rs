@@ -34,7 +34,9 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
     match event {
         Event::Queue(token, QueueEvent::Published(results)) => published(link, token, &results),
         Event::Queue(token, QueueEvent::Settled(results)) => settled(link, token, &results),
-        Event::Queue(token, QueueEvent::Subscribed(consumer)) => subscribed(link, token, consumer),
+        Event::Queue(token, QueueEvent::Subscribed(consumer, _)) => {
+            subscribed(link, token, consumer)
+        }
         Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
             subscribe_failed(link, token, &error)
         }

@@ -30,7 +30,7 @@ impl Open {
                 self.reasons.set(token, errors);
             }
             Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
-            Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
+            Event::Queue(token, QueueEvent::Subscribed(..)) => self.on_subscribed(link, token),
             Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
                 self.on_subscribe_failed(link, token, error);
             }

@@ -79,7 +79,7 @@ impl Closing {
                 _,
                 QueueEvent::Published(_)
                 | QueueEvent::Settled(_)
-                | QueueEvent::Subscribed(_)
+                | QueueEvent::Subscribed(..)
                 | QueueEvent::Reasons(_)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::SubscriptionEnded(_)

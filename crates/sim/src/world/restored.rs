@@ -191,7 +191,7 @@ impl Drain<'_> {
                     _,
                     QueueEvent::Published(_)
                     | QueueEvent::Settled(_)
-                    | QueueEvent::Subscribed(_)
+                    | QueueEvent::Subscribed(..)
                     | QueueEvent::Committed(..)
                     | QueueEvent::Got(_)
                     | QueueEvent::Reasons(_)

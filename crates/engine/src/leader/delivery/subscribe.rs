@@ -26,9 +26,9 @@ impl Engine {
         let options = self.options_of(index, spec);
         let state = ConsumerState::Live;
         let (consumer, number) = self.consumers.insert(sub, index, options, state);
-        let after = self.state.queues.at(index).last_lsn;
-        let event = Event::Queue(token, QueueEvent::Subscribed(number));
-        cx.emit(sub.conn, after, event);
+        let queue = self.state.queues.at(index);
+        let event = Event::Queue(token, QueueEvent::Subscribed(number, queue.identity().id));
+        cx.emit(sub.conn, queue.last_lsn, event);
         // The reply to an earlier attempt was lost, so the connection could not attach it.
         if self.awaits_sole_of(index, sub.conn) {
             self.state.queues.at_mut(index).on_subscription_attached();

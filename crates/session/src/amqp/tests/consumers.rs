@@ -2,8 +2,8 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, FrameLimit, Held, LeaseMode, MissingThrottleKey, QueueEvent,
-    QueueRequest, Request, Settlement, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
-    TopologyCode,
+    QueueId, QueueRequest, Request, Settlement, SubRequest, SubscribeError, SubscribeSpec,
+    SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::amqp::{Table, TableWriter, Value, basic, channel};
 
@@ -138,7 +138,7 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
         };
         assert_eq!(spec.credit, Some(credit));
         let token = sub.token;
-        peer.event(Event::Queue(token, QueueEvent::Subscribed(1)));
+        peer.event(Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))));
     }
     // The consumer is at its limit of one, but a get still succeeds.
     let get = basic::Get {
@@ -165,7 +165,10 @@ fn an_empty_consumer_tag_is_generated_by_the_server() {
         "{}",
         spec.tag
     );
-    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(
+        sub.token,
+        QueueEvent::Subscribed(1, QueueId(1)),
+    ));
     let consume_ok = basic::ConsumeOk {
         consumer_tag: short(&spec.tag),
     };
@@ -500,7 +503,7 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
     peer.event(Event::Queue(sub, QueueEvent::Delivery(deliveries(1, 1))));
-    peer.event(Event::Queue(sub, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(sub, QueueEvent::Subscribed(1, QueueId(1))));
     assert_eq!(peer.bytes(), b"");
     assert_eq!(peer.settled().1.items.len(), 1);
     peer.open_channel(1);

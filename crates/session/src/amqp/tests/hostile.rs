@@ -1,8 +1,8 @@
 //! No input panics a session, and fragmentation has no effect.
 
 use tanda_engine::{
-    AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueRequest, Request, SubRequest,
-    SubscribeError, SubscriptionEnd, TopologyCode,
+    AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueId, QueueRequest, Request,
+    SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::amqp::{
     MethodId, PropertyValues, Table, TableWriter, Value, basic, channel, confirm, connection,
@@ -175,7 +175,7 @@ fn plain_answer(request: &Request) -> Vec<Event> {
             vec![Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))]
         }
         Request::Sub(sub, SubRequest::Subscribe(_)) => vec![
-            Event::Queue(sub.token, QueueEvent::Subscribed(1)),
+            Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1))),
             Event::Queue(sub.token, QueueEvent::Delivery(deliveries(1, 2))),
         ],
         Request::Admin { reply, request } => vec![Event::Admin {
@@ -269,7 +269,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
     match random.below(14) {
         0 => Event::Queue(token, QueueEvent::Published(any_results(random))),
         1 => Event::Queue(token, QueueEvent::Settled(vec![])),
-        2 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        2 => Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
         3 => Event::Queue(
             token,
             QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
-    PublishBatch, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
+    PublishBatch, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
 };
 use tanda_wire::amqp::{
     FrameType, LongStr, Method, Properties, PropertyValues, ShortStr, Split, Table, TableWriter,
@@ -379,7 +379,7 @@ impl Peer {
             panic!("{request:?}")
         };
         let token = sub.token;
-        self.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+        self.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
         let consume_ok = basic::ConsumeOk {
             consumer_tag: consume.consumer_tag,
         };

@@ -1,7 +1,8 @@
 //! Direct reply-to.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, LeaseMode, QueueEvent, Request, SubRequest, TopologyCode,
+    AdminReply, AdminRequest, Event, LeaseMode, QueueEvent, QueueId, Request, SubRequest,
+    TopologyCode,
 };
 use tanda_wire::amqp::{Properties, PropertyValues, basic, channel, queue};
 
@@ -42,7 +43,10 @@ fn consuming() -> (Peer, String, u32) {
         (spec.queue.as_str(), spec.lease),
         (address.as_str(), LeaseMode::NoAck)
     );
-    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(
+        sub.token,
+        QueueEvent::Subscribed(1, QueueId(1)),
+    ));
     assert_eq!(
         peer.lines(),
         [line(

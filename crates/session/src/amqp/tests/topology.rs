@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, Event, ExchangeSpec, Got,
-    QueueEvent, QueueRequest, Request, SubRequest, TopologyCode,
+    QueueEvent, QueueId, QueueRequest, Request, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{Method, Table, Value, basic, channel, exchange, queue};
 
@@ -345,7 +345,7 @@ fn every_queue_method_accepts_an_empty_name() {
     };
     assert_eq!(spec.queue, "amq.gen-1");
     let token = sub.token;
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))));
     peer.say(1, basic::Get::default());
     let request = peer.request();
     let Request::Queue(reply, QueueRequest::Get(spec)) = request else {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tanda_engine::{
     AdminReply, ApiKeyId, ApiKeyTable, ConnRequest, CredentialError, Event, Permission, QueueEvent,
-    Request, SubRequest,
+    QueueId, Request, SubRequest,
 };
 use tanda_wire::fila::consume::{Consume, ConsumeOk};
 use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, Ping, Pong};
@@ -255,7 +255,7 @@ fn new_permissions_are_in_force_at_once() {
     assert!(
         matches!(peer.request(), Request::Sub(sub, SubRequest::Unsubscribe(_)) if sub.token == q)
     );
-    peer.event(Event::Queue(r.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(r.token, QueueEvent::Subscribed(1, QueueId(1))));
     let _: ConsumeOk<'_> = peer.frame().decode();
     peer.call(9, &consume("q"));
     peer.refusal(9, ErrorCode::Forbidden);
@@ -273,7 +273,7 @@ fn new_permissions_are_in_force_at_once() {
     assert_eq!(ends.len(), 2);
     peer.event(Event::Queue(
         super::token(&ends[1]),
-        QueueEvent::Subscribed(2),
+        QueueEvent::Subscribed(2, QueueId(1)),
     ));
     peer.refusal(9, ErrorCode::Forbidden);
     assert!(!peer.session.is_closing(), "the key is still good");

@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use tanda_engine::{
-    AdminReply, ConnRequest, Event, PublishResult, QueueEvent, QueueNotFound, QueueRequest,
-    Request, SubRequest, SubscribeError,
+    AdminReply, ConnRequest, Event, PublishResult, QueueEvent, QueueId, QueueNotFound,
+    QueueRequest, Request, SubRequest, SubscribeError,
 };
 use tanda_wire::fila::config::{GetConfig, SetConfig};
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
@@ -109,7 +109,7 @@ fn plain_answer(request: &Request) -> Option<Event> {
             ]),
         ),
         Request::Sub(sub, SubRequest::Subscribe(_)) => {
-            Event::Queue(sub.token, QueueEvent::Subscribed(1))
+            Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1)))
         }
         Request::Admin { reply, .. } => Event::Admin {
             token: reply.token,
@@ -191,7 +191,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
             QueueEvent::Published(vec![PublishResult::Stored(id(1, 1))]),
         ),
         1 => Event::Queue(token, QueueEvent::Settled(vec![])),
-        2 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        2 => Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
         3 => Event::Queue(
             token,
             QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),

@@ -1,6 +1,6 @@
 //! Keepalive, backpressure and connection shutdown.
 
-use tanda_engine::{ConnRequest, Event, QueueEvent, QueueRequest, Request, SubRequest};
+use tanda_engine::{ConnRequest, Event, QueueEvent, QueueId, QueueRequest, Request, SubRequest};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::FrameHeader;
@@ -225,7 +225,10 @@ fn disconnect_finishes_in_flight_requests() {
     assert!(peer.session.wants_read());
     peer.send(&raw_frame(0x03, 0, 3, &[]));
     assert!(peer.frames().is_empty());
-    peer.event(Event::Queue(wanted.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(
+        wanted.token,
+        QueueEvent::Subscribed(1, QueueId(1)),
+    ));
     assert_eq!(peer.frame().header.opcode, Opcode::ConsumeOk);
     assert!(!peer.session.is_closing());
     peer.event(Event::Queue(reply.token, QueueEvent::Published(vec![])));

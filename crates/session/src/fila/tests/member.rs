@@ -3,8 +3,8 @@
 use tanda_engine::OwnState::{CatchingUp, Current, Stale};
 use tanda_engine::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, Event, Millis,
-    NodeId, Outcome, OwnState, PublishResult, QueueEvent, QueueStats, Rebalancing, Request,
-    SubRequest,
+    NodeId, Outcome, OwnState, PublishResult, QueueEvent, QueueId, QueueStats, Rebalancing,
+    Request, SubRequest,
 };
 use tanda_wire::fila::cluster::{
     DrainNode, DrainNodeResult, GetClusterStatus, GetClusterStatusResult, GetRoutes,
@@ -123,7 +123,7 @@ fn a_subscription_that_starts_during_a_handover_is_redirected() {
     peer.consume();
     let token = token(&peer.request());
     peer.sees(Some(2), Current);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
     let frames = peer.frames();
     assert_eq!(frames[0].header.opcode, Opcode::ConsumeOk);
     assert_eq!(frames[1].error().error_code, ErrorCode::NotLeader);

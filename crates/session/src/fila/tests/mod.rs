@@ -23,7 +23,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use tanda_engine::{
     ConnId, ConnRequest, DeliveryBatch, DeliveryItem, Event, MessageId, Millis, QueueEvent,
-    Request, Span, SubRequest,
+    QueueId, Request, Span, SubRequest,
 };
 use tanda_wire::fila::control::Handshake;
 use tanda_wire::fila::error::ErrorFrame;
@@ -215,7 +215,10 @@ impl Peer {
         let Request::Sub(sub, SubRequest::Subscribe(_)) = self.request() else {
             panic!("no Subscribe")
         };
-        self.event(Event::Queue(sub.token, QueueEvent::Subscribed(5)));
+        self.event(Event::Queue(
+            sub.token,
+            QueueEvent::Subscribed(5, QueueId(1)),
+        ));
         assert_eq!(
             self.frame().header,
             FrameHeader::new(Opcode::ConsumeOk, request_id)
@@ -274,7 +277,7 @@ fn content(payload: &[u8]) -> Vec<u8> {
 /// Deliveries of these payloads, with ids 1, 2 and so on.
 fn deliveries(payloads: &[&[u8]]) -> DeliveryBatch {
     let mut batch = DeliveryBatch {
-        queue_id: tanda_engine::QueueId(9),
+        queue_id: QueueId(9),
         queue: "q".into(),
         leased_at: START,
         lease_expires_at: START.after_ms(30_000),

@@ -6,8 +6,8 @@
 )]
 
 use tanda_engine::{
-    ConnRequest, DeliveryBatch, Event, MessageId, Permission, QueueEvent, QueueRequest, Request,
-    Settlement, SubRequest,
+    ConnRequest, DeliveryBatch, Event, MessageId, Permission, QueueEvent, QueueId, QueueRequest,
+    Request, Settlement, SubRequest,
 };
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Ping;
@@ -60,7 +60,10 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     peer.event(Event::Queue(live, QueueEvent::Delivery(late.clone())));
     assert!(peer.frames().is_empty());
     assert_eq!(returned(&peer.requests()), unsent(&late));
-    peer.event(Event::Queue(wanted.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(
+        wanted.token,
+        QueueEvent::Subscribed(1, QueueId(1)),
+    ));
     peer.refusal(8, ErrorCode::Unauthorized);
 }
 

@@ -33,7 +33,10 @@ fn credit_0_is_unlimited_and_the_consumer_is_named() {
         panic!("no Subscribe")
     };
     assert_eq!(spec.credit, None);
-    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(12)));
+    peer.event(Event::Queue(
+        sub.token,
+        QueueEvent::Subscribed(12, QueueId(1)),
+    ));
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, CONSUME);
     assert_eq!(frame.decode::<ConsumeOk<'_>>().consumer_id, "c12");
@@ -371,7 +374,10 @@ fn a_consume_cancelled_before_its_answer_still_gets_it() {
         panic!("{requests:?}")
     };
     assert_eq!(sub, ended);
-    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
+    peer.event(Event::Queue(
+        sub.token,
+        QueueEvent::Subscribed(1, QueueId(1)),
+    ));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::ConsumeOk, CONSUME)

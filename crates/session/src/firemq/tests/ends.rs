@@ -1,7 +1,8 @@
 //! `close`, shutdown, overload and broken connections.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueRequest, Request, SubRequest,
+    AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueId, QueueRequest, Request,
+    SubRequest,
 };
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::session::Close;
@@ -68,7 +69,7 @@ fn earlier_requests_are_answered_before_close() {
     let (purge, token) = (reply.token, sub.token);
     peer.admin(purge, AdminReply::QueuePurged(Ok(4)));
     assert_eq!(peer.lines(), ["ok rid=1 messages=4"]);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
     assert_eq!(peer.lines(), ["ok rid=77", "close code=200"]);
     assert!(peer.session.is_closing());
 }

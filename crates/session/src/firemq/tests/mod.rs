@@ -22,7 +22,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
-    PublishBatch, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
+    PublishBatch, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
 };
 use tanda_wire::firemq::consume::Subscribe;
 use tanda_wire::firemq::frame::{Framing, Split, split_frame, write_head};
@@ -307,7 +307,7 @@ impl Peer {
     fn subscribe(&mut self, subscribe: &Subscribe<'_>) -> u32 {
         self.say(subscribe);
         let token = self.subscribing();
-        self.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+        self.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
         assert_eq!(self.lines(), [format!("ok rid={}", subscribe.rid)]);
         token
     }

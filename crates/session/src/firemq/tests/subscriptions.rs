@@ -1,7 +1,7 @@
 //! `subscribe`, `unsubscribe`, `credit`, `cancelled`.
 
 use tanda_engine::{
-    AdminRequest, ConnRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent,
+    AdminRequest, ConnRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent, QueueId,
     QueueRequest, Request, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
 use tanda_wire::firemq::consume::{Ack, Credit, Subscribe, Unsubscribe};
@@ -146,7 +146,7 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
         panic!("{requests:?}")
     };
     let token = sub.token;
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
     peer.deliver(token, 3);
     peer.say(&Ack {
         tag: 3,
@@ -176,7 +176,7 @@ fn a_sub_is_unique_on_the_connection() {
     let line = "error rid=77 code=530 msg=subscription 1 is in use";
     assert_eq!(peer.lines(), [line]);
     let token = peer.subscribing();
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
     assert_eq!(peer.lines(), ["ok rid=77"]);
     peer.say(&to_q(1));
     assert_eq!(peer.lines(), [line]);
@@ -367,7 +367,7 @@ fn unsubscribing_before_the_answer_gets_both_answers() {
     peer.say(&to_q(1));
     let token = peer.subscribing();
     let wait = unsubscribing(&mut peer, token);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=77", "ok rid=5"]);
     peer.say(&to_q(1));
