@@ -10,10 +10,6 @@ use std::process::ExitCode;
 
 use tanda_sim::{Canary, Options, run};
 
-/// A run spends much of its time in the allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const USAGE: &str = "\
 usage: tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
                  [--canary sync-lies|lost-writes|forgotten-acks|forgotten-messages|
