@@ -35,7 +35,7 @@ func peer(t *testing.T, script func(f filawire.Frame, reply replier) bool) strin
 			}
 			switch f.Op {
 			case filawire.Handshake:
-				reply(filawire.HandshakeOK, handshakeReply{Version: 1, Capabilities: 1})
+				reply(filawire.HandshakeOK, handshakeReply{Version: 1, MaxFrame: 64 << 10, Capabilities: 1})
 			case filawire.Ping:
 				reply(filawire.Pong)
 			default:
@@ -153,6 +153,54 @@ func TestSubscriptionEndsIfTheBrokerIgnoresCredit(t *testing.T) {
 	}
 	if items != 3 || !errors.Is(err, InvalidFrame) {
 		t.Fatalf("%d items, the last with the error %v", items, err)
+	}
+}
+
+func TestCloseRequeuesOnlyDeliveriesWhoseLeaseHolds(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	var requeued atomic.Int32
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		switch f.Op {
+		case filawire.Consume:
+			reply(f.Op.Reply(), "consumer")
+			reply(filawire.Delivery, append(deliveries(2, time.Minute), deliveries(3, time.Millisecond)...))
+		case filawire.Nack:
+			var count uint32
+			filawire.Decode(f.Body, &count)
+			requeued.Add(int32(count))
+			reply(f.Op.Reply(), make([]Code, count))
+		}
+		return true
+	}), nil)
+	sub, err := client.Consumer().Subscribe(t.Context(), "q", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sub.Next(t.Context())
+	time.Sleep(5 * time.Millisecond)
+	if err := sub.Close(t.Context()); err != nil || requeued.Load() != 1 {
+		t.Fatalf("requeued %d deliveries; error %v", requeued.Load(), err)
+	}
+}
+
+func TestBatchFitsTheBrokersSmallestLimit(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		var messages []Message
+		_, err := filawire.Decode(f.Body, &messages) // It fails for a part of a continued body.
+		if err == nil {
+			reply(f.Op.Reply(), make([]result[Receipt], len(messages)), short[routeHint]{})
+		}
+		return err == nil
+	}), nil)
+	messages := make([]Message, 100)
+	for i := range messages {
+		messages[i] = Message{Queue: "q", Headers: map[string]string{"h": strings.Repeat("x", 3000)}}
+	}
+	for i, result := range client.Producer().EnqueueBatch(t.Context(), messages) {
+		if result.Err != nil {
+			t.Fatalf("message %d: %v", i, result.Err)
+		}
 	}
 }
 

@@ -83,7 +83,9 @@ func (m *mux) send(r *request) error {
 		return m.err
 	}
 	b := m.open[r.op]
-	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(r.body) > batchBytes {
+	// The broker's limit for a continued body is unknown, and may be as low as that for a frame.
+	limit := min(batchBytes, m.maxFrame-filawire.HeaderSize)
+	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(r.body) > limit {
 		m.created++
 		b = &batch{frame: filawire.Frame{Op: r.op, ID: m.nextID()}, number: m.created}
 		m.unsent = append(m.unsent, b)

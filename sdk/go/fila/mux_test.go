@@ -35,6 +35,16 @@ func TestMuxMergesRequestsAndSplitsTheirResults(t *testing.T) {
 	}
 }
 
+func TestMuxMergesNoMoreThanOneFrameHolds(t *testing.T) {
+	m := newMux(16)
+	for range 7 {
+		sendItem(m, filawire.Ack, "a")
+	}
+	if len(m.unsent) != 2 || m.unsent[0].items != 6 {
+		t.Fatalf("%d batches, the first with %d items", len(m.unsent), m.unsent[0].items)
+	}
+}
+
 func TestMuxFailsOnlyTheRequestWithAnUnreadableReply(t *testing.T) {
 	for name, reply := range map[string]filawire.Frame{
 		"unknown opcode":  {Op: 0x70, ID: 1},

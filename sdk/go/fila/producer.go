@@ -10,6 +10,10 @@ import (
 	"tanda.invalid/tanda/internal/link"
 )
 
+// partBytes keeps each request of a batch within the lowest limit that a broker can have, 64 KiB.
+// The connection merges the requests up to the actual limit.
+const partBytes = 63 << 10
+
 // Message is a message to enqueue. Only Queue is required. The client copies the message.
 type Message struct {
 	Queue   string
@@ -84,20 +88,25 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 	var last *part
 	for i := range messages {
 		m := &messages[i]
-		if last == nil || last.repeatable != p.resends(m) || last.items == batchItems ||
-			len(last.body)+len(m.Payload) > batchBytes {
-			last = &part{request: p.request(m)}
-			parts = append(parts, last)
+		r := p.request(m)
+		if results[i].Err = addMessage(r, m); results[i].Err != nil {
+			continue
 		}
-		if results[i].Err = addMessage(last.request, m); results[i].Err == nil {
+		if last == nil || last.repeatable != r.repeatable || last.items == batchItems ||
+			len(last.body)+len(r.body) > partBytes {
 			// All parts take the same route, which keeps them in order.
-			last.queue, last.abandoned = messages[0].Queue, ctx.Done()
-			last.indexes = append(last.indexes, i)
+			r.queue, r.abandoned = messages[0].Queue, ctx.Done()
+			last = &part{request: r}
+			parts = append(parts, last)
+		} else {
+			last.body = append(last.body, r.body...)
+			last.items++
 		}
+		last.indexes = append(last.indexes, i)
 	}
 	var refused error
 	for _, part := range parts {
-		if refused == nil && part.items > 0 {
+		if refused == nil {
 			refused = p.client.requests.submit(ctx, part.request)
 		}
 		part.refused = refused
@@ -114,10 +123,9 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 
 func (p Producer) request(m *Message) *request {
 	body := make([]byte, 0, len(m.Queue)+len(m.Payload)+16)
-	return &request{op: filawire.Enqueue, queue: m.Queue, body: body, repeatable: p.resends(m)}
+	repeatable := p.client.resend && m.IdempotencyKey != ""
+	return &request{op: filawire.Enqueue, queue: m.Queue, body: body, repeatable: repeatable}
 }
-
-func (p Producer) resends(m *Message) bool { return p.client.resend && m.IdempotencyKey != "" }
 
 func addMessage(r *request, m *Message) error {
 	if len(m.Payload) > link.MaxMessage {

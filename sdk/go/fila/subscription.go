@@ -171,6 +171,10 @@ func (s *Subscription) requeue() {
 	defer cancel()
 	var pending []*PendingSettlement
 	for _, d := range s.inbox.Drain() {
+		// A nack names no lease, so after the expiry it could end that of another consumer.
+		if time.Since(d.received) >= d.LeaseExpiresAt.Sub(d.LeasedAt) {
+			continue
+		}
 		if p, err := d.requeue(ctx); err == nil {
 			pending = append(pending, p)
 		}

@@ -80,8 +80,10 @@ type Frame struct {
 	Body []byte
 }
 
+// HeaderSize is the part of a frame's length that is not its body.
+const HeaderSize = 6
+
 const (
-	headerSize   = 6
 	continuation = 1
 	maxPartial   = 1024
 )
@@ -90,10 +92,10 @@ const (
 func (f Frame) Append(buf []byte, maxFrame int) []byte {
 	for {
 		n, flags := len(f.Body), byte(0)
-		if n > maxFrame-headerSize {
-			n, flags = maxFrame-headerSize, continuation
+		if n > maxFrame-HeaderSize {
+			n, flags = maxFrame-HeaderSize, continuation
 		}
-		buf = binary.BigEndian.AppendUint32(buf, uint32(headerSize+n))
+		buf = binary.BigEndian.AppendUint32(buf, uint32(HeaderSize+n))
 		buf = binary.BigEndian.AppendUint32(append(buf, byte(f.Op), flags), f.ID)
 		buf = append(buf, f.Body[:n]...)
 		if f.Body = f.Body[n:]; flags == 0 {
@@ -112,10 +114,10 @@ type Assembler struct {
 
 // Add takes a frame without its length prefix, and reports whether the result is complete.
 func (a *Assembler) Add(raw []byte) (f Frame, complete bool, err error) {
-	if len(raw) < headerSize {
+	if len(raw) < HeaderSize {
 		return f, false, fmt.Errorf("a frame of %d bytes is shorter than its header", len(raw))
 	}
-	f = Frame{Op(raw[0]), binary.BigEndian.Uint32(raw[2:]), raw[headerSize:]}
+	f = Frame{Op(raw[0]), binary.BigEndian.Uint32(raw[2:]), raw[HeaderSize:]}
 	complete = raw[1]&continuation == 0
 	head, continued := a.partial[f.ID]
 	switch {
