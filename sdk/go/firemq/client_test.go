@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -115,6 +116,46 @@ func TestCloseDuringAReconnect(t *testing.T) {
 	}
 }
 
+func TestRefusalOfAResentMessageHasAnUnknownOutcome(t *testing.T) {
+	var cut atomic.Bool
+	client := connect(t, &Options{Resend: true}, func(c net.Conn, f firewire.Frame) bool {
+		if f.Op == firewire.Publish && cut.Load() {
+			c.Write(encode(firewire.Confirm, &event{Seq: 1, Nack: true, Code: PreconditionFailed}))
+		}
+		return f.Op != firewire.Publish || cut.Swap(true)
+	})
+	if err := client.Publish(t.Context(), Message{}); !errors.Is(err, ErrNacked) || !errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Fatalf("the publish gave %v", err)
+	}
+}
+
+func TestPausedResendDoesNotBlockTheReconnect(t *testing.T) {
+	var cut atomic.Bool
+	states := make(chan tanda.State, 3)
+	client := connect(t, &Options{Resend: true, Reconnect: tanda.Reconnect{
+		MinDelay: time.Millisecond, Wait: 200 * time.Millisecond,
+		OnChange: func(state tanda.State, _ error) { states <- state },
+	}}, func(c net.Conn, f firewire.Frame) bool {
+		if f.Op == firewire.Hello && cut.Load() {
+			c.Write(encode(firewire.Flow, &event{Pause: true}))
+		}
+		return f.Op != firewire.Publish || cut.Swap(true)
+	})
+	// The reply to the restored declaration follows the pause.
+	client.DeclareExchange(t.Context(), Exchange{Name: "e"})
+	if err := client.Publish(t.Context(), Message{}); !errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Errorf("the publish gave %v", err)
+	}
+	<-states
+	select {
+	case <-states:
+	case <-time.After(3 * time.Second):
+	}
+	if _, err := client.PurgeQueue(t.Context(), "q"); err != nil {
+		t.Fatalf("a request during the pause gave %v", err)
+	}
+}
+
 func TestURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"fire://h":                    "h:5673 false   guest guest",
@@ -133,6 +174,7 @@ func TestURLs(t *testing.T) {
 	}
 	for _, url := range []string{
 		"amqp://u:hunter2@h", "fire://u:hunter2%@h", "fire://u:hunter2", "fire://u:1/hunter2@h", "u:hunter2@h", "fire://",
+		"fire://u:hunter2@h?vhost=dev",
 	} {
 		if _, err := parseEndpoint(url, &Options{}); !errors.Is(err, tanda.ErrInvalid) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s gave %v", url, err)

@@ -10,11 +10,12 @@ import (
 
 // Confirmation is the future result of [Client.PublishAsync].
 type Confirmation struct {
-	done     chan struct{}
-	resolved atomic.Bool
-	err      error
-	returned error    // Becomes the result when the confirm arrives.
-	resend   *Message // Set with [Options.Resend].
+	done      chan struct{}
+	resolved  atomic.Bool
+	err       error
+	returned  error       // Becomes the result when the confirm arrives.
+	resend    *Message    // Set with [Options.Resend].
+	uncertain atomic.Bool // An earlier connection may have published the message.
 }
 
 // Done returns a channel that is closed once Wait no longer blocks.
@@ -30,6 +31,9 @@ func (c *Confirmation) Wait(ctx context.Context) error {
 
 // resolve sets the result. The first one counts.
 func (c *Confirmation) resolve(err error) {
+	if c.uncertain.Load() {
+		err = link.Unknown(err)
+	}
 	if !c.resolved.Swap(true) {
 		c.err = err
 		close(c.done)
@@ -80,6 +84,7 @@ func (w *confirms) fail(err error) {
 			c.resolve(err)
 		}
 		c.returned = nil
+		c.uncertain.Store(true)
 		return c.resolved.Load()
 	})
 }

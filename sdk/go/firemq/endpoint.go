@@ -57,6 +57,9 @@ func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
 			target.Path = "/fire"
 		}
 		e.webSocket = target.String()
+	} else if u.Query().Has("vhost") {
+		return nil, fmt.Errorf("%w: the scheme %s does not use ?vhost=; put the virtual host in the path",
+			tanda.ErrInvalid, u.Scheme)
 	}
 	auth := &e.hello.Auth
 	auth.Mechanism, auth.User, auth.Password = "plain", "guest", "guest"

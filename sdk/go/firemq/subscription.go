@@ -17,7 +17,8 @@ import (
 type SubscribeOptions struct {
 	// Prefetch limits the unsettled deliveries. The default is 100.
 	Prefetch int
-	// NoAck lets the broker drop each message as it sends it. Prefetch then limits the buffer.
+	// NoAck lets the broker drop each message as it sends it. Prefetch then limits the buffer,
+	// whose messages are lost when the subscription is closed.
 	NoAck bool
 	// Exclusive excludes other consumers from the queue.
 	Exclusive bool

@@ -121,7 +121,12 @@ func (s *supervisor) run(c *conn) {
 
 func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 	unconfirmed := old.confirms.waiting
-	expiry := time.AfterFunc(s.Wait, func() { failAll(unconfirmed, old.err) })
+	resending, stopResending := context.WithCancel(s.ctx)
+	defer stopResending()
+	expiry := time.AfterFunc(s.Wait, func() {
+		failAll(unconfirmed, old.err)
+		stopResending()
+	})
 	defer expiry.Stop()
 	s.detach()
 	lockedUntil := time.Now().Add(maxLockWait * old.heartbeat)
@@ -135,7 +140,7 @@ func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 				(!tanda.Retryable(err) || errors.Is(err, ResourceLocked) && time.Now().After(lockedUntil))
 		}
 		if err = s.restore(c.session, permanent); err == nil {
-			err = s.resend(c.session, unconfirmed)
+			err = s.resend(resending, c.session, unconfirmed)
 		}
 		if err == nil {
 			err = s.setConn(c, nil)
@@ -174,15 +179,16 @@ func (s *supervisor) restore(session *session, permanent func(error) bool) error
 	return nil
 }
 
-func (s *supervisor) resend(session *session, unconfirmed []*Confirmation) error {
+// resend gives up when ctx ends, because a broker that pauses publishers still serves other calls.
+func (s *supervisor) resend(ctx context.Context, session *session, unconfirmed []*Confirmation) error {
 	for _, c := range unconfirmed {
 		if c.resolved.Load() {
 			continue
 		}
-		err := session.publish(s.ctx, s.topology.address(c.resend), c.resend.Body, c)
+		err := session.publish(ctx, s.topology.address(c.resend), c.resend.Body, c)
 		if errors.Is(err, tanda.ErrInvalid) {
 			c.resolve(link.Unknown(err))
-		} else if err != nil {
+		} else if err != nil && ctx.Err() == nil {
 			return err
 		}
 	}
