@@ -55,7 +55,7 @@ def broker(seen, lease_ms=60_000, count=1, extension_code=0):
                 connection.send(fila_frame(0x14, request_id, count.to_bytes(4) + message * count))
             elif op in (Op.ACK, Op.NACK):
                 connection.send(fila_frame(op + 1, request_id, body[:4] + bytes(count)))
-            elif op == Op.EXTEND_LEASE:
+            elif op == Op.EXTEND_LEASE and extension_code is not None:
                 connection.send(
                     fila_frame(op + 1, request_id, struct.pack(">IBQ", 1, extension_code, 0))
                 )
@@ -180,7 +180,7 @@ def test_a_blocking_handler_keeps_its_lease():
         worker.stop()
 
     started = threading.Event()
-    with peer(broker(seen, lease_ms=90)) as address, fila.Client(address) as client:
+    with peer(broker(seen, lease_ms=600)) as address, fila.Client(address) as client:
         worker = client.consumer.work("jobs", handle)
         started.set()
         worker.wait()

@@ -100,3 +100,11 @@ def test_an_invalid_url_does_not_reveal_its_password(url):
         firemq.AsyncClient(url)
     assert "s3cret" not in str(refusal.value)
     assert refusal.value.__context__ is None
+
+
+@pytest.mark.parametrize("value", ["c703ff000000", "d4fb00", "d7ff" + "ff" * 8])
+def test_an_unreadable_application_header_stays_encoded(value):
+    raw = bytes.fromhex(value)
+    header = b"\x82\xa7headers\x82\xa1a" + raw + b"\xa1b\x02\xa3tag\x07"
+    _, decoded, _ = wire.decode(b"\x33" + len(header).to_bytes(4) + header)
+    assert decoded == {"headers": {"a": raw, "b": 2}, "tag": 7}

@@ -20,6 +20,7 @@ class Inbox(ABC, Generic[D]):
         self._arrived = asyncio.Event()
         self._ended = False
         self._error: TandaError | None = None
+        self._readers = 0
 
     async def receive(self, timeout: float | None = None) -> D | None:
         """Return the next delivery, or None after `timeout`, a cancel or a close.
@@ -53,6 +54,9 @@ class Inbox(ABC, Generic[D]):
     @abstractmethod
     def _on_taken(self, delivery: D) -> None: ...
 
+    def _replenish(self) -> None:
+        """Grant any credit that a waiting reader needs."""
+
     def _put(self, delivery: D) -> None:
         self._buffer.append(delivery)
         self._arrived.set()
@@ -68,6 +72,7 @@ class Inbox(ABC, Generic[D]):
 
     async def _wait(self, timeout: float | None) -> bool:
         """Return whether a delivery has arrived."""
+        self._readers += 1
         try:
             async with asyncio.timeout(timeout):
                 while not self._buffer:
@@ -75,10 +80,13 @@ class Inbox(ABC, Generic[D]):
                         raise self._error._copy()
                     if self._ended:
                         return False
+                    self._replenish()
                     self._arrived.clear()
                     await self._arrived.wait()
         except TimeoutError:
             return False
+        finally:
+            self._readers -= 1
         return True
 
     def _end(self, error: TandaError | None = None) -> None:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
-from ._errors import ClosedError, TandaError
+from ._errors import ClosedError, ConnectionLostError, TandaError
 from ._future import Future
 from ._inbox import Inbox
 from ._options import State
@@ -176,6 +176,13 @@ class Pipeline(Generic[A, T]):
                 item, future = self._queue.popleft()
                 try:
                     await self._submit(item, future)
+                except ConnectionLostError as error:
+                    # Each further item would wait as long again.
+                    for it in [
+                        future,
+                        *(self._queue.popleft()[1] for _ in range(len(self._queue))),
+                    ]:
+                        it.set_exception(error._copy())
                 except TandaError as error:
                     future.set_exception(error)
                 except asyncio.CancelledError:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
-from ._errors import TandaError
+from ._errors import ConnectionLostError, TandaError
 
 A = TypeVar("A")
 T = TypeVar("T")
@@ -59,10 +59,14 @@ async def submit_all(
     """Submit the items in order, and return the result or the error of each."""
     futures: list[asyncio.Future[T] | TandaError] = []
     results: list[T | TandaError] = []
+    offline: TandaError | None = None
     try:
         for item in items:
             try:
-                futures.append(await submit(item))
+                futures.append(offline._copy() if offline else await submit(item))
+            except ConnectionLostError as error:
+                offline = error  # Each further item would wait as long again.
+                futures.append(error)
             except TandaError as error:
                 futures.append(error)
         for future in futures:

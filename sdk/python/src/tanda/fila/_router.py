@@ -116,8 +116,9 @@ class Router:
         queue: str | None = None,
     ) -> None:
         """Wait for the next attempt, or raise the request's final error."""
-        if session:
-            self.on_failure(session, error, queue)
+        if session is None:  # The request has already waited for a connection.
+            raise retry.final(error) from error.__cause__
+        self.on_failure(session, error, queue)
         if (delay := retry.delay(error, idempotent=idempotent)) is None:
             raise retry.final(error) from error.__cause__
         await asyncio.sleep(delay)

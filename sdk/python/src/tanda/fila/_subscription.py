@@ -1,6 +1,7 @@
 """A subscription that follows its queue's leader."""
 
 import asyncio
+import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from time import monotonic
@@ -14,7 +15,9 @@ from ._delivery import AsyncDelivery, Leases
 from ._records import Throttle, encode_throttle
 from ._router import Retry, Router
 from ._session import FilaSession
-from ._wire import ErrorCode, Op, Reader
+from ._wire import Op, Reader
+
+log = logging.getLogger("tanda")
 
 _EXPIRY_CHECK_INTERVAL = 1
 _CANCEL_TIMEOUT = 1
@@ -119,10 +122,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             try:
                 return await self._subscribe()
             except TandaError as error:
-                # A leader that this client cannot reach is an error, not a passing state.
-                unreachable = isinstance(error, ServerError) and error.code == ErrorCode.NOT_LEADER
-                if unreachable or not error.retryable:
+                if not error.retryable:
                     raise
+                log.warning("still resubscribing to %r: %s", self.queue, error)
 
     async def _subscribe(self) -> None:
         retry = Retry(self._router.settings.reconnect_wait)

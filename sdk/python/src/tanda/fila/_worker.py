@@ -113,7 +113,12 @@ class AsyncWorker:
             if delivery._deadline - monotonic() > duration * 3 / 4:
                 continue  # The handler has extended the lease itself.
             try:
-                await delivery.extend(duration)
+                # A reconnect can take longer than the rest of the lease.
+                async with asyncio.timeout(delivery._deadline - monotonic()):
+                    await delivery.extend(duration)
+            except TimeoutError:
+                if monotonic() > delivery._deadline and not delivery._settled:
+                    raise TandaError("the lease expired before it was renewed") from None
             except TandaError as error:
                 lost = not error.retryable or monotonic() > delivery._deadline
                 if lost and not delivery._settled:

@@ -210,8 +210,10 @@ class AsyncClient:
         """
         if confirm:
             await (await self.submit(message))
+        elif message.mandatory:
+            raise InvalidArgumentError("mandatory requires confirm; omit one of the two options")
         else:
-            await self._publisher.post(self._publisher.encode(message))
+            await self._publisher.post(await self._encode(message))
 
     async def submit(self, message: Message) -> asyncio.Future[None]:
         """Start publishing a message, and return a future of its confirm.
@@ -219,7 +221,7 @@ class AsyncClient:
         The call waits while `max_in_flight` messages are unconfirmed.
         """
         future: asyncio.Future[None] = asyncio.Future()
-        await self._publisher.submit(self._publisher.encode(message), future)
+        await self._publisher.submit(await self._encode(message), future)
         return future
 
     async def publish_batch(self, messages: Iterable[Message]) -> list[TandaError | None]:
@@ -268,6 +270,11 @@ class AsyncClient:
         if not auto_ack:
             session.unsettled[delivery._tag] = None
         return delivery
+
+    async def _encode(self, message: Message) -> bytearray:
+        if not self._supervisor.live:
+            await self._supervisor.wait()  # A reconnect may rename a queue that the message names.
+        return self._publisher.encode(message)
 
     async def _request(self, op: Op, header: Header) -> Header:
         session = await self._supervisor.wait()

@@ -72,6 +72,7 @@ class Delivery:
     routing_key: str
     redelivered: bool
     headers: dict[str, Any]
+    """A value that `msgpack` cannot decode, such as a bad timestamp, stays encoded, as `bytes`."""
     properties: Properties
 
     def __init__(self, session: "FireSession", header: wire.Header, body: bytes) -> None:

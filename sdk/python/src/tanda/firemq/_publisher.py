@@ -79,9 +79,8 @@ class Publisher:
         wire.check_size(frame, session.max_frame)
         _SEQ.pack_into(frame, _SEQ_OFFSET, 0)
         session.link.write(frame)
-        await asyncio.sleep(
-            0
-        )  # Lets the link flush, so that a full socket holds back the next call.
+        # The link flushes meanwhile, so that a full socket holds back the next call.
+        await asyncio.sleep(0)
 
     def resume(self, session: FireSession) -> None:
         """Start on a new connection with the messages that the last one left unconfirmed."""

@@ -74,7 +74,12 @@ class AsyncSubscription(Inbox[Delivery]):
 
     def _on_settled(self) -> None:
         self._owed += 1
-        if self._session and self._owed >= max(self._prefetch // 2, 1):
+        self._replenish()
+
+    def _replenish(self) -> None:
+        # A waiting application may settle nothing more until it receives another delivery.
+        starved = self._readers and not self._credit and not self._buffer
+        if self._session and self._owed >= (1 if starved else max(self._prefetch // 2, 1)):
             self._session.send(Op.CREDIT, {"sub": self._id, "credit": self._owed})
             self._credit, self._owed = self._credit + self._owed, 0
 

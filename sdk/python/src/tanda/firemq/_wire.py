@@ -2,6 +2,7 @@
 
 import enum
 import struct
+from contextlib import suppress
 from typing import Any
 
 import msgpack
@@ -85,11 +86,41 @@ def decode(frame: bytes) -> tuple[int, Header, bytes]:
     if end > len(frame):
         raise ProtocolError(f"a frame of {len(frame)} bytes is too short for its header")
     try:
-        header = msgpack.unpackb(frame[5:end], strict_map_key=False) if end > 5 else {}
-    except (ValueError, TypeError) as error:
+        header = _unpack_header(frame[5:end]) if end > 5 else {}
+    except (ValueError, TypeError, msgpack.UnpackException) as error:
         raise ProtocolError(f"a header is not valid MessagePack: {type(error).__name__}") from None
     op = frame[0]
     return op, checked(header, _FIELD_TYPES if op in _FROM_BROKER else {}), frame[end:]
+
+
+def _unpack_header(data: bytes) -> object:
+    try:
+        return msgpack.unpackb(data, strict_map_key=False)
+    except UnicodeDecodeError:
+        raise  # The broker accepts only UTF-8 from publishers.
+    except ValueError:
+        # A publisher controls `headers`. If a value that msgpack refuses, such as a bad timestamp,
+        # were an error, the message would end every connection that it is delivered to.
+        fields = _split_map(data)
+    headers = _split_map(fields.pop("headers", b"\x80"))
+    for name, value in headers.items():
+        with suppress(ValueError):
+            headers[name] = msgpack.unpackb(value, strict_map_key=False)
+    return {name: msgpack.unpackb(value) for name, value in fields.items()} | {"headers": headers}
+
+
+def _split_map(data: bytes) -> dict[str, bytes]:
+    """Decode the keys of a map, and leave its values encoded."""
+    unpacker = msgpack.Unpacker(max_buffer_size=len(data))
+    unpacker.feed(data)
+    entries = {}
+    for _ in range(unpacker.read_map_header()):
+        key, start = unpacker.unpack(), unpacker.tell()
+        unpacker.skip()
+        entries[key] = data[start : unpacker.tell()]
+    if unpacker.tell() != len(data):
+        raise ValueError("bytes follow the map")
+    return entries
 
 
 def checked(fields: object, types: dict[str, type]) -> Header:
