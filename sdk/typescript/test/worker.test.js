@@ -3,16 +3,17 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
+import { FilaError } from "../dist/esm/fila/errors.js";
 import { Worker } from "../dist/esm/fila/worker.js";
 import { turn } from "./support.js";
 
-/** Starts a worker with one slot. The broker answers settlements, but no renewal. */
-function start(handler, ids, leaseMs = 60_000) {
+/** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
+function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => {})) {
   const log = [];
   const leases = {
     ack: { add: async ({ id }) => log.push(`ack ${id}`) },
     nack: { add: async ({ id, error }) => log.push(`nack ${id}: ${error}`) },
-    extend: { add: () => new Promise(() => {}) },
+    extend: { add: extend },
   };
   const inbox = new Inbox(10, { cancel: async () => {} });
   inbox.open();
@@ -60,4 +61,42 @@ test("an ended subscription rejects done, also for a late listener", async () =>
   inbox.end(new Error("deleted"));
   await turn();
   await assert.rejects(worker.done, /deleted/);
+});
+
+test("a timeout beyond the range of timers does not expire at once", async () => {
+  const { log, worker } = start(() => sleep(50), "a");
+  await turn();
+  await worker.stop({ timeoutMs: Infinity });
+  assert.deepEqual(log, ["ack a"]);
+});
+
+test("a longer extension by the handler is neither shortened nor taken for expired", async () => {
+  const extensions = [];
+  const handler = async (job) => {
+    await job.extendLease(60_000);
+    await sleep(30);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+    await sleep(30);
+  };
+  const { log, worker } = start(handler, "a", 60, async ({ byMs }) => extensions.push(byMs));
+  await turn();
+  await worker.stop();
+  assert.deepEqual([log, extensions], [["ack a"], [60_000]]);
+});
+
+test("a renewal that the handler's own ack overtakes does not abort the handler", async () => {
+  let job;
+  let aborted;
+  const handler = async (delivery, signal) => {
+    job = delivery;
+    await sleep(400);
+    aborted = signal.aborted;
+  };
+  const { worker } = start(handler, "a", 900, async () => {
+    await job.ack();
+    throw new FilaError(2, "settled");
+  });
+  await turn();
+  await worker.stop();
+  assert.equal(aborted, false);
 });

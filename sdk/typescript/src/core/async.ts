@@ -1,3 +1,6 @@
+/** A timer with a longer delay fires at once. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
 export interface Deferred<T> {
   promise: Promise<T>;
   resolve(value: T | PromiseLike<T>): void;
@@ -53,7 +56,7 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 /** Waits until `promise` settles either way, but at most `ms`. */
 export function settledWithin(ms: number, promise: Promise<unknown>): Promise<void> {
   const { promise: done, resolve } = deferred();
-  const timer = setTimeout(resolve, ms);
+  const timer = setTimeout(resolve, Math.min(ms, TIMER_MS_MAX));
   promise.catch(noop).then(() => resolve());
   return done.finally(() => clearTimeout(timer));
 }

@@ -29,6 +29,10 @@ export class Delivery {
   readonly leasedAt: number;
   /** `extendLease` updates it. */
   leaseExpiresAt: number;
+  /** @internal The end of the lease on the clock of `performance.now()`. */
+  heldUntil: number;
+  /** @internal Whether the lease ended before the application settled the delivery. */
+  lost = false;
 
   readonly #leases: Leases;
   #release: (() => void) | undefined;
@@ -46,6 +50,7 @@ export class Delivery {
     this.enqueuedAt = message.enqueuedAt;
     this.leasedAt = message.leasedAt;
     this.leaseExpiresAt = message.leaseExpiresAt;
+    this.heldUntil = performance.now() + message.leaseExpiresAt - message.leasedAt;
     this.#leases = leases;
     this.#release = release;
   }
@@ -92,12 +97,17 @@ export class Delivery {
 
   /** Lets the lease end `byMs` from now, and returns that time. */
   async extendLease(byMs: number): Promise<number> {
+    const sentAt = performance.now();
     try {
       const result = await this.#leases.extend.add({ queue: this.queue, id: this.id, byMs });
       this.leaseExpiresAt = result.leaseExpiresAt;
+      this.heldUntil = sentAt + byMs;
       return result.leaseExpiresAt;
     } catch (error) {
-      if (hasCode(error, "MessageNotFound")) this.release();
+      if (hasCode(error, "MessageNotFound") && !this.settled) {
+        this.lost = true;
+        this.release();
+      }
       throw error;
     }
   }

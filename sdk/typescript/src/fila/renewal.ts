@@ -1,33 +1,33 @@
+import { TIMER_MS_MAX } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import type { Delivery } from "./delivery.js";
 
 const LEASE_MS_MIN = 30;
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Extends a lease after each third of its duration. Returns a function that stops this. */
 export function renewLease(delivery: Delivery, onLost: (error: unknown) => void): () => void {
   // Both times are from the broker's clock, so an offset of the local clock does not matter.
   const grantedMs = delivery.leaseExpiresAt - delivery.leasedAt;
   const leaseMs = Math.min(Math.max(grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
-  let expiresAt = performance.now() + leaseMs;
   let renewing = false;
   let stopped = false;
 
   const timer = setInterval(() => {
+    const leftMs = delivery.heldUntil - performance.now();
     if (delivery.settled) stop();
-    else if (performance.now() >= expiresAt)
-      lose(new TandaError("the lease expired before it was renewed"));
-    else if (!renewing) void renew();
+    else if (leftMs <= 0) lose(new TandaError("the lease expired before it was renewed"));
+    // A renewal would shorten a longer extension by the handler.
+    else if (!renewing && leftMs <= leaseMs) void renew();
   }, leaseMs / 3);
 
   async function renew(): Promise<void> {
-    const sentAt = performance.now();
     renewing = true;
     try {
       await delivery.extendLease(leaseMs);
-      expiresAt = sentAt + leaseMs;
     } catch (error) {
-      if (!(error instanceof TandaError && error.retryable)) lose(error);
+      // The handler's own settlement may have overtaken the renewal.
+      if (delivery.settled && !delivery.lost) stop();
+      else if (!(error instanceof TandaError && error.retryable)) lose(error);
     }
     renewing = false;
   }

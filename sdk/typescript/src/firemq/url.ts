@@ -21,6 +21,8 @@ export function parseUrl(text: string): Endpoint {
     ];
     // Older browsers parse only the standard schemes, and each of those hides its own default port.
     const url = new URL(`http${rest}`);
+    // An unescaped character in the password would turn a part of it into the address.
+    if (`${url.pathname}${url.search}${url.hash}`.includes("@")) throw new TypeError();
     const port = Number(url.port || new URL(`https${rest}`).port || DEFAULT_PORTS[scheme]);
     const path = url.pathname.slice(1);
     const vhost = scheme.startsWith("ws")
