@@ -15,7 +15,7 @@ from suite.fire_peer import FirePeer
 from suite.proxy import Proxy
 
 # One process runs all scenarios that need one of these, because they are slow to start.
-STARTED_ONCE = ("cluster", "mutual_tls_broker", "typescript-chromium")
+STARTED_ONCE = ("cluster", "mutual_tls_broker", "small_body_broker", "typescript-chromium")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -78,6 +78,15 @@ def mutual_tls_broker(
 ) -> Iterator[Broker]:
     flags = [*scenario_flags(certificates), f"--tls-client-ca={certificates.ca}"]
     yield from running(Broker(tmp_path_factory.mktemp("mutual-tls"), flags))
+
+
+@pytest.fixture(scope="session")
+def small_body_broker(
+    tmp_path_factory: pytest.TempPathFactory, certificates: Certificates
+) -> Iterator[Broker]:
+    """A broker with the lowest limit on a request."""
+    flags = [it for it in scenario_flags(certificates) if "max-frame" not in it]
+    yield from running(Broker(tmp_path_factory.mktemp("small-body"), [*flags, "--limits-max-body=64KiB"]))
 
 
 @pytest.fixture(scope="session")

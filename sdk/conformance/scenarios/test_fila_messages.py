@@ -53,6 +53,13 @@ def test_concurrent_sends_get_their_own_results(fila, name):
     assert {it["id"]: it["payload"] for it in fila.subscribe(name).take(54)} == sent
 
 
+def test_automatic_batches_stay_within_the_request_limit(connect, small_body_broker, name):
+    fila = connect.fila(small_body_broker)
+    messages = [{"queue": fila.create(name), "payload": bytes(20_000)}] * 100
+    assert all(it.get("ok") for it in fila.call("send_many", messages=messages).ok()["results"])
+    small_body_broker.wait_for(name, depth=100)
+
+
 def test_bodies_above_the_frame_limit(fila, name):
     subscription = fila.subscribe(fila.create(name))
     for payload in (random.randbytes(3 * FILA_FRAME_BYTES_MAX + 17), b""):

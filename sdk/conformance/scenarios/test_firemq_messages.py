@@ -1,12 +1,15 @@
 """FireMQ: publishing and consuming."""
 
 import random
+import socket
 
+import msgpack
 import pika
 import pytest
 
 from suite.broker import FIREMQ_FRAME_BYTES_MAX
-from suite.checks import has, until
+from suite.checks import TIMEOUT_S, has, until
+from suite.fire_peer import FireConnection, Op
 
 PROPS = {
     "content_type": "application/json",
@@ -189,3 +192,29 @@ def test_messages_cross_to_amqp_and_back(fire, broker, name):
     delivery = fire.get(name)
     has(delivery, body=b"back", headers=headers)
     has(delivery["props"], **PROPS)
+
+
+# The broker relays these header values, and some MessagePack libraries refuse them.
+UNUSUAL_VALUES = {
+    "timestamp of a wrong length": "c703ff000000",
+    "timestamp out of range": "d7ff" + "ff" * 8,
+    "reserved extension": "d4fb00",
+    "application extension": "d40300",
+    "integer key": "8101c0",
+    "prototype key": "81a9" + b"__proto__".hex() + "01",
+}
+
+
+def test_no_publisher_can_end_a_consumer_with_a_header(fire, broker, name):
+    subscription = fire.subscribe(fire.declare(name))
+    with socket.create_connection(("127.0.0.1", broker.ports["firemq"]), TIMEOUT_S) as stream:
+        stream.sendall(b"FMQ1")
+        publisher = FireConnection(stream)
+        publisher.send(Op.HELLO, ver=1, auth={"mech": "plain", "user": "guest", "pass": "guest"})
+        publisher.expect(Op.WELCOME)
+        for seq, (case, value) in enumerate(UNUSUAL_VALUES.items(), 1):
+            packed = msgpack.packb({"seq": seq, "key": name, "headers": {"h": None}})
+            publisher.send_packed(Op.PUBLISH, packed[:-1] + bytes.fromhex(value), case.encode())
+            publisher.expect(Op.CONFIRM)
+            has(subscription.next(), body=case.encode(), redelivered=False)
+    assert fire.states() == []

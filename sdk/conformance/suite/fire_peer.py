@@ -32,7 +32,9 @@ class FireConnection:
         self._stream = stream
 
     def send(self, op: Op, payload: bytes = b"", **header: Any) -> None:
-        packed = msgpack.packb(header)
+        self.send_packed(op, msgpack.packb(header), payload)
+
+    def send_packed(self, op: Op, packed: bytes, payload: bytes) -> None:
         frame = struct.pack(">BI", op, len(packed)) + packed + payload
         if isinstance(self._stream, ServerConnection):
             self._stream.send(frame)

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use super::job::{EnqueueJob, SettleJob};
 
-/// The size limit of a batch, small enough that one frame does not delay others for long.
-const GATHER_BYTES_MAX: usize = 256 * 1024;
+/// The size limit of a batch, within the lowest `limits.max_body` that a broker can have.
+const GATHER_BYTES_MAX: usize = 63 * 1024;
 /// The item limit of a batch.
 const GATHER_ITEMS_MAX: usize = 1_000;
 

@@ -86,13 +86,17 @@ async fn renew_until_lost(delivery: &Delivery) {
         .lease_expires_at_ms()
         .saturating_sub(delivery.leased_at_ms());
     let lease = Duration::from_millis(lease_ms);
-    let mut renewed_at = Instant::now();
+    let mut sent_at = Instant::now();
+    let mut renewed_at = sent_at;
     while renewed_at.elapsed() < lease {
-        sleep(lease / 3).await;
+        // A slow reply must delay neither the next renewal nor the end of the handler.
+        let next = (lease / 3).saturating_sub(sent_at.elapsed());
+        sleep(next.min(lease.saturating_sub(renewed_at.elapsed()))).await;
         if delivery.is_released() {
             break;
         }
-        let (sent_at, left) = (Instant::now(), lease.saturating_sub(renewed_at.elapsed()));
+        sent_at = Instant::now();
+        let left = lease.saturating_sub(renewed_at.elapsed());
         match timeout(left, delivery.extend_lease(lease)).await {
             Ok(Ok(_)) => renewed_at = sent_at,
             Ok(Err(error)) if error.retryable() => {}

@@ -35,6 +35,9 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// have the message. The worker then cancels the handler by dropping its future. If a settlement
 /// fails, the broker redelivers the message, so handlers must tolerate duplicates.
 ///
+/// Renewals run on the handler's task, so move blocking work to `tokio::task::spawn_blocking`. A
+/// handler that settles its message should return that call's error, or the worker acknowledges it.
+///
 /// ```no_run
 /// # async fn example(stop: impl Future<Output = ()>) -> Result<(), Box<dyn std::error::Error>> {
 /// let client = tanda_client::Client::connect("127.0.0.1:5555").await?;

@@ -32,7 +32,9 @@ def _to_typed(value):
             return {"bytes": b64encode(value).decode()}
         case dict():
             return {"map": [[_to_typed(key), _to_typed(item)] for key, item in value.items()]}
-    return value
+        case None | bool() | str():
+            return value
+    return None  # A MessagePack extension.
 
 
 def _table(values):

@@ -7,7 +7,8 @@ import type { FilaConnection } from "./connection.js";
 import { FilaError, invalidFrame } from "./errors.js";
 import { type BatchCall, encode } from "./protocol.js";
 
-const BATCH_BYTES_MAX = 1024 * 1024;
+// Within the lowest `limits.max_body` that a broker can have.
+const BATCH_BYTES_MAX = 63 * 1024;
 const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
 
 interface Entry<Result> {

@@ -22,7 +22,8 @@ T = TypeVar("T")
 
 # Several batches in flight let the client encode while the broker writes to disk.
 _BATCH_ITEMS = 256
-_BATCH_BYTES = 1 << 20
+# Within the lowest `limits.max_body` that a broker can have.
+_BATCH_BYTES = 63 << 10
 
 Item = tuple[str, bytes, bool]
 """A queue, an encoded item, and whether the item may be repeated after an unknown outcome."""
@@ -129,7 +130,11 @@ class Batcher(Generic[T]):
         start = size = 0
         for end, call in enumerate(calls, 1):
             size += len(call.data)
-            if end == len(calls) or end - start == _BATCH_ITEMS or size >= _BATCH_BYTES:
+            if (
+                end == len(calls)
+                or end - start == _BATCH_ITEMS
+                or size + len(calls[end].data) > _BATCH_BYTES
+            ):
                 batch, start, size = calls[start:end], end, 0
                 task = asyncio.create_task(self._send(session, batch), name="tanda-batch")
                 self._in_flight[task] = session, {call.queue for call in batch}
