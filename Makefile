@@ -6,7 +6,8 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run cluster dist test check sim clients ui bench fuzz lint lint-containers verify fix
+.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-sdks fuzz
+.PHONY: lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
@@ -22,8 +23,20 @@ dist: ## an archive and a Debian package in target/dist; the package needs dpkg-
 	rm -rf $(DIST)
 	packaging/dist.sh $(or $(CARGO_TARGET_DIR),target)/release/tanda $(DIST)
 
-test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, and Node.js with npm
+SDKS := go python typescript
+# Runs a target of each of these folders of sdk/.
+in_each = for sdk in $(1); do $(MAKE) --no-print-directory -C sdk/$$sdk $(2) || exit; done
+
+test: clients sdks ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, Node.js with npm, and Go
 	$(CARGO) test --workspace
+	$(call in_each,$(SDKS) conformance,test)
+
+conformance: clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
+	$(CARGO) test --workspace --no-run
+	$(MAKE) -C sdk/conformance all
+
+sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tests
+	$(call in_each,$(SDKS),driver)
 
 # Tests are selected by target and name, not by package: `--workspace` resolves the same features as
 # `make test`, so both use the same build.
@@ -78,10 +91,19 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
-SCRIPTS := .ci/run tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
+bench-sdks: ## each SDK beside its language's usual AMQP client
+	$(CARGO) build --release
+	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
+
+SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	$(addprefix packaging/debian/,postinst prerm postrm)
 
-lint: clients ## format, linters and documentation, warnings are errors
+lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
+
+lint-sdks:
+	$(call in_each,$(SDKS) conformance,lint)
+
+lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
 	$(CLIENTS)/bin/ruff check --no-cache tests/management
@@ -102,5 +124,6 @@ verify: lint test ## what CI runs
 fix: clients ## format, and apply the fixes that the linters are sure of
 	$(CLIENTS)/bin/ruff format --no-cache tests/management
 	npm run --silent --prefix ui fix
+	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
