@@ -3,19 +3,22 @@
 mod attachments;
 mod faults;
 mod links;
+mod moved_consumers;
 mod operator;
 
-use tanda_engine::Millis;
+use std::collections::BTreeMap;
 
+use tanda_engine::{ConnId, Event, GroupId, Millis};
+
+use crate::failure::Check;
 use crate::host::MemberSettings;
 use crate::invariants::commit_first::Commits;
 use crate::invariants::replicas_equal::Digests;
-use std::collections::BTreeMap;
-use tanda_engine::GroupId;
 
 use attachments::Attachments;
 pub(crate) use faults::{ClusterFault, ClusterPlan};
 use links::Links;
+use moved_consumers::MovedConsumers;
 pub(crate) use operator::Operator;
 
 /// Counters of a cluster, used to check that the run exercised it.
@@ -73,6 +76,7 @@ pub(crate) struct Cluster {
     pub(crate) plan: ClusterPlan,
     pub(crate) operator: Operator,
     pub(crate) groups: BTreeMap<GroupId, Group>,
+    pub(crate) moved_consumers: MovedConsumers,
     /// The leader that an operator has drained after the faults.
     pub(crate) drained: Option<Leader>,
 
@@ -90,6 +94,7 @@ impl Cluster {
             plan: ClusterPlan::draw(seed, settings.shards > 0),
             operator: Operator::new(seed),
             groups: BTreeMap::new(),
+            moved_consumers: MovedConsumers::default(),
             drained: None,
 
             counts: ClusterCounts::default(),
@@ -99,6 +104,17 @@ impl Cluster {
 
     pub(crate) fn group(&mut self, id: GroupId) -> &mut Group {
         self.groups.entry(id).or_default()
+    }
+
+    /// Checks and follows the events of a group's engine.
+    pub(crate) fn on_committed(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        events: &[(ConnId, Event)],
+    ) -> Check {
+        self.moved_consumers.on_events(now, events);
+        self.group(group).commits.on_committed(events)
     }
 
     /// The leader of the meta group.

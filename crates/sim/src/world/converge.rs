@@ -40,9 +40,10 @@ impl World {
         self.is_healed = true;
         loop {
             self.converge()?;
-            let leader = self.cluster.leader();
+            // A new leader of any group starts its graces again.
+            let leaders = self.cluster.counts.leaders;
             self.run_members_for(GRACE_MS)?;
-            if self.cluster.leader() == leader && self.has_converged() {
+            if self.cluster.counts.leaders == leaders && self.has_converged() {
                 break;
             }
             self.step += 1;

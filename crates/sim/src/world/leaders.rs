@@ -72,6 +72,9 @@ impl World {
         while let Some(conn) = self.cluster.group(group).attachments.take_expired(self.now) {
             self.on_connection_expired(conn)?;
         }
+        while let Some(conn) = self.cluster.moved_consumers.take_expired(self.now) {
+            self.on_connection_expired(conn)?;
+        }
         Ok(())
     }
 

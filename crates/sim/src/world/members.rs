@@ -119,14 +119,15 @@ impl World {
         let (settings, has_groups) = (self.cluster.settings, self.history.leaders.has_groups);
         // A member that needs a snapshot stops serving.
         let is_handover = self.cluster.drained.is_some() && settings.keeps_whole_log();
-        let (commits, mut checked) = (&mut self.cluster.group(GroupId::META).commits, Ok(()));
+        let mut checked = Ok(());
         // A connection's reply may join those of several groups, so each group checks its own.
         let released = self.hosts[index].take_released(|events| {
             if has_groups {
-                checked = commits.on_committed(events);
+                checked = self.cluster.on_committed(self.now, GroupId::META, events);
             }
         });
         checked?;
+        let commits = &mut self.cluster.group(GroupId::META).commits;
         for (conn, event) in released {
             if !has_groups {
                 commits.on_released(conn.0, event)?;
@@ -206,11 +207,12 @@ impl World {
             });
             if is_leader {
                 checks.attachments.on_request(self.now, &request);
+                self.cluster.moved_consumers.on_request(self.now, &request);
             }
             host.handle_forwarded(group, self.now, request);
             let end = host.member_of_mut(group).map(|it| it.probe().last_index());
             if let (true, Some(reply), Some(end)) = (is_leader, reply, end) {
-                checks.commits.on_handled(reply, end);
+                self.cluster.group(group).commits.on_handled(reply, end);
             }
         }
         count

@@ -90,9 +90,11 @@ impl World {
             return self.die(index, Death::PowerLoss).map(|()| 1);
         }
         self.observe(index, group)?;
-        let (commits, mut checked) = (&mut self.cluster.group(group).commits, Ok(()));
+        let mut checked = Ok(());
         if let Some(member) = self.hosts[index].member_of_mut(group) {
-            member.drain_released_with(&mut Vec::new(), |it| checked = commits.on_committed(it));
+            member.drain_released_with(&mut Vec::new(), |events| {
+                checked = self.cluster.on_committed(self.now, group, events);
+            });
         }
         checked?;
         moved += self.send_packets(index, group)?;

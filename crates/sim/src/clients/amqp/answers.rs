@@ -296,6 +296,9 @@ impl AmqpClient {
                 for id in self.channel.held.values() {
                     cx.history.amqp.on_unsure(id, self.conn, false);
                 }
+                if is_disturbed {
+                    cx.history.amqp.on_tx_acks_late(number);
+                }
                 let outcome = Outcome::Confirmed(cx.now);
                 return cx.history.amqp.on_tx_ended(number, outcome);
             }

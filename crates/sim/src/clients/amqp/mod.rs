@@ -208,18 +208,23 @@ impl AmqpClient {
         link.ask(ClientRequest::Close);
     }
 
-    /// Sends a passive declare, whose response proves that all earlier frames were processed.
+    /// Sends a passive declare, whose response proves that all earlier frames were processed. With
+    /// data groups, it proves that only for its own queue.
     fn barrier(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
-        let queues = &cx.history.amqp.queues;
-        let mut presence = queues.iter().filter(|(_, queue)| {
+        let (amqp, acked) = (&cx.history.amqp, &mut self.channel.acked);
+        let covers = |name: &str, id: &CopyId| {
+            !amqp.has_groups || amqp.copies.get(id).is_some_and(|it| it.place == name)
+        };
+        let present = amqp.queues.iter().filter(|(_, queue)| {
             queue.known.presence == Presence::Yes && !queue.draw.is_temporary()
         });
-        let Some((name, _)) = presence.next() else {
+        let covers_none = |name: &&String| !acked.iter().any(|id| covers(name, id));
+        let Some(name) = present.map(|it| it.0).min_by_key(covers_none) else {
             return;
         };
         link.ask(ClientRequest::Check(name));
-        let acked = core::mem::take(&mut self.channel.acked);
-        self.call(cx, Call::Barrier(acked));
+        let covered = acked.extract_if(.., |id| covers(name, id)).collect();
+        self.call(cx, Call::Barrier(covered));
     }
 
     /// Resets the channel: its deliveries are requeued and its pending requests get no response.

@@ -153,6 +153,13 @@ impl Amqp {
         }
     }
 
+    /// The broker may have requeued a transaction's messages, which does not fail its commit.
+    pub(crate) fn on_tx_acks_late(&mut self, number: usize) {
+        if let Some(tx) = self.txs.get_mut(number) {
+            tx.acked.clear();
+        }
+    }
+
     /// Records the outcome of a transaction.
     pub(crate) fn on_tx_ended(&mut self, number: usize, outcome: Outcome) -> Check {
         let Some(tx) = self.txs.get_mut(number) else {
