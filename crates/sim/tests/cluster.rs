@@ -6,7 +6,7 @@ use tanda_sim::{Canary, Options, Report, run};
 
 /// The number of fixed seeds without data groups, and with them. `tanda-sim --cluster` runs others.
 const SEEDS: u64 = 24;
-const GROUP_SEEDS: u64 = 5;
+const GROUP_SEEDS: u64 = 7;
 
 /// Seeds that found bugs without data groups, as in `seeds.rs`.
 const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
