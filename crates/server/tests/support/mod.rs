@@ -112,8 +112,18 @@ fn runtime() -> Runtime {
 
 /// A server on free ports.
 pub struct TestServer {
-    server: Server,
+    /// `None` once it has stopped.
+    server: Option<Server>,
     runtime: Runtime,
+}
+
+impl Drop for TestServer {
+    /// A server that keeps running holds the disk space of its deleted files.
+    fn drop(&mut self) {
+        if let Some(server) = self.server.take() {
+            self.runtime.block_on(server.stop());
+        }
+    }
 }
 
 impl TestServer {
@@ -121,17 +131,17 @@ impl TestServer {
     pub fn start(data_dir: &Path, options: &[(&str, &str)]) -> Self {
         let config = config(data_dir, options);
         let runtime = runtime();
-        let server = runtime.block_on(Server::start(Arc::new(config))).unwrap();
+        let server = Some(runtime.block_on(Server::start(Arc::new(config))).unwrap());
         Self { server, runtime }
     }
 
     pub const fn server(&self) -> &Server {
-        &self.server
+        self.server.as_ref().unwrap()
     }
 
     pub fn address(&self, listener: &str) -> SocketAddr {
         let found = self
-            .server
+            .server()
             .addresses()
             .iter()
             .find(|(name, _)| *name == listener);
@@ -165,8 +175,8 @@ impl TestServer {
     }
 
     /// Stops the server as a signal would. Returns true if it finished in time.
-    pub fn stop(self) -> bool {
-        self.runtime.block_on(self.server.stop())
+    pub fn stop(mut self) -> bool {
+        self.runtime.block_on(self.server.take().unwrap().stop())
     }
 
     /// Sends one HTTP request and returns the status and body.
