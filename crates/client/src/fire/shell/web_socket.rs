@@ -11,6 +11,7 @@ use futures_sink::Sink;
 use tanda_wire::firemq::frame::{LENGTH_BYTES, PREAMBLE};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::error::{ProtocolError, SubProtocolError};
 use tokio_tungstenite::tungstenite::http::header::{HeaderValue, SEC_WEBSOCKET_PROTOCOL};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
@@ -31,25 +32,38 @@ impl<D: Dial> Dial for WebDial<D> {
     type Stream = WebStream<D::Stream>;
 
     async fn dial(&mut self) -> io::Result<Self::Stream> {
+        let socket = match self.open(Some(HeaderValue::from_static("firemq.v1"))).await {
+            // Release 0.1.0 of the broker selects no subprotocol.
+            Err(Error::Protocol(ProtocolError::SecWebSocketSubProtocolError(
+                SubProtocolError::NoSubProtocol,
+            ))) => self.open(None).await,
+            opened => opened,
+        };
+        Ok(WebStream {
+            socket: Box::pin(socket.map_err(io_error)?),
+            preamble_left: PREAMBLE.len(),
+            unsent: BytesMut::new(),
+            unread: BytesMut::new(),
+        })
+    }
+}
+
+impl<D: Dial> WebDial<D> {
+    async fn open(
+        &mut self,
+        subprotocol: Option<HeaderValue>,
+    ) -> Result<WebSocketStream<D::Stream>, Error> {
         let stream = self.below.dial().await?;
         let bytes_max = Some(ConnectionConfig::default().frame_bytes_max as usize);
         let config = WebSocketConfig::default()
             .max_message_size(bytes_max)
             .max_frame_size(bytes_max);
-        let mut request = self.url.as_str().into_client_request().map_err(io_error)?;
-        let headers = request.headers_mut();
-        headers.insert(
-            SEC_WEBSOCKET_PROTOCOL,
-            HeaderValue::from_static("firemq.v1"),
-        );
+        let mut request = self.url.as_str().into_client_request()?;
+        if let Some(name) = subprotocol {
+            request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
+        }
         let opening = client_async_with_config(request, stream, Some(config));
-        let (socket, _) = Box::pin(opening).await.map_err(io_error)?;
-        Ok(WebStream {
-            socket: Box::pin(socket),
-            preamble_left: PREAMBLE.len(),
-            unsent: BytesMut::new(),
-            unread: BytesMut::new(),
-        })
+        Ok(Box::pin(opening).await?.0)
     }
 }
 
@@ -147,4 +161,26 @@ fn io_error(error: Error) -> io::Error {
         return error;
     }
     io::Error::other(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::shell::dial::TcpDial;
+
+    #[tokio::test]
+    async fn a_broker_that_selects_no_subprotocol_is_reached() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let broker = tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio_tungstenite::accept_async(stream).await.unwrap();
+            }
+        });
+        let (url, below) = (format!("ws://{address}/fire"), TcpDial { address });
+        WebDial { below, url }.dial().await.unwrap();
+        broker.abort();
+    }
 }
