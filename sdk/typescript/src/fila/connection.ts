@@ -98,7 +98,7 @@ export class FilaConnection extends Connection {
       grant: (credit) => this.#send(Op.credit, id, encode(wire.credit, credit)),
       cancel: async () => {
         this.#send(Op.cancelConsume, id);
-        // A cancel has no reply. The pong marks the end of the deliveries that were under way.
+        // A cancel has no reply. The pong marks the end of the deliveries that were in flight.
         await this.request(wire.ping, EMPTY).catch(() => {});
         ended.resolve(undefined);
       },

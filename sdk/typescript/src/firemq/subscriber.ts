@@ -60,7 +60,7 @@ export class Subscriber {
     this.#onEnd();
     if (!this.#attached) return;
     const { connection, sub } = this.#attached;
-    // The listener stays until the reply, to requeue the deliveries that are under way.
+    // The listener stays until the reply, to requeue the deliveries that are in flight.
     await connection.request(Op.unsubscribe, { sub }).catch(noop);
     connection.listeners.delete(sub);
   }
