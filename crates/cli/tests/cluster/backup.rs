@@ -23,6 +23,21 @@ fn array(node: &Broker, path: &str, field: &str) -> Option<Vec<Value>> {
     document[field].as_array().cloned()
 }
 
+/// Whether the plans are final. A further change of leader would cancel a backup.
+fn is_balanced(groups: &[&Value]) -> bool {
+    let mut loads = BTreeMap::<_, [usize; 2]>::new();
+    for group in groups {
+        for node in group["planned_replicas"].as_array().unwrap() {
+            let [replicas, leaderships] = loads.entry(node.as_u64()).or_default();
+            *replicas += 1;
+            *leaderships += usize::from(*node == group["planned_leader"]);
+        }
+    }
+    let mut all = loads.values();
+    let first = all.next();
+    all.all(|it| Some(it) == first)
+}
+
 /// Fills one queue in each group, and returns the names with the groups.
 fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
     wait_for("the groups to settle", || {
@@ -33,7 +48,8 @@ fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
                 && it["leader"] == it["planned_leader"]
                 && count(&it["replicas"]) == count(&it["planned_replicas"])
         };
-        (all.iter().filter(is_settled).count() == groups).then_some(())
+        let settled: Vec<_> = all.iter().filter(is_settled).collect();
+        (settled.len() == groups && is_balanced(&settled)).then_some(())
     });
     // A group gets no queues until its replicas vote.
     let (mut filled, mut number) = (BTreeMap::new(), 0);

@@ -2,9 +2,14 @@
 //! directory of its own, with its own log ID.
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
 
 use tanda_cluster::{Member, MemberConfig, OpenError, ReplicaSpec};
@@ -19,6 +24,8 @@ use crate::{
 const NAME: &str = "groups";
 /// The extension of a directory that is being deleted.
 const DELETED: &str = "deleted";
+/// How often a deletion checks whether the replica's backup has ended.
+const BACKUP_POLL: Duration = Duration::from_millis(50);
 
 /// Why a replica cannot start.
 #[derive(Debug)]
@@ -33,6 +40,8 @@ pub(crate) struct GroupDirs {
     data_dir: PathBuf,
     /// The settings of the meta group's member.
     config: MemberConfig,
+    /// The disk of each replica that was opened. A backup may use it after the replica has stopped.
+    disks: Mutex<BTreeMap<GroupId, Weak<RealDisk>>>,
 }
 
 impl GroupDirs {
@@ -40,6 +49,7 @@ impl GroupDirs {
         Self {
             data_dir: data_dir.to_owned(),
             config,
+            disks: Mutex::default(),
         }
     }
 
@@ -58,12 +68,27 @@ impl GroupDirs {
             .set_segment_bytes(dir.group_segment_bytes()?);
         [config.seed, ..] = random::seed();
         config.node.engine.seed = random::seed();
-        let member = Member::open(Arc::new(dir.shard()?), config, now, &mut |_| ())?;
+        let member = Member::open(self.disk(spec.group, &dir)?, config, now, &mut |_| ())?;
         Ok((dir, member))
     }
 
-    /// Renames the directory first, so that a crash leaves no part of a replica.
-    pub(crate) fn delete(&self, group: GroupId) -> io::Result<()> {
+    fn disk(&self, group: GroupId, dir: &DataDir) -> Result<Arc<RealDisk>, DataDirError> {
+        let disk = Arc::new(dir.shard()?);
+        self.disks().insert(group, Arc::downgrade(&disk));
+        Ok(disk)
+    }
+
+    fn disks(&self) -> MutexGuard<'_, BTreeMap<GroupId, Weak<RealDisk>>> {
+        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until no backup reads the stopped replica, or the node stops. Renames the directory
+    /// first, so that a crash leaves no part of a replica.
+    pub(crate) fn delete(&self, group: GroupId, is_stopping: &AtomicBool) -> io::Result<()> {
+        let disk = self.disks().remove(&group).unwrap_or_default();
+        while disk.strong_count() > 0 && !is_stopping.load(Ordering::Acquire) {
+            std::thread::sleep(BACKUP_POLL);
+        }
         let path = path_of(&self.data_dir, group);
         let deleted = path.with_extension(DELETED);
         if deleted.exists() {
@@ -145,6 +170,33 @@ impl From<OpenError> for ReplicaFailure {
         Self {
             problem: error.to_string(),
             is_damage,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::temp_dir::TempDir;
+
+    #[test]
+    fn a_deletion_waits_for_readers_unless_the_node_stops() {
+        let (directory, group) = (TempDir::new(), GroupId(1));
+        let path = path_of(directory.path(), group);
+        for stops in [false, true] {
+            let dir = DataDir::open(&path).unwrap();
+            let config = MemberConfig::new(dir.node_config().unwrap(), String::new());
+            let (dirs, is_stopping) = (GroupDirs::new(directory.path(), config), false.into());
+            let mut reader = Some(dirs.disk(group, &dir).unwrap());
+            std::thread::scope(|scope| {
+                let deletion = scope.spawn(|| dirs.delete(group, &is_stopping));
+                std::thread::sleep(3 * BACKUP_POLL);
+                assert!(path.exists());
+                is_stopping.store(stops, Ordering::Release);
+                reader.take_if(|_| !stops);
+                deletion.join().unwrap().unwrap();
+            });
+            assert!(!path.exists());
         }
     }
 }

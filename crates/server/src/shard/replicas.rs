@@ -3,7 +3,10 @@
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     thread::JoinHandle,
 };
 
@@ -26,6 +29,7 @@ pub(super) struct Replicas {
     dirs: Arc<GroupDirs>,
     /// The newest thread of each group. It first waits for the one before.
     threads: BTreeMap<GroupId, JoinHandle<()>>,
+    is_stopping: Arc<AtomicBool>,
 }
 
 impl Replicas {
@@ -34,6 +38,7 @@ impl Replicas {
             node,
             dirs: Arc::new(dirs),
             threads: BTreeMap::new(),
+            is_stopping: Arc::default(),
         }
     }
 
@@ -51,7 +56,8 @@ impl Replicas {
             }
             ReplicaCommand::Discard(group) => {
                 node.members.remove(group);
-                self.spawn(group, move || match dirs.delete(group) {
+                let is_stopping = Arc::clone(&self.is_stopping);
+                self.spawn(group, move || match dirs.delete(group, &is_stopping) {
                     Ok(()) => tracing::info!(%group, "deleted this node's replica of a group"),
                     Err(error) => tracing::warn!(%group, %error, "cannot delete a replica"),
                 });
@@ -74,6 +80,7 @@ impl Replicas {
 
     /// Stops all replicas, and waits until they have synced.
     pub(super) fn stop(self) {
+        self.is_stopping.store(true, Ordering::Release);
         self.threads
             .keys()
             .for_each(|group| self.node.members.remove(*group));
