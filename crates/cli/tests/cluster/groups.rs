@@ -15,7 +15,10 @@ use super::{
     harness::{Cluster, PATIENCE, wait_for},
     status::get,
 };
-use crate::cli::{amqp_peer::AmqpPeer, broker::Broker};
+use crate::cli::{
+    amqp_peer::AmqpPeer,
+    broker::{Broker, new_dir},
+};
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
     let status = node.json("cluster status");
@@ -135,6 +138,31 @@ fn a_fanout_a_transaction_and_a_dead_letter_reach_other_groups() {
     wait_for("the dead letter", || {
         (queues.map(|it| depth(node, it)) == [0, 2, 2]).then_some(())
     });
+}
+
+#[test]
+fn a_transaction_that_one_group_refuses_names_that_cause() {
+    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    let limit = "--arg x-max-length=1 --arg x-overflow=reject-publish";
+    let mut number = 0;
+    let declare = |name: &str| {
+        broker.ok(&format!("queue declare {name} {limit}"));
+        group_of(&broker, name)
+    };
+    let full = declare("full");
+    broker.ok("send full first");
+    let other = wait_for("a queue in another group", || {
+        number += 1;
+        let name = format!("other{number}");
+        (![0, full].contains(&declare(&name))).then_some(name)
+    });
+    let mut peer = AmqpPeer::open(&broker.address("amqp"), "guest", "guest").unwrap();
+    peer.say(1, tx::Select {});
+    peer.expect("SelectOk");
+    peer.publish("full", "second", None);
+    peer.publish(&other, "second", None);
+    peer.say(1, tx::Commit {});
+    peer.expect("a queue refused a message");
 }
 
 #[tokio::test]

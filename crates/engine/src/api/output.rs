@@ -74,6 +74,8 @@ pub enum Outcome {
     Unknown,
     /// The request had no effect, because its queue is in another group. Sessions never see this.
     Elsewhere,
+    /// One group refused its part of a transaction, and others may have committed theirs.
+    Partial,
 }
 
 impl fmt::Display for Outcome {
@@ -83,6 +85,10 @@ impl fmt::Display for Outcome {
                 "this node reaches no leader; the request was not executed"
             }
             Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
+            Self::Partial => {
+                "a queue refused a message, and queues in other groups may have stored theirs; \
+                 the outcome of the request is unknown"
+            }
         })
     }
 }

@@ -411,9 +411,12 @@ impl Batch {
         }
         let reply = match (self.failure, self.kind) {
             (Some(Failure::Storage), _) => Event::StorageFailed { token },
-            (Some(_), _) if self.has_effect => Event::Unavailable {
+            (Some(failure), _) if self.has_effect => Event::Unavailable {
                 token,
-                outcome: Outcome::Unknown,
+                outcome: match failure == Failure::Refused {
+                    true => Outcome::Partial,
+                    false => Outcome::Unknown,
+                },
             },
             (Some(Failure::Unavailable(outcome)), _) => Event::Unavailable { token, outcome },
             (_, Kind::Transaction) => {

@@ -112,7 +112,7 @@ impl Problem {
                 "no_leader",
                 "try again; GET /api/tanda/cluster shows which nodes are missing",
             ),
-            Outcome::Unknown => (
+            Outcome::Unknown | Outcome::Partial => (
                 "outcome_unknown",
                 "check whether the request took effect before you repeat it",
             ),

@@ -157,7 +157,9 @@ impl Link {
                 (_, Outcome::NotExecuted | Outcome::Elsewhere) => {
                     self.overloaded(outcome.to_string())
                 }
-                (_, Outcome::Unknown) => Failure::new(ErrorCode::Internal, outcome.to_string()),
+                (_, Outcome::Unknown | Outcome::Partial) => {
+                    Failure::new(ErrorCode::Internal, outcome.to_string())
+                }
             };
             let asked = Asked::command(entry.request_id);
             self.outbound.failure(asked, &failure);

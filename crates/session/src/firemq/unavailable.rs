@@ -14,7 +14,7 @@ impl Open {
     pub(super) fn on_unavailable(&mut self, link: &mut Link, token: u32, outcome: Outcome) {
         let code = match outcome {
             Outcome::NotExecuted | Outcome::Elsewhere => ReplyCode::ResourceError,
-            Outcome::Unknown => ReplyCode::InternalError,
+            Outcome::Unknown | Outcome::Partial => ReplyCode::InternalError,
         };
         let fault = Fault::new(code, outcome.to_string());
         if let Some(sub) = self.subs.remove(token) {

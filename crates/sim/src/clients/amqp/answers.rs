@@ -57,7 +57,7 @@ impl AmqpClient {
                 if outcome.is_none() && !self.was_refused(code, cx)? {
                     unexpected::on_close(code, &text)?;
                 }
-                if outcome == Some(tanda_engine::Outcome::Unknown) {
+                if outcome.is_some_and(|it| it != tanda_engine::Outcome::NotExecuted) {
                     self.forget(cx);
                 } else {
                     self.on_channel_closed(cx);

@@ -17,9 +17,9 @@ pub(crate) fn of(detail: String) -> Violation {
     }
 }
 
-/// The outcome that an error reports, if its cause is that the node reaches no leader.
+/// The outcome that an error reports, if a cluster could not complete the request.
 pub(crate) fn unavailable(text: &str) -> Option<Outcome> {
-    let mut outcomes = [Outcome::NotExecuted, Outcome::Unknown].into_iter();
+    let mut outcomes = [Outcome::NotExecuted, Outcome::Unknown, Outcome::Partial].into_iter();
     outcomes.find(|it| text.contains(&it.to_string()))
 }
 
