@@ -29,6 +29,7 @@ in_each = for sdk in $(1); do $(MAKE) --no-print-directory -C sdk/$$sdk $(2) || 
 
 test: clients sdks ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, Node.js with npm, and Go
 	$(CARGO) test --workspace
+	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
 	$(call in_each,$(SDKS) conformance,test)
 
 conformance: clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
@@ -106,8 +107,8 @@ lint-sdks:
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet
 	npm run --silent --prefix ui check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -122,7 +123,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all
