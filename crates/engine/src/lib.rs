@@ -22,7 +22,7 @@ mod throttle;
 pub use tanda_base::ReplayError;
 pub use tanda_kv::{
     AddedPart, Condition, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, KvWrite,
-    ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
+    ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum, object, typed,
 };
 
 pub use api::admin::{

@@ -13,6 +13,7 @@
 //! so that any mutation is also a valid input.
 
 pub mod amaquet_decode;
+pub mod amaquet_published;
 pub mod amaquet_session;
 pub mod amqp_decode;
 pub mod amqp_session;
@@ -98,6 +99,7 @@ pub const TARGETS: &[Target] = &[
         name: "amaquet_session",
         run: amaquet_session::run,
     },
+Target { name: "amaquet_published", run: amaquet_published::run, },
     Target {
         name: "link_input",
         run: link_input::run,

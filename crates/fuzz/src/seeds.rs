@@ -4,6 +4,7 @@
 //! fuzzers found beyond them.
 
 mod amaquet;
+mod amaquet_published;
 mod amaquet_session;
 mod amqp;
 mod amqp_session;
@@ -37,6 +38,7 @@ pub struct Seed {
 pub fn all() -> Vec<Seed> {
     let mut seeds = frames();
     seeds.extend(amaquet::all());
+    seeds.extend(amaquet_published::all());
     seeds.extend(amaquet_session::all());
     seeds.extend(amqp::all());
     seeds.extend(amqp_session::all());

@@ -148,6 +148,11 @@ fn amaquet_session() {
 }
 
 #[test]
+fn amaquet_published() {
+    replay_with("amaquet_published", CHANGED_SLOW);
+}
+
+#[test]
 fn amqp_session() {
     replay("amqp_session");
 }

@@ -7,6 +7,11 @@ use tanda_base::{Reader, ReplayError};
 
 use crate::body::NEVER;
 use crate::datum::{Datum, DatumForm, KeyType};
+use crate::member::{self, Member};
+use crate::typed::{DataType, Declaration};
+
+/// Added to the ID of a JSON payload's type, in place of its form.
+const TAGGED: u8 = 128;
 
 /// A change to one key.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,27 +63,28 @@ pub(crate) enum Change {
         high: i64,
     },
     Members {
-        members: Vec<Box<str>>,
+        members: Vec<Member>,
     },
     MembersRemoved {
-        members: Vec<Box<str>>,
+        members: Vec<Member>,
     },
     Score {
-        member: Box<str>,
+        member: Member,
         score: f64,
     },
     ScoreRemoved {
-        member: Box<str>,
+        member: Member,
     },
     Lock {
         token: u64,
     },
     /// Not tied to a key.
     Counters(Counters),
-    /// The version changed but the value did not.
+    /// The key's version. With id 0, the highest version of any deleted key that was no value.
     Version {
         version: u64,
     },
+    Declared(Box<Declaration>),
 }
 
 /// Monotonic counters of a keyspace.
@@ -108,16 +114,16 @@ const fn unzigzag(value: u64) -> i64 {
     (value >> 1).cast_signed() ^ -((value & 1).cast_signed())
 }
 
-fn put_datum(out: &mut Vec<u8>, datum: &Datum) {
-    out.push(datum.form as u8);
+pub(crate) fn put_datum(out: &mut Vec<u8>, datum: &Datum) {
+    out.push(datum.tag.map_or(datum.form as u8, |it| TAGGED + it.id()));
     put_varint(out, datum.bytes.len() as u64);
     out.extend_from_slice(&datum.bytes);
 }
 
-fn put_texts(out: &mut Vec<u8>, texts: &[Box<str>]) {
-    put_varint(out, texts.len() as u64);
-    for text in texts {
-        put_short(out, text.as_bytes());
+fn put_members(out: &mut Vec<u8>, members: &[Member]) {
+    put_varint(out, members.len() as u64);
+    for member in members {
+        put_short(out, member);
     }
 }
 
@@ -143,6 +149,7 @@ impl Change {
             Self::Lock { .. } => 17,
             Self::Counters(_) => 18,
             Self::Version { .. } => 19,
+            Self::Declared(_) => 20,
         }
     }
 
@@ -156,14 +163,16 @@ impl Change {
                 expires_at,
                 name,
             } => {
-                out.push(*key_type as u8);
+                out.push(key_type.to_byte());
                 put_varint(out, expires_at.wrapping_add(1));
                 put_short(out, name.as_bytes());
             }
             Self::Deleted => {}
-            Self::Renamed { name: text }
-            | Self::FieldRemoved { field: text }
-            | Self::ScoreRemoved { member: text } => put_short(out, text.as_bytes()),
+            Self::Renamed { name: text } | Self::FieldRemoved { field: text } => {
+                put_short(out, text.as_bytes())
+            }
+            Self::ScoreRemoved { member } => put_short(out, member),
+            Self::Declared(declaration) => declaration.encode(out),
             Self::Expires { expires_at } => put_varint(out, expires_at.wrapping_add(1)),
             Self::Value { version, datum } => {
                 put_varint(out, *version);
@@ -186,9 +195,11 @@ impl Change {
                 put_varint(out, zigzag(*low));
                 put_varint(out, zigzag(*high));
             }
-            Self::Members { members } | Self::MembersRemoved { members } => put_texts(out, members),
+            Self::Members { members } | Self::MembersRemoved { members } => {
+                put_members(out, members)
+            }
             Self::Score { member, score } => {
-                put_short(out, member.as_bytes());
+                put_short(out, member);
                 out.extend_from_slice(&score.to_bits().to_be_bytes());
             }
             Self::Lock { token: number } | Self::Version { version: number } => {
@@ -266,13 +277,13 @@ impl Change {
                 }
             }
             13 => Self::Members {
-                members: texts(reader)?,
+                members: members(reader)?,
             },
             14 => Self::MembersRemoved {
-                members: texts(reader)?,
+                members: members(reader)?,
             },
             15 => {
-                let member = reader.short()?.into();
+                let member = member(reader)?;
                 let score = f64::from_bits(reader.u64()?);
                 if !score.is_finite() {
                     return Err(reader.problem(&format!("a score of {score}")));
@@ -280,7 +291,7 @@ impl Change {
                 Self::Score { member, score }
             }
             16 => Self::ScoreRemoved {
-                member: reader.short()?.into(),
+                member: member(reader)?,
             },
             17 => Self::Lock {
                 token: reader.varint()?,
@@ -293,6 +304,7 @@ impl Change {
             19 => Self::Version {
                 version: reader.varint()?,
             },
+            20 => Self::Declared(Box::new(Declaration::decode(reader)?)),
             tag => return Err(reader.problem(&format!("change {tag} of a key is unknown"))),
         })
     }
@@ -306,16 +318,22 @@ fn expiry(reader: &mut Reader<'_>) -> Result<u64, ReplayError> {
     Ok(reader.varint()?.checked_sub(1).unwrap_or(NEVER))
 }
 
-fn datum(reader: &mut Reader<'_>) -> Result<Datum, ReplayError> {
+pub(crate) fn datum(reader: &mut Reader<'_>) -> Result<Datum, ReplayError> {
     let form = reader.u8()?;
-    let Some(form) = DatumForm::from_byte(form) else {
+    let data_type = match DatumForm::from_byte(form) {
+        Some(DatumForm::Json) => Some(DataType::Json),
+        Some(DatumForm::Text) => Some(DataType::Utf8String),
+        Some(DatumForm::Bytes) => Some(DataType::BinaryString),
+        None => form.checked_sub(TAGGED).and_then(DataType::from_id),
+    };
+    let Some(data_type) = data_type.filter(|it| it.is_value()) else {
         return Err(reader.problem(&format!("a payload of form {form}")));
     };
     let len = reader.varint()?;
     let Ok(len) = u32::try_from(len) else {
         return Err(reader.problem(&format!("a payload of {len} bytes")));
     };
-    Ok(Datum::new(form, reader.bytes(len)?))
+    Ok(Datum::typed(data_type, reader.bytes(len)?))
 }
 
 /// Does not preallocate, because the count is untrusted.
@@ -335,13 +353,19 @@ fn items(reader: &mut Reader<'_>) -> Result<Change, ReplayError> {
     Ok(Change::Items { first, items })
 }
 
-fn texts(reader: &mut Reader<'_>) -> Result<Vec<Box<str>>, ReplayError> {
-    let count = reader.varint()?;
-    let mut texts = Vec::new();
-    for _ in 0..count {
-        texts.push(reader.short()?.into());
+fn member(reader: &mut Reader<'_>) -> Result<Member, ReplayError> {
+    let len = reader.u16()?;
+    let bytes = reader.bytes(len.into())?;
+    let member = member::is_valid(bytes).then(|| bytes.into());
+    member.ok_or_else(|| reader.problem("a member that is neither text nor a typed value"))
+}
+
+fn members(reader: &mut Reader<'_>) -> Result<Vec<Member>, ReplayError> {
+    let mut members = Vec::new();
+    for _ in 0..reader.varint()? {
+        members.push(member(reader)?);
     }
-    Ok(texts)
+    Ok(members)
 }
 
 #[cfg(test)]
@@ -397,7 +421,7 @@ mod tests {
 
     /// Samples for members, scores, locks and counters.
     fn more_samples() -> Vec<(Change, Vec<u8>)> {
-        let name: Box<str> = "k".into();
+        let name: Member = (*b"k").into();
         vec![
             (
                 Change::Members {
@@ -432,6 +456,13 @@ mod tests {
                 vec![18, 7, 1, 2, 3],
             ),
             (Change::Version { version: 4 }, vec![19, 7, 4]),
+            (
+                Change::Value {
+                    version: 1,
+                    datum: Datum::typed(DataType::Integer, b"5"),
+                },
+                vec![5, 7, 1, 131, 1, b'5'],
+            ),
         ]
     }
 
@@ -462,7 +493,9 @@ mod tests {
     fn malformed_changes_are_rejected() {
         for bytes in [
             &[0, 0][..],
-            &[20, 0],
+            &[21, 0],
+            &[5, 0, 1, 143, 0],
+            &[16, 0, 0, 2, 255, 15],
             &[1, 0, 8, 0, 0, 0],
             &[5, 0, 1, 4, 0],
             &[15, 0, 0, 0, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0],

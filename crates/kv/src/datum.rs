@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::typed::DataType;
+
 /// The encoding of a [`Datum`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
@@ -33,6 +35,8 @@ impl DatumForm {
 pub struct Datum {
     /// The encoding.
     pub form: DatumForm,
+    /// The type of a JSON payload that is not plain `json`.
+    pub tag: Option<DataType>,
     /// The bytes.
     #[serde(with = "tanda_base::as_bytes")]
     pub bytes: Arc<[u8]>,
@@ -44,8 +48,46 @@ impl Datum {
     pub fn new(form: DatumForm, bytes: &[u8]) -> Self {
         Self {
             form,
+            tag: None,
             bytes: bytes.into(),
         }
+    }
+
+    /// A value of one of the types that can be nested. `bytes` are the content of a string type,
+    /// and otherwise JSON.
+    #[must_use]
+    pub fn typed(data_type: DataType, bytes: &[u8]) -> Self {
+        let form = if data_type == DataType::BinaryString {
+            DatumForm::Bytes
+        } else if data_type == DataType::Utf8String {
+            DatumForm::Text
+        } else {
+            DatumForm::Json
+        };
+        let mut datum = Self::new(form, bytes);
+        datum.tag = Some(data_type).filter(|it| *it != datum.data_type());
+        datum
+    }
+
+    /// The type in the published dialect.
+    #[must_use]
+    pub const fn data_type(&self) -> DataType {
+        match (self.tag, self.form) {
+            (Some(tag), _) => tag,
+            (None, DatumForm::Json) => DataType::Json,
+            (None, DatumForm::Text) => DataType::Utf8String,
+            (None, DatumForm::Bytes) => DataType::BinaryString,
+        }
+    }
+
+    /// The bytes as text; empty if they are not UTF-8.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        core::str::from_utf8(&self.bytes).unwrap_or_default()
+    }
+
+    pub(crate) fn of_text(text: &str) -> Self {
+        Self::new(DatumForm::Text, text.as_bytes())
     }
 
     /// Encodes an integer as JSON.
@@ -77,22 +119,23 @@ impl fmt::Debug for Datum {
 
 /// The type of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[repr(u8)]
 pub enum KeyType {
     /// One payload with a version.
-    Value = 1,
+    Value,
     /// An integer.
-    Counter = 2,
+    Counter,
     /// A map from field names to payloads.
-    Map = 3,
+    Map,
     /// A list of payloads.
-    List = 4,
+    List,
     /// A set of strings.
-    Set = 5,
+    Set,
     /// Strings sorted by score.
-    Ranking = 6,
+    Ranking,
     /// A lock; the key exists while it is held.
-    Lock = 7,
+    Lock,
+    /// A type of the published dialect that the other commands cannot read or change.
+    Other(DataType),
 }
 
 impl KeyType {
@@ -109,6 +152,19 @@ impl KeyType {
         })
     }
 
+    pub(crate) const fn to_byte(self) -> u8 {
+        match self {
+            Self::Value => 1,
+            Self::Counter => 2,
+            Self::Map => 3,
+            Self::List => 4,
+            Self::Set => 5,
+            Self::Ranking => 6,
+            Self::Lock => 7,
+            Self::Other(it) => it.storage().to_byte(),
+        }
+    }
+
     /// The type's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -120,6 +176,7 @@ impl KeyType {
             Self::Set => "set",
             Self::Ranking => "ranking",
             Self::Lock => "lock",
+            Self::Other(it) => it.name(),
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::list::List;
 use crate::op::{KvError, KvReply};
 use crate::ranking::Ranking;
 use crate::store::Store;
+use crate::typed::{Namespace, Objects, operations::concurrency};
 use crate::waits::{WaitKind, WaitTarget, Waits};
 
 /// The result of a command.
@@ -30,6 +31,8 @@ pub(crate) struct Keyspace {
 /// The record and the replies that one request or timer pass produces.
 pub(crate) struct Step<'a> {
     pub(crate) now: Millis,
+    pub(crate) vhost: VhostId,
+    pub(crate) objects: &'a dyn Objects,
     /// Changes are appended here.
     record: &'a mut Vec<u8>,
     append: &'a mut dyn FnMut(&[u8]) -> Lsn,
@@ -38,8 +41,8 @@ pub(crate) struct Step<'a> {
     /// False while disk or memory is full.
     may_add: bool,
     keys_max: u32,
-    /// Ids of the keys that the record changes.
-    touched: Vec<u64>,
+    /// Ids of the keys that the record changes, and whether it sets their version.
+    touched: Vec<(u64, bool)>,
     /// The record deletes or renames a key.
     frees_names: bool,
     /// Replies to waits that this step completed.
@@ -51,6 +54,8 @@ impl<'a> Step<'a> {
         begin_kv_record(cx.record, cx.now, vhost);
         Self {
             now: cx.now,
+            vhost,
+            objects: cx.objects,
             record: cx.record,
             append: cx.append,
             has_changes: false,
@@ -78,12 +83,10 @@ impl<'a> Step<'a> {
 macro_rules! typed {
     ($name:ident, $variant:ident, $type:ty) => {
         pub(crate) fn $name(&self, now: Millis, name: &str) -> Result<&$type, KvError> {
-            let key = self.find(now, name).ok_or(KvError::NotFound)?;
-            match &key.body {
-                Body::$variant(body) => Ok(body),
-                other => Err(KvError::WrongType {
-                    found: other.key_type(),
-                }),
+            let key = self.find_typed(now, name, KeyType::$variant)?;
+            match key.map(|key| &key.body) {
+                Some(Body::$variant(body)) => Ok(body),
+                _ => Err(KvError::NotFound),
             }
         }
     };
@@ -107,7 +110,12 @@ impl Keyspace {
 
     /// Finds a key that has not expired.
     pub(crate) fn find(&self, now: Millis, name: &str) -> Option<&Key> {
-        self.store.find(name).filter(|key| !key.is_expired(now))
+        self.find_in(now, Namespace::Keys, name)
+    }
+
+    pub(crate) fn find_in(&self, now: Millis, namespace: Namespace, name: &str) -> Option<&Key> {
+        let found = self.store.find_in(namespace, name);
+        found.filter(|key| !key.is_expired(now))
     }
 
     /// Like [`Self::find`], but fails if the key has another type.
@@ -118,8 +126,8 @@ impl Keyspace {
         key_type: KeyType,
     ) -> Result<Option<&Key>, KvError> {
         match self.find(now, name) {
-            Some(key) if key.body.key_type() != key_type => Err(KvError::WrongType {
-                found: key.body.key_type(),
+            Some(key) if key.key_type() != key_type => Err(KvError::WrongType {
+                found: key.key_type(),
             }),
             found => Ok(found),
         }
@@ -136,8 +144,13 @@ impl Keyspace {
         change.encode(id, step.record);
         step.has_changes = true;
         step.frees_names |= matches!(change, Change::Deleted | Change::Renamed { .. });
-        if step.touched.last() != Some(&id) {
-            step.touched.push(id);
+        let sets_version = matches!(
+            change,
+            Change::Version { .. } | Change::Value { .. } | Change::Created { .. }
+        );
+        match step.touched.last_mut() {
+            Some((last, has_version)) if *last == id => *has_version |= sets_version,
+            _ => step.touched.push((id, sets_version)),
         }
         self.store.apply(id, change);
     }
@@ -147,8 +160,17 @@ impl Keyspace {
         if !step.has_changes {
             return None;
         }
+        for at in 0..step.touched.len() {
+            // A value's version changes only with its payload, unless the command says otherwise.
+            if let Some((id, false)) = step.touched.get(at).copied()
+                && let Some(key) = self.store.keys.get(id)
+                && !matches!(key.body, Body::Value(_))
+            {
+                self.raise_version(step, id);
+            }
+        }
         let end = (step.append)(step.record);
-        for id in &step.touched {
+        for (id, _) in &step.touched {
             self.store.set_written(*id, end);
         }
         if step.frees_names {
@@ -156,6 +178,22 @@ impl Keyspace {
         }
         self.newest_lsn = end;
         Some(end)
+    }
+
+    /// Adds one to a key's version, once per step.
+    pub(crate) fn raise_version(&mut self, step: &mut Step<'_>, id: u64) {
+        if let Some(key) = self.store.keys.get(id)
+            && !step.touched.contains(&(id, true))
+        {
+            let version = key.version.saturating_add(1);
+            self.record_change(step, id, Change::Version { version });
+        }
+    }
+
+    /// A version that no deleted or renamed key has had.
+    pub(crate) fn unused_version(&self) -> u64 {
+        let retired = self.store.counters.version.max(self.store.retired_version);
+        retired.saturating_add(1)
     }
 
     /// Checks the storage state and the key limit.
@@ -186,6 +224,10 @@ impl Keyspace {
             name,
         };
         self.record_change(step, id, change);
+        let version = self.unused_version();
+        if key_type != KeyType::Value && version > 1 {
+            self.record_change(step, id, Change::Version { version });
+        }
         id
     }
 
@@ -211,26 +253,36 @@ impl Keyspace {
             return;
         };
         let name = key.name.clone();
+        self.discard(step, id);
+        self.serve_lock(step, &name);
+    }
+
+    /// Removes a key without passing its name on.
+    pub(crate) fn discard(&mut self, step: &mut Step<'_>, id: u64) {
         self.retire_version(step, id);
         self.record_change(step, id, Change::Deleted);
-        self.serve_lock(step, &name);
     }
 
     pub(crate) fn remove_if_empty(&mut self, step: &mut Step<'_>, id: u64) {
         let key = self.store.keys.get(id);
-        if key.is_some_and(|key| key.body.len() == 0) {
+        if key.is_some_and(Key::is_void) {
             self.remove(step, id);
         }
     }
 
-    /// Retires the version of a deleted or renamed value, so that no later value reuses it.
+    /// Retires the version of a deleted or renamed key, so that no later key reuses it.
     pub(crate) fn retire_version(&mut self, step: &mut Step<'_>, id: u64) {
-        let body = self.store.keys.get(id).map(|key| &key.body);
-        if let Some(Body::Value { version, .. }) = body
-            && *version > self.store.counters.version
-        {
+        let Some(key) = self.store.keys.get(id) else {
+            return;
+        };
+        let version = key.version;
+        if !matches!(key.body, Body::Value(_)) {
+            if version > self.store.retired_version {
+                self.record_change(step, 0, Change::Version { version });
+            }
+        } else if version > self.store.counters.version {
             let counters = Counters {
-                version: *version,
+                version,
                 ..Counters::default()
             };
             self.record_change(step, 0, Change::Counters(counters));
@@ -255,6 +307,9 @@ impl Keyspace {
                 return;
             };
             let id = key.id;
+            if key.body.len() == 0 {
+                return;
+            }
             let Some((reply, target)) = self.next_wait(step, WaitKind::Items, name) else {
                 return;
             };
@@ -268,20 +323,31 @@ impl Keyspace {
 
     /// Grants a free lock to the next waiter.
     pub(crate) fn serve_lock(&mut self, step: &mut Step<'_>, name: &str) {
-        let is_wanted = self.waits.has(WaitKind::Locks, name);
-        if !is_wanted || self.find(step.now, name).is_some() {
+        if !self.waits.has(WaitKind::Locks, name) {
             return;
         }
-        if let Some((reply, target)) = self.next_wait(step, WaitKind::Locks, name)
+        if self.lock_end(step.now, name) == Ok(None)
+            && let Some((reply, target)) = self.next_wait(step, WaitKind::Locks, name)
             && let WaitTarget::Lock { ttl_ms } = target
         {
             let granted = self.grant(step, name, ttl_ms, true);
             step.replies.push((reply, Ok(granted)));
         }
+        let lease = self.find(step.now, name).and_then(|it| it.state().lease());
+        let is_wanted = self.waits.has(WaitKind::Locks, name);
+        let ends_at = lease.map(|it| it.until).filter(|_| is_wanted);
+        self.waits.set_lease_end(name, ends_at);
+    }
+
+    /// Serves the clients that wait on a name which has a new key.
+    pub(crate) fn serve_all(&mut self, step: &mut Step<'_>, name: &str) {
+        self.serve_items(step, name);
+        self.serve_lock(step, name);
+        concurrency::serve_permits(self, step, name);
     }
 
     /// Times out overdue waits, then takes the first remaining one.
-    fn next_wait(
+    pub(crate) fn next_wait(
         &mut self,
         step: &mut Step<'_>,
         kind: WaitKind,
@@ -293,7 +359,7 @@ impl Keyspace {
     }
 
     /// Times out at most `max` overdue waits. Returns true if more may be due.
-    fn time_out_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
+    pub(crate) fn time_out_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
         for _ in 0..max {
             let Some(wait) = self.waits.take_timed_out(step.now) else {
                 return false;
@@ -312,6 +378,13 @@ impl Keyspace {
                 break;
             };
             self.remove(step, id);
+        }
+        for _ in 0..budget {
+            let Some(name) = self.waits.take_ended_lease(step.now) else {
+                break;
+            };
+            self.remove_if_expired(step, &name);
+            self.serve_lock(step, &name);
         }
         self.store.free_garbage(budget);
     }

@@ -10,6 +10,7 @@ use crate::change::Change;
 use crate::commands::ReplyBudget;
 use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::op::{KeyFilter, KvError, KvReply, KvRequest};
+use crate::typed::{Namespace, Objects};
 
 /// The kind byte in the header of key-value records.
 pub const RECORD_KIND: u8 = 28;
@@ -38,6 +39,8 @@ pub struct Context<'a> {
     pub may_add: bool,
     /// Maximum keys per virtual host.
     pub keys_max: u32,
+    /// The broker's queues and exchanges.
+    pub objects: &'a dyn Objects,
     /// A reusable buffer for the record being written.
     pub record: &'a mut Vec<u8>,
     /// Appends a record to the log and returns the new end of the log.
@@ -111,6 +114,25 @@ impl Keyspaces {
         space.undo(&mut step, undelivered);
         let written = space.commit(&mut step);
         wait_replies(step.replies, vhost, written)
+    }
+
+    /// Whether a client's key has this name.
+    #[must_use]
+    pub fn contains(&self, now: Millis, vhost: VhostId, name: &str) -> bool {
+        let space = self.spaces.get(&vhost);
+        space.is_some_and(|it| it.find(now, name).is_some())
+    }
+
+    /// Deletes the marker of a deleted queue or exchange, if it has one.
+    pub fn forget_object(&mut self, cx: &mut Context<'_>, vhost: VhostId, name: &str, id: u64) {
+        if let Some(space) = self.spaces.get_mut(&vhost)
+            && let Some(marker) = space.store.find_in(Namespace::Markers, name)
+            && marker.state().object_id() == Some(id)
+        {
+            let (mut step, id) = (Step::begin(cx, vhost), marker.id);
+            space.discard(&mut step, id);
+            space.commit(&mut step);
+        }
     }
 
     /// Expires keys, times out waits and frees deleted collections, up to a fixed budget. Call it
@@ -289,8 +311,8 @@ fn wait_replies(
     completed.into_iter().map(move |(to, result)| Reply {
         to,
         vhost,
-        // A failed wait reveals no state, so it need not wait for the log.
-        after: written.filter(|_| result.is_ok()).unwrap_or(Lsn::ZERO),
+        // A timeout reveals no state, so it need not wait for the log.
+        after: (written.filter(|_| result != Err(KvError::TimedOut))).unwrap_or(Lsn::ZERO),
         result,
     })
 }

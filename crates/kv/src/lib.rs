@@ -16,6 +16,7 @@
 //! - An expired key is invisible. The first write to it, or a timer, removes it.
 //! - Waiting clients are served in arrival order by the step that pushes an item or frees a lock,
 //!   in the same record.
+//! - [`typed`] builds the data types of the published Amaquet dialect on the same keys.
 
 mod body;
 mod change;
@@ -25,10 +26,12 @@ mod id_map;
 mod keyspace;
 mod keyspaces;
 mod list;
+mod member;
 mod op;
 mod ranking;
 mod snapshot;
 mod store;
+pub mod typed;
 mod waits;
 
 pub use datum::{Datum, DatumForm, KeyType};

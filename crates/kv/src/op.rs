@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tanda_base::{Millis, VhostId};
 
 use crate::datum::{Datum, KeyType};
+use crate::typed::{self, Document, Object, Right};
 
 /// A key-value request. `F` is the [`KeyFilter`] of a scan.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -112,6 +113,8 @@ pub enum KvOp<F> {
         /// How long to wait for the lock.
         wait_ms: u64,
     },
+    /// A command of the published dialect.
+    Typed(Box<typed::Command<F>>),
 }
 
 /// A read of one key.
@@ -300,7 +303,7 @@ pub struct KeyScan<F> {
     pub limit: usize,
 }
 
-/// Decides which keys a scan may reveal to its caller.
+/// Decides which keys a caller may use, where the request does not name them.
 pub trait KeyFilter {
     /// Whether the caller may see the key `name`.
     fn allows(&self, name: &str) -> bool;
@@ -308,6 +311,9 @@ pub trait KeyFilter {
     /// Total length of the patterns that [`allows`](Self::allows) matches against a name. A scan
     /// uses it to bound its work.
     fn pattern_bytes(&self) -> usize;
+
+    /// What the caller may do with the key `name`.
+    fn rights(&self, name: &str) -> typed::Rights;
 }
 
 /// A value with its version.
@@ -384,6 +390,19 @@ pub enum KvReply {
         /// The client waited for the lock, which is released if the reply is not delivered.
         waited: bool,
     },
+    /// The result of a command of the published dialect.
+    Document(Document),
+    /// A permit of the semaphore with this id was acquired.
+    Permit(u64),
+    /// The command continues in one of the broker's queues or exchanges.
+    Object(Box<Object>),
+    /// Keys were deleted.
+    Deleted {
+        /// How many existed.
+        count: u64,
+        /// The names that belong to queues or exchanges, which the caller must delete.
+        objects: Vec<(Box<str>, typed::DataType)>,
+    },
 }
 
 /// The origin of a popped item.
@@ -397,6 +416,7 @@ pub struct TakenFrom {
     pub(crate) position: i64,
     pub(crate) bounds: (i64, i64),
     pub(crate) expires_at: u64,
+    pub(crate) is_declared: bool,
 }
 
 /// Why a command failed.
@@ -453,6 +473,10 @@ pub enum KvError {
     },
     /// Disk or memory is full; only commands that free space are accepted.
     Storage,
+    /// The key's type does not allow the command or one of its arguments, for this reason.
+    Invalid(String),
+    /// The caller lacks this right on the key.
+    Forbidden(Right, Box<str>),
 }
 
 impl KvReply {
@@ -460,7 +484,10 @@ impl KvReply {
     #[must_use]
     #[inline]
     pub const fn is_taken(&self) -> bool {
-        matches!(self, Self::Taken { .. } | Self::Locked { waited: true, .. })
+        matches!(
+            self,
+            Self::Taken { .. } | Self::Locked { waited: true, .. } | Self::Permit(_)
+        )
     }
 
     /// Approximate heap usage, including data shared with the store.
@@ -482,7 +509,11 @@ impl KvReply {
                 const SCORED: usize = size_of::<(Box<str>, f64)>();
                 members.iter().map(|(name, _)| SCORED + name.len()).sum()
             }
+            Self::Document(it) => it.memory_bytes(),
+            Self::Deleted { objects, .. } => objects.iter().map(|it| it.0.len()).sum(),
             Self::Bool(_)
+            | Self::Permit(_)
+            | Self::Object(_)
             | Self::Kind(_)
             | Self::ExpiresAt(_)
             | Self::TtlMs(_)
@@ -502,6 +533,7 @@ impl<F> KvRequest<F> {
         let payload = match &self.op {
             KvOp::GetMany { keys } => texts_bytes(keys),
             KvOp::Write { write, .. } => write.weight_bytes(),
+            KvOp::Typed(command) => command.weight_bytes(),
             KvOp::Read { .. } | KvOp::Scan(_) | KvOp::Pop { .. } | KvOp::Acquire { .. } => 0,
         };
         size_of::<Self>() + payload
@@ -533,7 +565,7 @@ impl KvWrite {
     }
 }
 
-fn texts_bytes(texts: &[Box<str>]) -> usize {
+pub(crate) fn texts_bytes(texts: &[Box<str>]) -> usize {
     let bytes = texts.iter().map(|text| size_of::<Box<str>>() + text.len());
     bytes.sum()
 }

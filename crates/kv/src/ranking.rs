@@ -22,7 +22,7 @@ struct Node {
     right: u32,
     size: u32,
     score: f64,
-    member: Box<str>,
+    member: Box<[u8]>,
 }
 
 #[derive(Debug)]
@@ -35,9 +35,9 @@ pub(crate) struct Ranking {
     text_bytes: usize,
 }
 
-fn order(left: (f64, &str), right: (f64, &str)) -> Ordering {
+fn order(left: (f64, &[u8]), right: (f64, &[u8])) -> Ordering {
     let by_score = left.0.total_cmp(&right.0);
-    by_score.then_with(|| left.1.as_bytes().cmp(right.1.as_bytes()))
+    by_score.then_with(|| left.1.cmp(right.1))
 }
 
 impl Ranking {
@@ -81,22 +81,22 @@ impl Ranking {
         if node == NIL { 0 } else { self.at(node).size }
     }
 
-    fn key(&self, node: u32) -> (f64, &str) {
+    fn key(&self, node: u32) -> (f64, &[u8]) {
         let node = self.at(node);
         (node.score, &node.member)
     }
 
-    fn find(&self, member: &str) -> Option<u32> {
+    fn find(&self, member: &[u8]) -> Option<u32> {
         let hash = self.hasher.hash_one(member);
         let found = |node: &u32| &*self.at(*node).member == member;
         self.by_member.find(hash, found).copied()
     }
 
-    pub(crate) fn score(&self, member: &str) -> Option<f64> {
+    pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         self.find(member).map(|node| self.at(node).score)
     }
 
-    pub(crate) fn set(&mut self, member: &str, score: f64) {
+    pub(crate) fn set(&mut self, member: &[u8], score: f64) {
         self.remove(member);
         let node = Node {
             left: NIL,
@@ -120,14 +120,14 @@ impl Ranking {
         let (nodes, hasher) = (&self.nodes, &self.hasher);
         let hash_of = |node: &u32| {
             let node = nodes.get(*node as usize);
-            hasher.hash_one(node.map_or("", |node| &node.member))
+            hasher.hash_one(node.map_or(&[][..], |node| &node.member))
         };
         let hash = hasher.hash_one(member);
         self.by_member.insert_unique(hash, number, hash_of);
     }
 
     /// Returns whether the member existed.
-    pub(crate) fn remove(&mut self, member: &str) -> bool {
+    pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         let hash = self.hasher.hash_one(member);
         let nodes = &self.nodes;
         let is_it = |node: &u32| {
@@ -267,7 +267,7 @@ impl Ranking {
     }
 
     /// The partition point of the monotonic predicate `is_before`.
-    fn count_where(&self, is_before: impl Fn((f64, &str)) -> bool) -> usize {
+    fn count_where(&self, is_before: impl Fn((f64, &[u8])) -> bool) -> usize {
         let (mut node, mut count) = (self.root, 0);
         while node != NIL {
             if is_before(self.key(node)) {
@@ -281,7 +281,7 @@ impl Ranking {
     }
 
     /// A member's zero-based rank, lowest score first.
-    pub(crate) fn rank(&self, member: &str) -> Option<usize> {
+    pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
         let found = self.find(member)?;
         let key = self.key(found);
         Some(self.count_where(|other| order(other, key).is_lt()))
@@ -295,7 +295,7 @@ impl Ranking {
     }
 
     /// The member with the given rank.
-    pub(crate) fn select(&self, rank: usize) -> Option<(&str, f64)> {
+    pub(crate) fn select(&self, rank: usize) -> Option<(&[u8], f64)> {
         let (mut node, mut left) = (self.root, rank);
         while node != NIL {
             let before = self.size(self.at(node).left) as usize;
@@ -316,7 +316,7 @@ impl Ranking {
 
     /// The member of node `number`: `None` past the last node, `Some(None)` for a free one. A
     /// member keeps its number until it is removed or rescored.
-    pub(crate) fn node(&self, number: usize) -> Option<Option<(&str, f64)>> {
+    pub(crate) fn node(&self, number: usize) -> Option<Option<(&[u8], f64)>> {
         let node = self.nodes.get(number)?;
         // No member maps to a free node.
         let number = u32::try_from(number).ok()?;
@@ -332,7 +332,7 @@ impl Ranking {
         );
         let used = self.nodes.len() - self.free.len();
         assert_eq!(used, self.len(), "nodes in use");
-        let mut before: Option<(f64, &str)> = None;
+        let mut before: Option<(f64, &[u8])> = None;
         let (mut stack, mut node) = (Vec::new(), self.root);
         while node != NIL || !stack.is_empty() {
             while node != NIL {
@@ -374,9 +374,9 @@ mod tests {
             max in -4_i8..4,
         ) {
             let mut tree = ranking();
-            let mut list: Vec<(f64, String)> = Vec::new();
+            let mut list: Vec<(f64, Vec<u8>)> = Vec::new();
             for (op, member, score) in ops {
-                let member = format!("m{member}");
+                let member = format!("m{member}").into_bytes();
                 let before = list.iter().position(|(_, it)| *it == member);
                 if let Some(before) = before {
                     list.remove(before);
@@ -394,19 +394,19 @@ mod tests {
             for (rank, (score, member)) in list.iter().enumerate() {
                 prop_assert_eq!(tree.rank(member), Some(rank));
                 prop_assert_eq!(tree.score(member), Some(*score));
-                prop_assert_eq!(tree.select(rank), Some((member.as_str(), *score)));
+                prop_assert_eq!(tree.select(rank), Some((member.as_slice(), *score)));
             }
             prop_assert_eq!(tree.select(list.len()), None);
-            prop_assert_eq!(tree.rank("x"), None);
+            prop_assert_eq!(tree.rank(b"x"), None);
             let (min, max) = (f64::from(min), f64::from(max));
             let (first, end) = tree.rank_range(min, max);
             let within: Vec<_> = (first..end).filter_map(|at| tree.select(at)).collect();
             let expected = list.iter().filter(|(it, _)| (min..=max).contains(it));
-            let expected: Vec<_> = expected.map(|(it, member)| (member.as_str(), *it)).collect();
+            let expected: Vec<_> = expected.map(|(it, member)| (member.as_slice(), *it)).collect();
             prop_assert_eq!(within, expected);
             let mut nodes: Vec<_> = (0..).map_while(|at| tree.node(at)).flatten().collect();
             nodes.sort_by(|a, b| order((a.1, a.0), (b.1, b.0)));
-            let expected: Vec<_> = list.iter().map(|(it, member)| (member.as_str(), *it)).collect();
+            let expected: Vec<_> = list.iter().map(|(it, member)| (member.as_slice(), *it)).collect();
             prop_assert_eq!(nodes, expected);
         }
     }
@@ -415,15 +415,15 @@ mod tests {
     fn members_in_order_and_in_reverse_stay_balanced() {
         let mut tree = ranking();
         for number in 0..2_000 {
-            tree.set(&format!("{number:05}"), f64::from(number));
-            tree.set(&format!("r{number:05}"), f64::from(-number));
+            tree.set(format!("{number:05}").as_bytes(), f64::from(number));
+            tree.set(format!("r{number:05}").as_bytes(), f64::from(-number));
         }
         tree.assert_invariants();
         for number in 0..1_000 {
-            assert!(tree.remove(&format!("{number:05}")));
+            assert!(tree.remove(format!("{number:05}").as_bytes()));
         }
         tree.assert_invariants();
-        assert_eq!(tree.rank("r01999"), Some(0));
-        assert_eq!(tree.rank("01999"), Some(2_999));
+        assert_eq!(tree.rank(b"r01999"), Some(0));
+        assert_eq!(tree.rank(b"01999"), Some(2_999));
     }
 }

@@ -11,6 +11,8 @@ use crate::body::{Body, Key};
 use crate::change::{Change, Counters};
 use crate::keyspace::Keyspace;
 use crate::keyspaces::{Keyspaces, begin_kv_record};
+use crate::member::Member;
+use crate::ranking::Ranking;
 
 /// Target record size.
 const RECORD_BYTES: usize = 256 << 10;
@@ -34,8 +36,10 @@ pub struct SnapshotCursor {
 enum Part {
     #[default]
     Start,
-    /// Fields or members after this one.
-    After(Box<str>),
+    /// Fields after this one.
+    Fields(Box<str>),
+    /// Members after this one.
+    Members(Member),
     /// Items from this position on.
     Items(i64),
     /// Members of a ranking from this node on.
@@ -102,6 +106,9 @@ impl Keyspaces {
             let mut record = Vec::new();
             begin_kv_record(&mut record, now, *vhost);
             Change::Counters(counters).encode(0, &mut record);
+            if let version @ 1.. = space.store.retired_version {
+                Change::Version { version }.encode(0, &mut record);
+            }
             out.push(record);
         }
         Some(*vhost)
@@ -166,14 +173,21 @@ impl Keyspace {
 
 fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
     let created = Change::Created {
-        key_type: key.body.key_type(),
+        key_type: key.body.storage(),
         expires_at: key.expires_at,
         name: key.name.clone(),
     };
     slice.put(key.id, &created);
+    if let Some(declaration) = &key.declaration {
+        slice.put(key.id, &Change::Declared(declaration.clone()));
+    }
+    let version = key.version;
+    if version > 1 && !matches!(key.body, Body::Value(_)) {
+        slice.put(key.id, &Change::Version { version });
+    }
     let body = match &key.body {
-        Body::Value { version, datum } => Change::Value {
-            version: *version,
+        Body::Value(datum) => Change::Value {
+            version,
             datum: datum.clone(),
         },
         Body::Counter(value) => Change::Counter { value: *value },
@@ -190,36 +204,40 @@ fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
 /// Writes more elements of a key; `None` when it is complete.
 fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
     let id = key.id;
-    let after = match part {
-        Part::After(name) => Excluded(&**name),
-        Part::Start | Part::Items(_) | Part::Nodes(_) => Unbounded,
-    };
     match &key.body {
-        Body::Value { .. } | Body::Counter(_) | Body::Lock { .. } => {}
+        Body::Value(_) | Body::Counter(_) | Body::Lock { .. } => {}
         Body::Map(map) => {
+            let after = match part {
+                Part::Fields(field) => Excluded(&**field),
+                Part::Start | Part::Members(_) | Part::Items(_) | Part::Nodes(_) => Unbounded,
+            };
             for (field, datum) in map.fields().range::<str, _>((after, Unbounded)) {
                 let field = field.clone();
                 let last = field.clone();
                 let datum = datum.clone();
                 slice.put(id, &Change::Field { field, datum });
                 if slice.budget == 0 {
-                    return Some(Part::After(last));
+                    return Some(Part::Fields(last));
                 }
             }
         }
         Body::Set(set) => {
-            for member in set.members().range::<str, _>((after, Unbounded)) {
+            let after = match part {
+                Part::Members(member) => Excluded(&**member),
+                Part::Start | Part::Fields(_) | Part::Items(_) | Part::Nodes(_) => Unbounded,
+            };
+            for member in set.members().range::<[u8], _>((after, Unbounded)) {
                 let members = vec![member.clone()];
                 slice.put(id, &Change::Members { members });
                 if slice.budget == 0 {
-                    return Some(Part::After(member.clone()));
+                    return Some(Part::Members(member.clone()));
                 }
             }
         }
         Body::List(list) => {
             let from = match part {
                 Part::Items(from) => *from,
-                Part::Start | Part::After(_) | Part::Nodes(_) => i64::MIN,
+                Part::Start | Part::Fields(_) | Part::Members(_) | Part::Nodes(_) => i64::MIN,
             };
             for (position, item) in list.from(from) {
                 let items = vec![item.clone()];
@@ -230,25 +248,33 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
                 }
             }
         }
-        Body::Ranking(ranking) => {
-            let from = match part {
-                Part::Nodes(from) => *from,
-                Part::Start | Part::After(_) | Part::Items(_) => 0,
-            };
-            for number in from.. {
-                let Some(node) = ranking.node(number) else {
-                    break;
-                };
-                if let Some((member, score)) = node {
-                    let member = member.into();
-                    slice.put(id, &Change::Score { member, score });
-                } else {
-                    slice.budget = slice.budget.saturating_sub(1);
-                }
-                if slice.budget == 0 {
-                    return Some(Part::Nodes(number + 1));
-                }
-            }
+        Body::Ranking(ranking) => return snapshot_ranking(id, ranking, part, slice),
+    }
+    None
+}
+
+fn snapshot_ranking(
+    id: u64,
+    ranking: &Ranking,
+    part: &Part,
+    slice: &mut Slice<'_>,
+) -> Option<Part> {
+    let from = match part {
+        Part::Nodes(from) => *from,
+        Part::Start | Part::Fields(_) | Part::Members(_) | Part::Items(_) => 0,
+    };
+    for number in from.. {
+        let Some(node) = ranking.node(number) else {
+            break;
+        };
+        if let Some((member, score)) = node {
+            let member = member.into();
+            slice.put(id, &Change::Score { member, score });
+        } else {
+            slice.budget = slice.budget.saturating_sub(1);
+        }
+        if slice.budget == 0 {
+            return Some(Part::Nodes(number + 1));
         }
     }
     None

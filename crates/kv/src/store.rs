@@ -11,6 +11,7 @@ use crate::body::{Body, Key, NEVER};
 use crate::change::{Change, Counters};
 use crate::datum::KeyType;
 use crate::id_map::IdMap;
+use crate::typed::Namespace;
 
 /// Deleted collections larger than this are freed incrementally.
 const INLINE_DROP_MAX: usize = 1_000;
@@ -22,6 +23,8 @@ const PARTS_KEPT: usize = 4;
 pub(crate) struct Store {
     pub(crate) keys: IdMap<Key>,
     pub(crate) counters: Counters,
+    /// Like [`Counters::version`], for the keys that are not values.
+    pub(crate) retired_version: u64,
     /// Name hashes with ids, so that growing the table reads no names. Empty during recovery, when
     /// two keys may briefly share a name.
     index: IncrementalTable<(u64, u64)>,
@@ -41,6 +44,7 @@ impl Store {
         Self {
             keys: IdMap::new(),
             counters: Counters::default(),
+            retired_version: 0,
             index: IncrementalTable::new(),
             last_found: Cell::new(None),
             timers: BTreeSet::new(),
@@ -56,7 +60,12 @@ impl Store {
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Key> {
-        let named = |id: u64| self.keys.get(id).filter(|key| &*key.name == name);
+        self.find_in(Namespace::Keys, name)
+    }
+
+    pub(crate) fn find_in(&self, namespace: Namespace, name: &str) -> Option<&Key> {
+        let is_it = |key: &&Key| &*key.name == name && key.namespace() == namespace;
+        let named = |id: u64| self.keys.get(id).filter(is_it);
         if let Some(key) = self.last_found.get().and_then(named) {
             return Some(key);
         }
@@ -82,13 +91,13 @@ impl Store {
 
     /// After salvage: removes empty collections and all but the newest key of each name.
     pub(crate) fn repair(&mut self) {
-        let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut newest = BTreeMap::new();
         let mut invalid = Vec::new();
         for (id, key) in self.keys.iter() {
-            if key.body.len() == 0 {
+            if key.is_void() {
                 invalid.push(id);
             } else {
-                invalid.extend(newest.insert(&key.name, id));
+                invalid.extend(newest.insert((key.namespace(), &key.name), id));
             }
         }
         for id in invalid {
@@ -104,11 +113,11 @@ impl Store {
             let Some(key) = self.keys.get(id) else {
                 continue;
             };
-            if let Some(other) = self.find(&key.name) {
+            if let Some(other) = self.find_in(key.namespace(), &key.name) {
                 let (name, other) = (&key.name, other.id);
                 return Err(format!("keys {other} and {id} have the name {name:?}"));
             }
-            if key.body.len() == 0 {
+            if key.is_void() {
                 return Err(format!("key {id}, {:?}, is empty", key.name));
             }
             self.add_to_index(id);
@@ -174,14 +183,25 @@ impl Store {
                     }
                 }
             }
+            Change::Version { version } if id == 0 => {
+                self.retired_version = self.retired_version.max(version);
+            }
+            Change::Version { version } => {
+                if let Some(key) = self.keys.get_mut(id) {
+                    key.version = version;
+                }
+            }
+            Change::Declared(it) => self.update(id, |key| key.declaration = Some(it)),
+            change @ Change::Value { version, .. } => self.update(id, |key| {
+                key.version = version;
+                apply_to(&mut key.body, change);
+            }),
             change @ Change::Trimmed { .. } => self.trim(id, &change),
             change @ Change::Lock { token } => {
                 self.counters.token = self.counters.token.max(token);
                 self.update(id, |key| apply_to(&mut key.body, change));
             }
-            change @ (Change::Value { .. }
-            | Change::Version { .. }
-            | Change::Counter { .. }
+            change @ (Change::Counter { .. }
             | Change::Field { .. }
             | Change::FieldRemoved { .. }
             | Change::Items { .. }
@@ -213,6 +233,8 @@ impl Store {
             name,
             expires_at,
             written: Lsn::ZERO,
+            version: 1,
+            declaration: None,
             body: Body::empty(key_type, &self.hasher),
         };
         self.bytes += key.memory_bytes();
@@ -284,8 +306,8 @@ impl Store {
             if !self.is_live {
                 continue;
             }
-            assert!(key.body.len() > 0, "{:?} is empty", key.name);
-            let found = self.find(&key.name).map(|key| key.id);
+            assert!(!key.is_void(), "{:?} is empty", key.name);
+            let found = self.find_in(key.namespace(), &key.name).map(|key| key.id);
             assert_eq!(found, Some(id), "{:?}", key.name);
             let is_timed = self.timers.contains(&(key.expires_at, id));
             assert_eq!(is_timed, key.expires_at != NEVER, "{:?}", key.name);
@@ -300,15 +322,7 @@ impl Store {
 
 fn apply_to(body: &mut Body, change: Change) {
     match (body, change) {
-        (
-            Body::Value { version, datum },
-            Change::Value {
-                version: v,
-                datum: d,
-            },
-        ) => {
-            (*version, *datum) = (v, d);
-        }
+        (Body::Value(value), Change::Value { datum, .. }) => *value = datum,
         (Body::Counter(counter), Change::Counter { value }) => *counter = value,
         (Body::Map(map), Change::Field { field, datum }) => map.set(field, datum),
         (Body::Map(map), Change::FieldRemoved { field }) => map.remove(&field),
@@ -332,7 +346,6 @@ fn apply_to(body: &mut Body, change: Change) {
         (Body::Ranking(ranking), Change::Score { member, score }) => ranking.set(&member, score),
         (Body::Ranking(ranking), Change::ScoreRemoved { member }) => _ = ranking.remove(&member),
         (Body::Lock { token }, Change::Lock { token: t }) => *token = t,
-        (Body::Value { version, .. }, Change::Version { version: v }) => *version = v,
         _ => {}
     }
 }

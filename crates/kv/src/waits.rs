@@ -1,4 +1,4 @@
-//! Blocked pops and lock requests, in arrival order, each with a deadline.
+//! Blocked commands, in arrival order, each with a deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +13,10 @@ pub(crate) enum WaitTarget {
     Item { side: ListSide },
     /// A lock with this TTL.
     Lock { ttl_ms: u64 },
+    /// A permit of a semaphore.
+    Permit,
+    /// The other parties of a barrier.
+    Barrier,
 }
 
 /// A key has one wait list per kind.
@@ -20,6 +24,8 @@ pub(crate) enum WaitTarget {
 pub(crate) enum WaitKind {
     Items,
     Locks,
+    Permits,
+    Barrier,
 }
 
 /// A blocked command.
@@ -36,6 +42,8 @@ impl WaitTarget {
         match self {
             Self::Item { .. } => WaitKind::Items,
             Self::Lock { .. } => WaitKind::Locks,
+            Self::Permit => WaitKind::Permits,
+            Self::Barrier => WaitKind::Barrier,
         }
     }
 }
@@ -50,6 +58,9 @@ pub(crate) struct Waits {
     by_reply: BTreeMap<ReplyTo, u64>,
     deadlines: BTreeSet<(Millis, u64)>,
     last_number: u64,
+    /// When the lease of each awaited lock ends, if its key outlives it.
+    lease_ends: BTreeMap<Box<str>, Millis>,
+    by_lease_end: BTreeSet<(Millis, Box<str>)>,
 }
 
 impl Waits {
@@ -78,6 +89,27 @@ impl Waits {
 
     pub(crate) fn has(&self, kind: WaitKind, key: &str) -> bool {
         !self.lists.is_empty() && self.lists.contains_key(&(kind, key.into()))
+    }
+
+    pub(crate) fn count(&self, kind: WaitKind, key: &str) -> usize {
+        self.lists.get(&(kind, key.into())).map_or(0, BTreeSet::len)
+    }
+
+    /// Sets or removes the time at which [`Self::take_ended_lease`] returns an awaited lock.
+    pub(crate) fn set_lease_end(&mut self, key: &str, at: Option<Millis>) {
+        if let Some((key, before)) = self.lease_ends.remove_entry(key) {
+            self.by_lease_end.remove(&(before, key));
+        }
+        if let Some(at) = at {
+            self.lease_ends.insert(key.into(), at);
+            self.by_lease_end.insert((at, key.into()));
+        }
+    }
+
+    pub(crate) fn take_ended_lease(&mut self, now: Millis) -> Option<Box<str>> {
+        let (_, key) = self.by_lease_end.first().filter(|it| it.0 <= now)?.clone();
+        self.set_lease_end(&key, None);
+        Some(key)
     }
 
     pub(crate) fn take_first(&mut self, kind: WaitKind, key: &str) -> Option<Wait> {
@@ -123,13 +155,18 @@ impl Waits {
             numbers.remove(&number);
             if numbers.is_empty() {
                 self.lists.remove(&list);
+                if list.0 == WaitKind::Locks {
+                    self.set_lease_end(&list.1, None);
+                }
             }
         }
         Some(wait)
     }
 
     pub(crate) fn first_deadline(&self) -> Option<Millis> {
-        self.deadlines.first().map(|(at, _)| *at)
+        let timeout = self.deadlines.first().map(|it| it.0);
+        let lease_end = self.by_lease_end.first().map(|it| it.0);
+        timeout.into_iter().chain(lease_end).min()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

@@ -88,6 +88,18 @@ impl NodeKey {
         Ok(Self { pair, public, id })
     }
 
+    /// A second key for the same node. The published Amaquet dialect signs any text that a client
+    /// chooses, so that key can prove nothing else.
+    #[expect(clippy::expect_used, reason = "any 32 bytes are a seed")]
+    pub(crate) fn for_published_dialect(&self) -> Self {
+        // The signature is secret: a client of this key gets only signatures over another prefix.
+        let seed = Sha256::digest(self.sign(b"tanda seed of the published dialect, version 1"));
+        let pair = Ed25519KeyPair::from_seed_unchecked(&seed).ok();
+        let key = pair.and_then(|it| Self::of(it).ok()).expect("a key pair");
+        let id = self.id.clone();
+        Self { id, ..key }
+    }
+
     /// The node ID: 32 hex digits.
     pub(crate) fn id(&self) -> &str {
         &self.id

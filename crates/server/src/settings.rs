@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tanda_engine::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy, VhostId};
 use tanda_node::NodeConfig;
-use tanda_session::amaquet::{AmaquetConfig, AmaquetLimits, NodeIdentity, ServerFacts};
+use tanda_session::amaquet::{AmaquetLimits, Dialect};
 use tanda_session::amqp::AmqpConfig;
 use tanda_session::fila::{Authentication, SessionConfig};
 use tanda_session::firemq::FireConfig;
@@ -175,25 +175,13 @@ pub(crate) fn fire(config: &Config) -> FireConfig {
     }
 }
 
-pub(crate) fn amaquet(
-    config: &Config,
-    authentication: Authentication,
-    node: Arc<dyn NodeIdentity>,
-    facts: Arc<dyn ServerFacts>,
-) -> AmaquetConfig {
-    AmaquetConfig {
-        vhost: config.amaquet_vhost.clone(),
-        authentication,
-        limits: amaquet_limits(config),
-        shared: Arc::default(),
-        node,
-        facts,
-    }
-}
-
-fn amaquet_limits(config: &Config) -> AmaquetLimits {
+pub(crate) fn amaquet_limits(config: &Config, dialect: Dialect) -> AmaquetLimits {
     AmaquetLimits {
-        max_payload: u32_of(config.amaquet_max_payload),
+        max_payload: u32_of(match dialect {
+            Dialect::Tanda => config.amaquet_max_payload,
+            Dialect::Published => config.amaquet_native_max_payload,
+        }),
+        memory_bytes_max: config.memory_limit.0,
         partial_frame_timeout_ms: ms(config.amaquet_partial_frame_timeout),
         active_per_connection: count(config.amaquet_active_per_connection),
         active_total: count(config.amaquet_active_total),

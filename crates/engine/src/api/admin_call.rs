@@ -65,6 +65,10 @@ admin_calls! {
         => Created: Result<String, crate::CreateQueueError>;
     PurgeQueue { vhost: VhostId, name: String } => Purged: Result<u64, PurgeQueueError>;
     QueueStats { vhost: VhostId, name: String } => Stats: Result<crate::QueueStats, QueueNotFound>;
+    UpdateQueue { vhost: VhostId, name: String, changes: Box<crate::QueueChanges> }
+        => Updated: Result<(), crate::UpdateQueueError>;
+    DeleteQueue { vhost: VhostId, name: String } => Deleted: Result<(), crate::DeleteQueueError>;
+    CountVhost { vhost: VhostId } => VhostCounts: crate::VhostCounts;
     InspectQueue { vhost: VhostId, name: String } => Inspected: Result<QueueDetails, QueueNotFound>;
     ListQueues { vhost: VhostId } = AdminRequest::ListQueues(vhost) => Queues: Vec<QueueSummary>;
     Explain { vhost: VhostId, name: String, message: Option<MessageId> }

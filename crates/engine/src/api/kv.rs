@@ -1,6 +1,7 @@
 //! Key-value requests, with scans filtered by the caller's permissions.
 
 use tanda_kv::KeyFilter;
+use tanda_kv::typed::Rights;
 
 use crate::{Caller, Permission};
 
@@ -20,5 +21,21 @@ impl KeyFilter for Caller {
 
     fn pattern_bytes(&self) -> usize {
         self.key().map_or(0, |key| key.pattern_bytes())
+    }
+
+    fn rights(&self, name: &str) -> Rights {
+        Self::rights(self, name)
+    }
+}
+
+impl Caller {
+    /// The caller's permissions on a name.
+    #[must_use]
+    pub fn rights(&self, name: &str) -> Rights {
+        Rights {
+            consume: self.may(Permission::Consume, name),
+            produce: self.may(Permission::Produce, name),
+            admin: self.may(Permission::Admin, name),
+        }
     }
 }

@@ -102,6 +102,8 @@ pub struct PublishItem {
     pub transient: bool,
     /// The session returns the message if it is unroutable. Affects only statistics.
     pub mandatory: bool,
+    /// [`PublishResult::Sent`] counts no queues.
+    pub counts_only_watches: bool,
     /// Time to live, counted from `enqueued_at`.
     pub ttl_ms: Option<u64>,
 }

@@ -14,6 +14,8 @@ pub struct WatchSpec {
     pub exchange: String,
     /// A routing key pattern, as in bindings; at most 255 bytes.
     pub pattern: String,
+    /// The pattern has no wildcards, and the exchange must exist.
+    pub is_literal: bool,
     /// Maximum events in flight; further messages are dropped and counted.
     pub buffer: u32,
 }

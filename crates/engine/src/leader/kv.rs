@@ -1,9 +1,28 @@
 //! Connects the key-value store to the engine's log, limits and outputs.
 
+use std::collections::BTreeMap;
+
+use tanda_kv::typed::{DataType, Objects};
 use tanda_kv::{Context, Keyspaces, Reply};
 
 use super::Cx;
-use crate::{Engine, Event, KvError, KvReply, KvRequest, ReplyTo, VhostId};
+use super::queue::Queue;
+use super::routing::traffic::Traffic;
+use super::watch::Watches;
+use crate::api::ids::ExchangeId;
+use crate::state::queues::Queues;
+use crate::state::topology::Topology;
+use crate::{
+    Engine, Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
+};
+
+/// The queues and exchanges, whose names the published dialect shares with the keys.
+struct Catalog<'a> {
+    queues: &'a Queues<Queue>,
+    topology: &'a Topology,
+    watches: &'a Watches,
+    traffic: &'a Traffic,
+}
 
 impl Engine {
     /// Executes a key-value command. The reply is sent immediately or after a wait.
@@ -18,19 +37,36 @@ impl Engine {
             emit_replies(cx, [not_found]);
             return;
         }
-        let Some(limit) = self.pressure.on_keyspace(request.vhost) else {
-            return self.with_kv(cx, |kv, context| kv.execute(context, reply, request));
+        let limit = self.pressure.on_keyspace(request.vhost);
+        let problem = limit.map(|limit| self.pressure.describe(limit));
+        // The reply may reveal a queue or an exchange.
+        let after = match request.op {
+            KvOp::Typed(_) => self.catalog_lsn,
+            KvOp::Read { .. }
+            | KvOp::Write { .. }
+            | KvOp::GetMany { .. }
+            | KvOp::Scan(_)
+            | KvOp::Pop { .. }
+            | KvOp::Acquire { .. } => Lsn::ZERO,
         };
-        let problem = self.pressure.describe(limit);
         self.with_kv(cx, |kv, context| {
-            context.may_add = false;
+            context.may_add &= problem.is_none();
             kv.execute(context, reply, request).map(move |mut reply| {
-                if matches!(reply.result, Err(KvError::Storage)) {
+                if let (Err(KvError::Storage), Some(problem)) = (&reply.result, &problem) {
                     let problem = problem.clone();
                     reply.result = Err(KvError::LowMemory { problem });
                 }
+                reply.after = reply.after.max(after);
                 reply
             })
+        });
+    }
+
+    /// Removes what the key-value store keeps for a queue or an exchange that was deleted.
+    pub(crate) fn forget_object(&mut self, cx: &mut Cx<'_>, vhost: VhostId, name: &str, id: u64) {
+        self.with_kv(cx, |kv, context| {
+            kv.forget_object(context, vhost, name, id);
+            None
         });
     }
 
@@ -78,6 +114,12 @@ impl Engine {
             now: cx.now,
             may_add: !self.space.is_full,
             keys_max: self.config.limits.keys_max,
+            objects: &Catalog {
+                queues: &self.state.queues,
+                topology: &self.state.topology,
+                watches: &self.watches,
+                traffic: &self.routes.traffic,
+            },
             record: &mut self.record,
             append: &mut |record| {
                 cx.journal.append(record);
@@ -92,6 +134,31 @@ impl Engine {
     #[must_use]
     pub fn key_count(&self, vhost: VhostId) -> u64 {
         self.state.keyspaces.count(vhost) as u64
+    }
+}
+
+impl Objects for Catalog<'_> {
+    fn find(&self, vhost: VhostId, name: &str) -> Option<(DataType, u64)> {
+        if let Some(index) = self.queues.find_in(vhost, name) {
+            let id = self.queues.at(index).identity().id;
+            return Some((DataType::ReliableQueue, id.0.into()));
+        }
+        let exchange = self.topology.find(vhost, name)?;
+        (exchange.routes_as == ExchangeKind::Topic).then(|| (DataType::Pubsub, exchange.id().0))
+    }
+
+    fn channels(&self, exchange: u64) -> Vec<(&str, u64)> {
+        let mut counts = BTreeMap::new();
+        for channel in self.watches.channels(ExchangeId(exchange)) {
+            *counts.entry(channel).or_default() += 1;
+        }
+        counts.into_iter().collect()
+    }
+
+    fn totals(&self, exchange: u64) -> [u64; 3] {
+        let events = self.watches.events(ExchangeId(exchange));
+        let published = self.traffic.published(ExchangeId(exchange));
+        [published, events.delivered, events.dropped]
     }
 }
 

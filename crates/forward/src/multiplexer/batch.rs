@@ -318,11 +318,12 @@ impl Batch {
                 PublishResult::Refused(_) | PublishResult::Unroutable | NOT_STORED
             );
             let item = self.publish.items.get(*at as usize);
-            let is_topic = item.is_some_and(|it| it.target == PublishTarget::Topic);
+            let topic = item.filter(|it| it.target == PublishTarget::Topic);
+let counted = topic.map(|it| usize::from(!it.counts_only_watches) * part.served(number));
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,
-                    _ => joined(*known, result, is_topic.then(|| part.served(number))),
+                    _ => joined(*known, result, counted),
                 };
             }
         }

@@ -40,6 +40,7 @@ impl Retry {
                 KvOp::Read { .. } | KvOp::GetMany { .. } | KvOp::Scan(_) => (true, false),
                 KvOp::Write { .. } => (false, false),
                 KvOp::Pop { wait_ms, .. } | KvOp::Acquire { wait_ms, .. } => (false, wait_ms > 0),
+                KvOp::Typed(ref it) => (it.is_read(), it.may_wait()),
             },
             Request::Admin { request, .. } => (
                 is_idempotent(request),
@@ -73,6 +74,10 @@ pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
         && let KvOp::Pop { wait_ms, .. } | KvOp::Acquire { wait_ms, .. } = &mut command.op
     {
         shorten(wait_ms);
+    } else if let Request::Kv(_, KvInput::Command(command)) = &mut unsent.request
+        && let KvOp::Typed(command) = &mut command.op
+    {
+        command.wait_ms_mut().map(shorten);
     }
 }
 

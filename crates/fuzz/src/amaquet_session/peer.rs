@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_engine::{Event, Request, WatchEvent};
 use tanda_session::Session;
 use tanda_session::amaquet::{
-    AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared, NodeIdentity, ServerFacts,
+    self, AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared, NodeIdentity, ServerFacts,
 };
 use tanda_session::login::Authentication;
 use tanda_wire::amaquet::{Header, Opcode};
@@ -22,7 +22,7 @@ const RESERVATION: u64 = 2_000;
 const ACTIVE_MAX: usize = 8;
 
 /// Valid commands.
-const COMMANDS: [&str; 24] = [
+const COMMANDS: [&str; 29] = [
     r#"{"command":"server.ping"}"#,
     r#"{"command":"server.info"}"#,
     r#"{"command":"key.scan","glob":"*"}"#,
@@ -47,6 +47,11 @@ const COMMANDS: [&str; 24] = [
     r#"{"command":"queue.delete","queue":"q"}"#,
     r#"{"command":"pubsub.publish","key":"q","channel":"c","payload":[]}"#,
     r#"{"command":"pubsub.channels","key":"q"}"#,
+    r#"{"command":"INFO"}"#,
+    r#"{"command":"KEYS"}"#,
+    r#"{"command":"OP","args":{"key":"q","operation":"DEQUEUE"}}"#,
+    r#"{"command":"BLOB_BEGIN","args":{"key":"q","total_size":1}}"#,
+    r#"{"command":"BATCH","args":{"requests":[{"command":"INFO"},{"command":"SCAN"}]}}"#,
 ];
 
 /// Other requests.
@@ -108,8 +113,9 @@ impl ServerFacts for Fixed {
     }
 }
 
-fn config(bits: u8) -> AmaquetConfig {
+pub(crate) fn config(bits: u8) -> AmaquetConfig {
     AmaquetConfig {
+        dialect: match bits & 32 { 0 => amaquet::Dialect::Tanda, _ => amaquet::Dialect::Published },
         vhost: if bits & 8 == 0 { "/" } else { "other" }.to_owned(),
         authentication: if bits & 4 == 0 {
             Authentication::Off
@@ -133,7 +139,7 @@ fn config(bits: u8) -> AmaquetConfig {
     }
 }
 
-fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> {
     let header = Header {
         payload_bytes: u32::try_from(payload.len()).unwrap_or_default(),
         ..Header::request(opcode, request_id)

@@ -6,6 +6,7 @@ use crate::amaquet_session::Step;
 const TARGET: &str = "amaquet_session";
 /// High limits and no authentication.
 const OPEN: u8 = 3;
+const PUBLISHED: u8 = 32;
 
 fn step(step: Step) -> u8 {
     byte_of(&Step::ALL, &step)
@@ -29,8 +30,8 @@ fn known(which: u8, id: u8) -> [u8; 3] {
 
 /// Each command with successful and failing responses.
 fn commands() -> impl Iterator<Item = Seed> {
-    (0..24).map(|which| {
-        let mut out = vec![OPEN];
+    (0..29).map(|which| {
+        let mut out = vec![if which < 24 { OPEN } else { OPEN | PUBLISHED }];
         for how in [6, 100, 200] {
             out.extend(command(which, 1));
             out.extend(command(which, 1));

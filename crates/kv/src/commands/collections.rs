@@ -6,7 +6,9 @@ use super::{ReplyBudget, count};
 use crate::change::Change;
 use crate::datum::{Datum, KeyType};
 use crate::keyspace::{Keyspace, Outcome, Step};
+use crate::member::{self, Member};
 use crate::op::{KvError, KvReply, RankingPart, RankingSpan};
+use crate::typed::DataType;
 
 /// Maps `NotFound` to `None`.
 fn optional<T>(found: Result<T, KvError>) -> Result<Option<T>, KvError> {
@@ -15,6 +17,12 @@ fn optional<T>(found: Result<T, KvError>) -> Result<Option<T>, KvError> {
         Err(KvError::NotFound) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+fn distinct(mut members: Vec<Box<str>>) -> Vec<Member> {
+    members.sort_unstable();
+    members.dedup();
+    members.into_iter().map(Member::from).collect()
 }
 
 impl Keyspace {
@@ -57,7 +65,11 @@ impl Keyspace {
         ttl_ms: Option<u64>,
     ) -> Outcome {
         let map = optional(self.map(step.now, key))?;
-        let value = match map.and_then(|map| map.fields().get(&field)) {
+        let found = map.and_then(|map| map.fields().get(&field));
+        let tag = found
+            .and_then(|it| it.tag)
+            .filter(|it| *it == DataType::Integer);
+        let value = match found {
             None => 0,
             Some(datum) => datum.integer().ok_or(KvError::WrongType {
                 found: KeyType::Map,
@@ -65,7 +77,10 @@ impl Keyspace {
         };
         let sum = value.checked_add(by).ok_or(KvError::Overflow { value })?;
         let id = self.find_or_create(step, key, KeyType::Map, ttl_ms)?;
-        let datum = Datum::of_integer(sum);
+        let datum = Datum {
+            tag,
+            ..Datum::of_integer(sum)
+        };
         self.record_change(step, id, Change::Field { field, datum });
         Ok(KvReply::Integer(sum))
     }
@@ -89,7 +104,7 @@ impl Keyspace {
         let mut members = Vec::new();
         for member in self.set(now, key)?.members() {
             budget.take(member.len())?;
-            members.push(member.clone());
+            members.push(member::to_text(member));
         }
         Ok(KvReply::Members(members))
     }
@@ -98,12 +113,11 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        mut members: Vec<Box<str>>,
+        members: Vec<Box<str>>,
         ttl_ms: Option<u64>,
     ) -> Outcome {
         let set = optional(self.set(step.now, key))?;
-        members.sort_unstable();
-        members.dedup();
+        let mut members = distinct(members);
         members.retain(|member| !set.is_some_and(|set| set.members().contains(member)));
         let added = members.len();
         if added > 0 {
@@ -117,11 +131,10 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        mut members: Vec<Box<str>>,
+        members: Vec<Box<str>>,
     ) -> Outcome {
         let set = optional(self.set(step.now, key))?;
-        members.sort_unstable();
-        members.dedup();
+        let mut members = distinct(members);
         members.retain(|member| set.is_some_and(|set| set.members().contains(member)));
         let removed = members.len();
         if removed > 0
@@ -134,7 +147,7 @@ impl Keyspace {
     }
 
     pub(crate) fn ranking_score(&self, now: Millis, key: &str, member: &str) -> Outcome {
-        let score = self.ranking(now, key)?.score(member);
+        let score = self.ranking(now, key)?.score(member.as_bytes());
         score.map(KvReply::Score).ok_or(KvError::NotFound)
     }
 
@@ -146,7 +159,7 @@ impl Keyspace {
         reverse: bool,
     ) -> Outcome {
         let ranking = self.ranking(now, key)?;
-        let rank = ranking.rank(member).ok_or(KvError::NotFound)?;
+        let rank = ranking.rank(member.as_bytes()).ok_or(KvError::NotFound)?;
         let last = ranking.len().saturating_sub(1);
         Ok(count(if reverse {
             last.saturating_sub(rank)
@@ -188,7 +201,7 @@ impl Keyspace {
                 break;
             };
             budget.take(member.len() + size_of::<f64>())?;
-            members.push((member.into(), score));
+            members.push((member::to_text(member), score));
         }
         Ok(KvReply::Ranked(members))
     }
@@ -202,7 +215,7 @@ impl Keyspace {
         ttl_ms: Option<u64>,
     ) -> Outcome {
         // Normalize -0.0 to 0.0.
-        let score = score + 0.0;
+        let (member, score) = (Member::from(member), score + 0.0);
         let ranking = optional(self.ranking(step.now, key))?;
         let before = ranking.and_then(|ranking| ranking.score(&member));
         let id = self.find_or_create(step, key, KeyType::Ranking, ttl_ms)?;
@@ -219,6 +232,7 @@ impl Keyspace {
         member: Box<str>,
     ) -> Outcome {
         let ranking = optional(self.ranking(step.now, key))?;
+        let member = Member::from(member);
         let exists = ranking.is_some_and(|ranking| ranking.score(&member).is_some());
         if exists && let Some(id) = self.find(step.now, key).map(|key| key.id) {
             self.record_change(step, id, Change::ScoreRemoved { member });

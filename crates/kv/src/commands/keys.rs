@@ -4,7 +4,7 @@ use tanda_base::Millis;
 use tanda_base::glob::matches_glob;
 
 use super::ReplyBudget;
-use crate::body::NEVER;
+use crate::body::{Key, NEVER};
 use crate::change::Change;
 use crate::datum::KeyType;
 use crate::keyspace::{Keyspace, Outcome, Step};
@@ -18,7 +18,7 @@ const STEPS_PER_VISIT: usize = 512;
 impl Keyspace {
     pub(crate) fn kind(&self, now: Millis, key: &str) -> Outcome {
         let key = self.find(now, key).ok_or(KvError::NotFound)?;
-        Ok(KvReply::Kind(key.body.key_type()))
+        Ok(KvReply::Kind(key.key_type()))
     }
 
     pub(crate) fn ttl(&self, now: Millis, key: &str) -> Outcome {
@@ -54,7 +54,7 @@ impl Keyspace {
     pub(crate) fn rename(&mut self, step: &mut Step<'_>, key: &str, to: Box<str>) -> Outcome {
         self.remove_if_expired(step, &to);
         let found = self.find(step.now, key).ok_or(KvError::NotFound)?;
-        let (id, key_type) = (found.id, found.body.key_type());
+        let (id, key_type) = (found.id, found.key_type());
         if key_type == KeyType::Lock {
             return Err(KvError::WrongType { found: key_type });
         }
@@ -63,13 +63,13 @@ impl Keyspace {
         }
         self.retire_version(step, id);
         self.record_change(step, id, Change::Renamed { name: to.clone() });
-        if key_type == KeyType::Value {
-            // An earlier value under the new name may have had any version up to the highest
-            // retired one.
-            let version = self.store.counters.version.saturating_add(1);
-            self.record_change(step, id, Change::Version { version });
-        }
-        self.serve_items(step, &to);
+        // An earlier key under the new name may have had any version up to the highest retired one.
+        let version = match key_type == KeyType::Value {
+            true => self.store.counters.version.saturating_add(1),
+            false => self.unused_version(),
+        };
+        self.record_change(step, id, Change::Version { version });
+        self.serve_all(step, &to);
         self.serve_lock(step, key);
         Ok(KvReply::Bool(true))
     }
@@ -81,6 +81,7 @@ impl Keyspace {
         now: Millis,
         scan: &KeyScan<impl KeyFilter>,
         mut budget: ReplyBudget,
+        is_listed: &dyn Fn(&Key) -> bool,
     ) -> Outcome {
         let newest = self.store.counters.id;
         let (after, end) = match &scan.cursor {
@@ -99,7 +100,7 @@ impl Keyspace {
             }
             let glob = scan.glob.as_deref();
             let is_match = glob.is_none_or(|glob| matches_glob(glob, &key.name));
-            let is_candidate = is_match && !key.is_expired(now);
+            let is_candidate = is_match && !key.is_expired(now) && is_listed(key);
             if is_candidate && scan.caller.allows(&key.name) {
                 let fits = budget.take(key.name.len());
                 if !keys.is_empty() && (fits.is_err() || keys.len() >= scan.limit) {

@@ -9,6 +9,7 @@ use crate::datum::{Datum, KeyType};
 use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::list::List;
 use crate::op::{IndexRange, KvError, KvReply, ListSide, TakenFrom};
+use crate::typed::{DataType, State};
 
 impl Keyspace {
     fn list_of(&self, id: u64) -> Option<(&Key, &List)> {
@@ -49,7 +50,10 @@ impl Keyspace {
             return Ok(count(found.map_or(0, |key| key.body.len())));
         }
         let id = self.find_or_create(step, key, KeyType::List, ttl_ms)?;
-        let (low, high) = self.list_of(id).map_or((-1, 0), |(_, list)| list.bounds());
+        let (found, list) = self.list_of(id).ok_or(KvError::NotFound)?;
+        check_changeable(found)?;
+        found.state().check_items(&items, side)?;
+        let (low, high) = list.bounds();
         let added = i64::try_from(items.len()).unwrap_or(i64::MAX);
         let first = match side {
             ListSide::Back => high,
@@ -59,14 +63,28 @@ impl Keyspace {
             }
         };
         self.record_change(step, id, Change::Items { first, items });
+        self.trim_to_capacity(step, id);
         let len = self.list_of(id).map_or(0, |(_, list)| list.len());
         self.serve_items(step, key);
         Ok(count(len))
     }
 
+    /// Drops the oldest items of a list that exceeds its capacity.
+    pub(crate) fn trim_to_capacity(&mut self, step: &mut Step<'_>, id: u64) {
+        if let Some((key, list)) = self.list_of(id)
+            && let State::Capacity(capacity) = *key.state()
+            && let Some(excess @ 1..) = list.len().checked_sub(capacity)
+            && let Some((low, _)) = list.at(excess)
+        {
+            let (low, high) = (*low, list.bounds().1);
+            self.record_change(step, id, Change::Trimmed { low, high });
+        }
+    }
+
     /// Pops an item from a non-empty list.
     pub(crate) fn pop_item(&mut self, step: &mut Step<'_>, id: u64, side: ListSide) -> Outcome {
         let (key, list) = self.list_of(id).ok_or(KvError::NotFound)?;
+        check_changeable(key)?;
         let item = match side {
             ListSide::Front => list.front(),
             ListSide::Back => list.back(),
@@ -79,6 +97,7 @@ impl Keyspace {
             position,
             bounds: list.bounds(),
             expires_at: key.expires_at,
+            is_declared: key.declaration.is_some(),
         });
         self.record_change(step, id, Change::ItemRemoved { position });
         self.remove_if_empty(step, id);
@@ -100,6 +119,11 @@ impl Keyspace {
             // The name now belongs to a key of another type.
             return;
         };
+        let is_declared = origin.is_declared || found.is_some_and(|it| it.declaration.is_some());
+        if is_declared && found.is_none_or(|it| it.id != origin.id) {
+            // The list was deleted or replaced, and the item would have gone with it.
+            return;
+        }
         let id = match found.map(|key| key.id) {
             Some(id) => id,
             None => {
@@ -110,6 +134,8 @@ impl Keyspace {
                     name: origin.key.clone(),
                 };
                 self.record_change(step, origin.id, change);
+                let version = self.unused_version();
+                self.record_change(step, origin.id, Change::Version { version });
                 let (low, high) = origin.bounds;
                 self.record_change(step, origin.id, Change::Bounds { low, high });
                 origin.id
@@ -142,9 +168,10 @@ impl Keyspace {
         else {
             return Ok(count(0));
         };
-        let Some((_, list)) = self.list_of(id) else {
+        let Some((found, list)) = self.list_of(id) else {
             return Ok(count(0));
         };
+        check_changeable(found)?;
         let (first, end) = range.within(list.len());
         if first == 0 && end == list.len() {
             return Ok(count(end));
@@ -157,8 +184,18 @@ impl Keyspace {
                 let (low, high) = (*low, *high);
                 self.record_change(step, id, Change::Trimmed { low, high });
             }
+            None if found.declaration.is_some() => {
+                self.record_change(step, id, Change::Trimmed { low: 1, high: 0 });
+            }
             None => self.remove(step, id),
         }
         Ok(count(end.saturating_sub(first)))
+    }
+}
+
+fn check_changeable(key: &Key) -> Result<(), KvError> {
+    match key.data_type() == DataType::Tuple {
+        true => Err(KvError::Invalid("a tuple cannot change".to_owned())),
+        false => Ok(()),
     }
 }

@@ -13,6 +13,7 @@ use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::op::{
     AddedPart, KeyFilter, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RemovedPart,
 };
+use crate::typed::{self, Namespace, State, operations::concurrency};
 use crate::waits::WaitTarget;
 
 /// Minimum size charged per reply entry, since short and empty entries cost work too.
@@ -57,7 +58,13 @@ impl Keyspace {
                 self.write(step, &key, write)
             }
             KvOp::GetMany { keys } => self.value_get_many(step.now, &keys, budget),
-            KvOp::Scan(scan) => self.scan(step.now, &scan, budget),
+            KvOp::Scan(scan) => {
+                let is_listed = |key: &Key| key.namespace() == Namespace::Keys;
+                self.scan(step.now, &scan, budget, &is_listed)
+            }
+            KvOp::Typed(command) => {
+                return typed::execute(self, step, reply, *command, budget).transpose();
+            }
             KvOp::Pop { key, side, wait_ms } => {
                 return self.list_pop(step, reply, key, side, wait_ms);
             }
@@ -73,6 +80,8 @@ impl Keyspace {
     pub(crate) fn undo(&mut self, step: &mut Step<'_>, undelivered: KvReply) {
         if let KvReply::Taken { item, origin } = undelivered {
             self.restore_item(step, item, *origin);
+        } else if let KvReply::Permit(id) = undelivered {
+            concurrency::return_permit(self, step, id);
         } else if let KvReply::Locked {
             key,
             token,
@@ -147,7 +156,7 @@ impl Keyspace {
             KvRead::Items(range) => self.list_range(now, key, *range, budget),
             KvRead::Contains(member) => {
                 let set = self.set(now, key)?;
-                Ok(KvReply::Bool(set.members().contains(member)))
+                Ok(KvReply::Bool(set.members().contains(member.as_bytes())))
             }
             KvRead::Members => self.set_members(now, key, budget),
             KvRead::Score(member) => self.ranking_score(now, key, member),
@@ -165,6 +174,10 @@ impl Keyspace {
     pub(crate) fn depends_on(&self, op: &KvOp<impl KeyFilter>) -> Lsn {
         match op {
             KvOp::Scan(_) => self.newest_lsn,
+            KvOp::Typed(command) => {
+                let key = command.key().and_then(|it| self.store.find(it));
+                key.map_or(self.newest_lsn, |it| it.written)
+            }
             KvOp::GetMany { keys } => {
                 let written = keys.iter().map(|key| self.written(key));
                 written.max().unwrap_or(Lsn::ZERO)
@@ -181,7 +194,7 @@ impl Keyspace {
     }
 
     /// Registers a wait; returns false if `wait_ms` is zero.
-    fn wait(
+    pub(crate) fn wait(
         &mut self,
         step: &Step<'_>,
         reply: ReplyTo,
@@ -207,10 +220,11 @@ impl Keyspace {
     ) -> Option<Outcome> {
         self.remove_if_expired(step, &key);
         let found = self.find_typed(step.now, &key, KeyType::List);
-        match found.map(|found| found.map(|key: &Key| key.id)) {
+        match found {
             Err(error) => Some(Err(error)),
-            Ok(Some(id)) => Some(self.pop_item(step, id, side)),
-            Ok(None) => {
+            Ok(Some(key)) if key.body.len() > 0 => Some(self.pop_item(step, key.id, side)),
+            Ok(Some(key)) if *key.state() == State::Closed => Some(Err(KvError::NotFound)),
+            Ok(_) => {
                 let is_waiting = self.wait(step, reply, key, WaitTarget::Item { side }, wait_ms);
                 (!is_waiting).then_some(Err(KvError::NotFound))
             }
@@ -226,16 +240,16 @@ impl Keyspace {
         wait_ms: u64,
     ) -> Option<Outcome> {
         self.remove_if_expired(step, &key);
-        let found = self.find_typed(step.now, &key, KeyType::Lock);
-        match found.map(|found| found.map(|key: &Key| key.expires_at)) {
+        match self.lock_end(step.now, &key) {
             Err(error) => Some(Err(error)),
-            Ok(None) => Some(match self.check_capacity(step, true) {
-                Ok(()) => Ok(self.grant(step, &key, ttl_ms, false)),
-                Err(error) => Err(error),
-            }),
+            Ok(None) => {
+                let has_room = self.check_capacity(step, self.store.find(&key).is_none());
+                Some(has_room.map(|()| self.grant(step, &key, ttl_ms, false)))
+            }
             Ok(Some(until)) => {
-                let is_waiting = self.wait(step, reply, key, WaitTarget::Lock { ttl_ms }, wait_ms);
-                let until = Millis(until);
+                let target = WaitTarget::Lock { ttl_ms };
+                let is_waiting = self.wait(step, reply, key.clone(), target, wait_ms);
+                self.serve_lock(step, &key);
                 (!is_waiting).then_some(Err(KvError::Held { until }))
             }
         }

@@ -3,21 +3,22 @@
 use tanda_base::Millis;
 
 use super::ReplyBudget;
-use crate::body::{Body, NEVER};
+use crate::body::{Body, Key, NEVER};
 use crate::change::Change;
 use crate::datum::{Datum, KeyType};
 use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::op::{Condition, KvError, KvReply, VersionedDatum};
+use crate::typed::{Declaration, Lease, State};
 
 impl Keyspace {
     fn value(&self, now: Millis, key: &str) -> Result<Option<VersionedDatum>, KvError> {
         let found = self.find_typed(now, key, KeyType::Value)?;
-        let Some(Body::Value { version, datum }) = found.map(|key| &key.body) else {
+        let Some((Body::Value(datum), version)) = found.map(|key| (&key.body, key.version)) else {
             return Ok(None);
         };
         Ok(Some(VersionedDatum {
             value: datum.clone(),
-            version: *version,
+            version,
         }))
     }
 
@@ -133,6 +134,23 @@ impl Keyspace {
         Ok(KvReply::Integer(value))
     }
 
+    /// Until when the lock is held; `None` if it is free.
+    pub(crate) fn lock_end(&self, now: Millis, key: &str) -> Result<Option<Millis>, KvError> {
+        let lock = self.find_typed(now, key, KeyType::Lock)?;
+        Ok(lock.and_then(|lock| match lock.state().lease() {
+            Some(lease) => lease.is_held(now).then_some(lease.until),
+            None => Some(Millis(lock.expires_at)),
+        }))
+    }
+
+    /// Changes the state of a declared key.
+    pub(crate) fn set_state(&mut self, step: &mut Step<'_>, id: u64, state: State) {
+        if let Some(data_type) = self.store.keys.get(id).map(Key::data_type) {
+            let declaration = Box::new(Declaration { data_type, state });
+            self.record_change(step, id, Change::Declared(declaration));
+        }
+    }
+
     /// Grants a free lock.
     pub(crate) fn grant(
         &mut self,
@@ -142,7 +160,13 @@ impl Keyspace {
         waited: bool,
     ) -> KvReply {
         let expires_at = step.expiry_after(Some(ttl_ms));
-        let id = self.create(step, key, KeyType::Lock, expires_at);
+        let id = match self.find(step.now, key).map(|key| key.id) {
+            Some(id) => {
+                self.set_state(step, id, State::Lease(Lease::fenced(Millis(expires_at))));
+                id
+            }
+            None => self.create(step, key, KeyType::Lock, expires_at),
+        };
         let token = self.store.counters.token.saturating_add(1);
         self.record_change(step, id, Change::Lock { token });
         KvReply::Locked {
@@ -153,12 +177,18 @@ impl Keyspace {
         }
     }
 
-    /// The id of the lock, if it is held with `token`.
-    fn held_lock_id(&self, now: Millis, key: &str, token: u64) -> Result<u64, KvError> {
-        let found = self.find_typed(now, key, KeyType::Lock)?;
+    /// The id and the lease of the lock, if it is held with `token`.
+    fn held_lock(
+        &self,
+        now: Millis,
+        key: &str,
+        token: u64,
+    ) -> Result<(u64, Option<Lease>), KvError> {
+        let found = self.lock_end(now, key)?.and_then(|_| self.find(now, key));
         let lock = found.ok_or(KvError::NotFound)?;
         let is_token = matches!(lock.body, Body::Lock { token: held } if held == token);
-        is_token.then_some(lock.id).ok_or(KvError::StaleToken)
+        let held = is_token.then(|| (lock.id, lock.state().lease().cloned()));
+        held.ok_or(KvError::StaleToken)
     }
 
     pub(crate) fn lock_renew(
@@ -168,13 +198,23 @@ impl Keyspace {
         token: u64,
         ttl_ms: u64,
     ) -> Outcome {
-        self.held_lock_id(step.now, key, token)?;
-        self.set_expiry(step, key, ttl_ms)
+        let (id, Some(lease)) = self.held_lock(step.now, key, token)? else {
+            return self.set_expiry(step, key, ttl_ms);
+        };
+        let until = Millis(step.expiry_after(Some(ttl_ms)));
+        self.set_state(step, id, State::Lease(Lease { until, ..lease }));
+        self.serve_lock(step, key);
+        Ok(KvReply::ExpiresAt(until))
     }
 
     pub(crate) fn lock_release(&mut self, step: &mut Step<'_>, key: &str, token: u64) -> Outcome {
-        let id = self.held_lock_id(step.now, key, token)?;
-        self.remove(step, id);
+        match self.held_lock(step.now, key, token)? {
+            (id, None) => self.remove(step, id),
+            (id, Some(_)) => {
+                self.set_state(step, id, State::Lease(Lease::default()));
+                self.serve_lock(step, key);
+            }
+        }
         Ok(KvReply::Bool(true))
     }
 }

@@ -72,13 +72,7 @@ impl Config {
                 self.limits_max_frame, self.limits_max_body
             ));
         }
-        if self.amaquet_max_payload > self.amaquet_payload_reservation {
-            problems.push(format!(
-                "amaquet.limits.max_payload ({}) is above amaquet.limits.payload_reservation \
-                 ({}): such a payload could never be accepted",
-                self.amaquet_max_payload, self.amaquet_payload_reservation
-            ));
-        }
+        problems.extend(self.unreachable_payloads());
         if self.queue_backoff_initial > self.queue_backoff_max {
             problems.push(format!(
                 "queue.backoff_initial ({:?}) is above queue.backoff_max ({:?})",
@@ -86,6 +80,20 @@ impl Config {
             ));
         }
         problems
+    }
+
+    fn unreachable_payloads(&self) -> impl Iterator<Item = String> {
+        let reservation = self.amaquet_payload_reservation;
+        let native = self.amaquet_native.or(self.amaquet_native_tls);
+        let native = native.map(|_| ("native_max_payload", self.amaquet_native_max_payload));
+        let limits = [("max_payload", self.amaquet_max_payload)].into_iter();
+        let too_large = limits.chain(native).filter(move |it| it.1 > reservation);
+        too_large.map(move |(key, size)| {
+            format!(
+                "amaquet.limits.{key} ({size}) is above amaquet.limits.payload_reservation \
+                 ({reservation}): such a payload could never be accepted"
+            )
+        })
     }
 
     /// The address of the Fila TLS listener, if enabled.
@@ -140,6 +148,8 @@ impl Config {
             listener("firemq_tls", true, self.firemq_tls_address()),
             listener("amaquet", false, (!self.no_amaquet).then_some(self.amaquet)),
             listener("amaquet_tls", true, self.amaquet_tls_address()),
+            listener("amaquet_native", false, self.amaquet_native),
+            listener("amaquet_native_tls", true, self.amaquet_native_tls),
             listener("http", false, (!self.no_http).then_some(self.http)),
             listener("http_tls", true, self.http_tls_address()),
         ];
@@ -218,6 +228,7 @@ impl Config {
             ("amqp_tls", self.amqp_tls.is_some()),
             ("firemq_tls", self.firemq_tls.is_some()),
             ("amaquet_tls", self.amaquet_tls.is_some()),
+            ("amaquet_native_tls", self.amaquet_native_tls.is_some()),
             ("http_tls", self.http_tls.is_some()),
         ];
         for (option, is_set) in needs {

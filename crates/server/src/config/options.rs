@@ -131,6 +131,10 @@ options! {
     /// Address of the Amaquet TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:7273. Port 0 picks a free port.
     amaquet_tls: Option<SocketAddr> = "amaquet_tls", "";
+    /// Address of the listener for Amaquet's own SDKs, which expect port 13378. Empty: off.
+    amaquet_native: Option<SocketAddr> = "amaquet_native", "";
+    /// Address of the TLS listener for Amaquet's own SDKs; needs `tls.certificate`. Empty: off.
+    amaquet_native_tls: Option<SocketAddr> = "amaquet_native_tls", "";
     /// Address of the HTTP listener, which also serves FireMQ over WebSocket at `/fire`. Port 0
     /// picks a free port.
     http: SocketAddr = "http", "127.0.0.1:15672";
@@ -265,6 +269,9 @@ options! {
     /// Maximum payload of an Amaquet request. Responses may be longer because of escapes and
     /// base64.
     amaquet_max_payload: ByteSize = "amaquet.limits.max_payload", "16MiB", "1KiB" ..= "64MiB";
+    /// Maximum payload of a request to `amaquet_native` or `amaquet_native_tls`.
+    amaquet_native_max_payload: ByteSize
+        = "amaquet.limits.native_max_payload", "64MiB", "1KiB" ..= "64MiB";
     /// Time allowed to receive the rest of a partial Amaquet frame.
     amaquet_partial_frame_timeout: Duration
         = "amaquet.limits.partial_frame_timeout", "10s", "100ms" ..= "1h";

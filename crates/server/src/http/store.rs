@@ -175,7 +175,7 @@ fn page_of(kind: KeyType, offset: usize) -> KvRead {
             reverse: true,
             limit: None,
         }),
-        KeyType::Lock => KvRead::Exists,
+        KeyType::Lock | KeyType::Other(_) => KvRead::Exists,
     }
 }
 

@@ -14,6 +14,11 @@ pub(super) fn is_long(event: &Event) -> bool {
         return items.any(|item| item.len as usize > LONG_INPUT_BYTES);
     } else if let Event::Watch(_, WatchEvent::Message(message)) = event {
         return message.content.len() > LONG_INPUT_BYTES;
+    } else if let Event::Kv {
+        result: Ok(reply), ..
+    } = event
+    {
+        return reply.memory_bytes() > LONG_INPUT_BYTES;
     }
     let items = if let Event::Admin { reply, .. } = event {
         if let AdminReply::Stats(Ok(stats)) = &**reply {

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
+use tanda_session::amaquet::{AmaquetConfig, Dialect};
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
@@ -65,7 +66,7 @@ impl Listeners<'_> {
             commons: deps.shared_context(),
             limit: ConnectionLimit::new(settings::count(config.limits_connections_max)),
         };
-        let [fila, amqp, firemq, amaquet, http] = sockets.clients;
+        let [fila, amqp, firemq, amaquet, native, http] = sockets.clients;
         self.listen_all(fila, &messaging, |addr| {
             let (config, authenticator) =
                 (Arc::clone(&deps.config), Arc::clone(&deps.authenticator));
@@ -89,7 +90,7 @@ impl Listeners<'_> {
                 certificate_users: certificate_users.clone(),
             })
         });
-        self.open_amaquet(amaquet, &messaging);
+        self.open_amaquet(amaquet, native, &messaging);
         let over_web = (!config.no_firemq_ws).then(|| http::Fire {
             limits: settings::web_messages(config),
             hosts: config.http_hosts.clone(),
@@ -101,19 +102,37 @@ impl Listeners<'_> {
         self.open_http(http, &messaging, over_web);
     }
 
-    fn open_amaquet(&mut self, sockets: SocketPair, messaging: &Messaging) {
+    /// Both dialects count against the same limits.
+    fn open_amaquet(&mut self, own: SocketPair, native: SocketPair, messaging: &Messaging) {
         let deps = self.deps;
         let facts = Arc::new(protocols::Facts::new(deps.clock, &messaging.limit));
-        let configs = Arc::new(SessionConfigs::new(&deps.authenticator, |mode| {
-            let (node, facts) = (Arc::clone(&deps.node_key), Arc::clone(&facts));
-            settings::amaquet(&deps.config, mode, node, facts)
-        }));
+        let shared = Arc::default();
         let mut patient = messaging.clone();
         patient.commons.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
-        self.listen_all(sockets, &patient, |_| {
-            let configs = Arc::clone(&configs);
-            any_vhost(protocols::Amaquet { configs })
-        });
+        for (sockets, dialect, node) in [
+            (own, Dialect::Tanda, Arc::clone(&deps.node_key)),
+            (
+                native,
+                Dialect::Published,
+                Arc::new(deps.node_key.for_published_dialect()),
+            ),
+        ] {
+            let configs =
+                SessionConfigs::new(&deps.authenticator, |authentication| AmaquetConfig {
+                    dialect,
+                    vhost: deps.config.amaquet_vhost.clone(),
+                    authentication,
+                    limits: settings::amaquet_limits(&deps.config, dialect),
+                    shared: Arc::clone(&shared),
+                    node: Arc::clone(&node) as _,
+                    facts: Arc::clone(&facts) as _,
+                });
+            let configs = Arc::new(configs);
+            self.listen_all(sockets, &patient, |_| {
+                let configs = Arc::clone(&configs);
+                any_vhost(protocols::Amaquet { configs })
+            });
+        }
     }
 
     /// HTTP accepts at once, for health checks, and holds other requests itself.

@@ -19,8 +19,8 @@ pub(super) type SocketPair = [Option<Socket>; 2];
 pub(crate) const CLUSTER: &str = "cluster";
 
 pub(super) struct Sockets {
-    /// In the order Fila, AMQP, FireMQ, Amaquet, HTTP.
-    pub(super) clients: [SocketPair; 5],
+    /// In the order Fila, AMQP, FireMQ, Amaquet, its published dialect, HTTP.
+    pub(super) clients: [SocketPair; 6],
     pub(super) cluster: Option<Socket>,
 }
 
@@ -34,9 +34,9 @@ pub(crate) struct Socket {
 
 impl Sockets {
     pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
-        let [fila, amqp, firemq, amaquet, http] = configured(config).map(bind);
+        let [fila, amqp, firemq, amaquet, native, http] = configured(config).map(bind);
         Ok(Self {
-            clients: [fila?, amqp?, firemq?, amaquet?, http?],
+            clients: [fila?, amqp?, firemq?, amaquet?, native?, http?],
             cluster: Socket::bind(CLUSTER, config.cluster_listen)?,
         })
     }
@@ -52,7 +52,7 @@ impl Sockets {
 type Configured = (&'static str, Option<SocketAddr>);
 
 /// The plaintext and the TLS listener of each protocol.
-pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 5] {
+pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 6] {
     let plain = |closed: bool, addr| (!closed).then_some(addr);
     [
         [
@@ -70,6 +70,10 @@ pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 5] {
         [
             ("amaquet", plain(config.no_amaquet, config.amaquet)),
             ("amaquet tls", config.amaquet_tls_address()),
+        ],
+        [
+            ("amaquet-native", config.amaquet_native),
+            ("amaquet-native tls", config.amaquet_native_tls),
         ],
         [
             ("http", plain(config.no_http, config.http)),

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Protocols whose clients need no credentials while authentication is off.
-const WITHOUT_LOGIN: [&str; 3] = ["fila", "amaquet", "http"];
+const WITHOUT_LOGIN: [&str; 4] = ["fila", "amaquet", "amaquet-native", "http"];
 
 /// A warning when users exist and some of `listeners` (`fila`, `fila tls`, ...) accept clients
 /// without credentials. The unchanged `guest` of a new data directory does not count as a user.

@@ -61,6 +61,7 @@ pub(super) struct Active {
     free: Vec<u16>,
     by_id: BTreeMap<u64, u32>,
     large_reads: usize,
+    held_bytes: usize,
 }
 
 impl Active {
@@ -74,6 +75,10 @@ impl Active {
 
     pub(super) fn has_capacity(&self) -> bool {
         !self.free.is_empty() || self.slots.len() < SLOTS_MAX
+    }
+
+    pub(super) const fn held_bytes(&self) -> usize {
+        self.held_bytes
     }
 
     /// Whether another large read may start.
@@ -100,6 +105,7 @@ impl Active {
         let token = (u32::from(slot.generation) << 16 | u32::from(index)) & !CONSUMER_BIT;
         self.by_id.insert(entry.request_id, token);
         self.large_reads += usize::from(entry.call.is_large_read());
+        self.held_bytes += entry.call.held_bytes();
         slot.entry = Some(entry);
         Some(token)
     }
@@ -116,6 +122,7 @@ impl Active {
         let (_, index) = split(token);
         self.free.push(index);
         self.large_reads -= usize::from(entry.call.is_large_read());
+        self.held_bytes -= entry.call.held_bytes();
         self.by_id.remove(&entry.request_id);
         Some(entry)
     }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, Caller, Millis, Permission, Subject};
+use tanda_engine::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
@@ -60,6 +60,26 @@ impl Authority {
         }
     }
 
+    /// The role of the published dialect that is closest to the caller's grants.
+    fn role(&self) -> &'static str {
+        match (
+            self.caller.as_ref().is_some_and(Caller::is_superadmin),
+            self.may_write_any(),
+        ) {
+            (true, _) => "admin",
+            (false, true) => "developer",
+            (false, false) => "auditor",
+        }
+    }
+
+    /// Whether the caller has a grant other than `consume`.
+    pub(super) fn may_write_any(&self) -> bool {
+        self.caller.as_ref().is_some_and(|caller| {
+            let mut grants = caller.key().into_iter().flat_map(|key| key.grants.iter());
+            caller.is_superadmin() || grants.any(|it| it.permission != Permission::Consume)
+        })
+    }
+
     pub(super) fn may(&self, permission: Permission, name: &str) -> bool {
         let caller = self.caller.as_ref();
         caller.is_some_and(|caller| caller.may(permission, name))
@@ -75,13 +95,7 @@ impl Link {
     pub(super) fn on_auth(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let secret = Fields::read(payload)?.text("api_key")?;
         if self.config.authentication == Authentication::Off {
-            self.outbound.result(asked, |out| {
-                out.object(|out| {
-                    out.key("key_id").null();
-                    out.key("name").str("anonymous");
-                    out.key("superadmin").bool(true);
-                });
-            });
+            self.reply_login(asked, None);
             return Ok(());
         }
         if self.authority.is_stale {
@@ -104,15 +118,26 @@ impl Link {
         self.admit(Some(Subject::Key(key.id)))?;
         self.authority.caller = Some(Caller::Key(Arc::clone(&key)));
         self.connect();
-        self.outbound.result(asked, |out| {
-            out.object(|out| {
-                out.key("key_id").str(&key.id.to_string());
-                out.key("name").str(&key.name);
-                out.key("superadmin").bool(key.is_superadmin);
-            });
-        });
+        self.reply_login(asked, Some(&key));
         self.enforce_permissions();
         Ok(())
+    }
+
+    fn reply_login(&mut self, asked: Asked, key: Option<&ApiKey>) {
+        let role = self.is_published().then(|| self.authority.role());
+        self.reply_object(asked, |out| {
+            match key {
+                Some(key) => out.key("key_id").str(&key.id.to_string()),
+                None => out.key("key_id").null(),
+            }
+            out.key("name").str(key.map_or("anonymous", |it| &it.name));
+            out.key("superadmin")
+                .bool(key.is_none_or(|it| it.is_superadmin));
+            if let Some(role) = role {
+                out.key("authenticated").bool(true);
+                out.key("role").str(role);
+            }
+        });
     }
 
     /// Revalidates the API key and its permissions. Call this when the key table or the time

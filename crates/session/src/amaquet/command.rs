@@ -12,6 +12,7 @@ use super::fields::refused;
 use super::key_ops::key_op;
 use super::link::Link;
 use super::outbound::Asked;
+use super::published::Suspended;
 use super::queue_replies::Named;
 
 /// How to handle the engine's reply to a command. Strings are queue names.
@@ -56,6 +57,8 @@ pub(super) enum Call {
     Publish,
     /// `pubsub.channels`.
     Channels,
+    /// A command of the published dialect.
+    Published(Box<Suspended>),
 }
 
 impl Call {
@@ -64,7 +67,15 @@ impl Call {
         matches!(
             self,
             Self::ManyKeys(_) | Self::Peek(_) | Self::Stats(_) | Self::Counted(_)
-        )
+        ) || matches!(self, Self::Published(it) if it.is_large_read())
+    }
+
+    /// The memory of the results that the command has collected.
+    pub(super) const fn held_bytes(&self) -> usize {
+        let Self::Published(it) = self else {
+            return 0;
+        };
+        it.held_bytes()
     }
 }
 
@@ -209,8 +220,9 @@ impl Link {
         wait: Option<Wait>,
     ) -> Result<ReplyTo, Failure> {
         let (request_id, (permit, reserved)) = (admitted.request_id, admitted.claims);
-        // A command that may block for minutes releases its payload reservation.
-        let claims = (permit, reserved.filter(|_| wait.is_none()));
+        // A command that may block releases its payload reservation, unless it keeps the payload.
+        let is_kept = wait.is_none() || matches!(&call, Call::Published(it) if it.is_batch());
+        let claims = (permit, reserved.filter(|_| is_kept));
         let token = self.active.insert(Entry {
             request_id,
             call,
@@ -225,7 +237,7 @@ impl Link {
     }
 
     /// Acquires a permit for an in-flight command.
-    fn begin_command(&self) -> Result<Claim, Failure> {
+    pub(super) fn begin_command(&self) -> Result<Claim, Failure> {
         let limits = &self.config.limits;
         let max = limits.active_per_connection;
         if self.active.len() >= max || !self.active.has_capacity() {

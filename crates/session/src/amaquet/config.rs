@@ -11,6 +11,8 @@ use crate::login::Authentication;
 /// Configuration shared by all Amaquet connections.
 #[derive(Clone, Debug)]
 pub struct AmaquetConfig {
+    /// The commands and replies of the listener.
+    pub dialect: Dialect,
     /// The name of the virtual host to serve.
     pub vhost: String,
     /// Whether clients must present an API key. If so, call [`crate::Session::on_keys`] before
@@ -24,6 +26,15 @@ pub struct AmaquetConfig {
     pub node: Arc<dyn NodeIdentity>,
     /// Server information.
     pub facts: Arc<dyn ServerFacts>,
+}
+
+/// The two sets of commands that share Amaquet's frames and keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// Tanda's `family.verb` commands.
+    Tanda,
+    /// The commands of Amaquet's own SDKs.
+    Published,
 }
 
 /// Limits of Amaquet connections.
@@ -45,6 +56,8 @@ pub struct AmaquetLimits {
     pub max_wait_ms: u64,
     /// Maximum message body size in bytes (`limits.max_message`).
     pub max_message_bytes: u64,
+    /// The broker's memory limit, which INFO reports.
+    pub memory_bytes_max: u64,
     /// Outbound budget for popped messages and events, in bytes. The engine enforces it.
     pub outbound_bytes_max: u64,
     /// Unwritten bytes above which the session stops reading frames.
@@ -67,6 +80,7 @@ impl Default for AmaquetLimits {
             payload_reservation: 256 << 20,
             max_wait_ms: 300_000,
             max_message_bytes: 128 << 20,
+            memory_bytes_max: 0,
             outbound_bytes_max: 8 << 20,
             reply_bytes_max: 4 << 20,
             subscriptions_max: 1_024,

@@ -6,12 +6,12 @@ use bytes::BytesMut;
 use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, OwnState, Request, VhostId};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
-use tanda_wire::amaquet::{ErrorCode, Sender, Split, split_frame};
+use tanda_wire::amaquet::{ErrorCode, Split};
 
 use super::active::Active;
 use super::outbound::Asked;
 use super::subs::Subs;
-use super::{AmaquetSession, State, Vhost};
+use super::{AmaquetSession, State, Vhost, published};
 use crate::audit::AuditEvent;
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
@@ -33,6 +33,8 @@ impl Session for AmaquetSession {
     /// `next_request` offers the others again after [`AmaquetSession::next_deadline`].
     fn on_refused(&mut self, request: Request) {
         let token = request.reply_to().map(|reply| reply.token);
+        // A published command may have had effects before this request.
+        let token = token.filter(|_| !self.link.is_published());
         match token.and_then(|token| self.link.active.remove(token)) {
             Some(entry) => {
                 let failure = self.link.overloaded("the broker has no room for more now");
@@ -119,7 +121,7 @@ impl Session for AmaquetSession {
     }
 
     fn held_bytes(&self) -> usize {
-        self.link.outbound.held_bytes() + self.link.deferred_bytes
+        self.link.outbound.held_bytes() + self.link.deferred_bytes + self.link.active.held_bytes()
     }
 
     /// A request is one frame, and `amaquet.limits.payload_reservation` bounds those in flight.
@@ -168,6 +170,7 @@ impl Session for AmaquetSession {
         self.state = State::Gone;
         if self.link.is_connected {
             self.link.return_unwritten();
+            published::abort_uploads(&mut self.link);
         }
         self.link.outbound.shut();
         self.link.quota.release();
@@ -179,8 +182,7 @@ impl Session for AmaquetSession {
     }
 
     fn announced_bytes(&self, input: &[u8]) -> Option<usize> {
-        let max = self.link.config.limits.max_payload;
-        match split_frame(input, Sender::Client, max).ok()? {
+        match self.split(input).ok()? {
             Split::Frame(frame) => Some(frame.consumed()),
             Split::Incomplete { header, .. } => Some(HEADER_BYTES + header?.payload_bytes as usize),
         }

@@ -11,6 +11,7 @@ use super::active::Entry;
 use super::command::Call;
 use super::link::{Link, VHOST_TOKEN, Vhost};
 use super::outbound::Asked;
+use super::published;
 use super::undelivered::{Lot, is_peek};
 use crate::convert::Oversized;
 
@@ -89,6 +90,7 @@ impl Link {
     /// Answers a command.
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
+            (Call::Published(_), event) => published::resume(self, token, entry, Ok(event)),
             (Call::Keys(spec) | Call::ManyKeys(spec), Event::Kv { vhost, result, .. }) => {
                 self.reply_keys(&entry, token, vhost, spec, result);
             }
@@ -134,10 +136,21 @@ impl Link {
     fn reply_storage_failed(&mut self, token: u32) {
         if let Some(entry) = self.active.remove(token) {
             let text = "the log failed: the outcome of this command is unknown";
-            let failure = Failure::new(ErrorCode::Internal, text.to_owned());
-            let asked = Asked::command(entry.request_id);
-            self.outbound.failure(asked, &failure);
+            self.fail(
+                token,
+                entry,
+                Failure::new(ErrorCode::Internal, text.to_owned()),
+            );
         }
+    }
+
+    /// Fails the request that a command waits for. A batch continues with its next one.
+    fn fail(&mut self, token: u32, entry: Entry, failure: Failure) {
+        if matches!(entry.call, Call::Published(_)) {
+            return published::resume(self, token, entry, Err(failure));
+        }
+        let asked = Asked::command(entry.request_id);
+        self.outbound.failure(asked, &failure);
     }
 
     /// Reports that the cluster could not answer a request.
@@ -161,8 +174,7 @@ impl Link {
                     Failure::new(ErrorCode::Internal, outcome.to_string())
                 }
             };
-            let asked = Asked::command(entry.request_id);
-            self.outbound.failure(asked, &failure);
+            self.fail(token, entry, failure);
         } else {
             self.on_watch_unavailable(token);
         }

@@ -3,12 +3,12 @@
 use bytes::{Buf, BytesMut};
 use tanda_engine::Millis;
 use tanda_wire::amaquet::envelope::Failure;
-use tanda_wire::amaquet::{FrameError, Header, Sender, Split, split_frame};
+use tanda_wire::amaquet::{ErrorCode, FrameError, Header, Kind, Sender, Split, split_frame};
 
 use super::claims::{Declarer, Reserved};
 use super::link::Vhost;
 use super::outbound::Asked;
-use super::{AmaquetSession, State};
+use super::{AmaquetSession, State, published};
 use crate::Session;
 use crate::login::Authentication;
 
@@ -36,7 +36,7 @@ impl AmaquetSession {
                 self.partial = None;
                 break;
             }
-            match split_frame(rest, Sender::Client, self.link.config.limits.max_payload) {
+            match self.split(rest) {
                 Ok(Split::Frame(frame)) => {
                     let partial = self.partial.take();
                     let Some(reserved) = self.reserve(partial, frame.header) else {
@@ -62,6 +62,14 @@ impl AmaquetSession {
         }
     }
 
+    pub(super) fn split<'a>(&self, input: &'a [u8]) -> Result<Split<'a>, FrameError> {
+        let max = self.link.config.limits.max_payload;
+        match self.link.is_published() {
+            true => published::split_frame(input, max),
+            false => split_frame(input, Sender::Client, max),
+        }
+    }
+
     fn on_frame(&mut self, header: Header, payload: &[u8], reserved: Reserved) {
         let asked = Asked {
             opcode: header.opcode,
@@ -73,6 +81,11 @@ impl AmaquetSession {
                 return self.finish();
             }
             self.link.connect();
+        }
+        if header.kind != Kind::Request {
+            let text = "the kind of the frame must be request (1)".to_owned();
+            let failure = Failure::new(ErrorCode::BadFrame, text);
+            return self.link.outbound.failure(asked, &failure);
         }
         if let Err(failure) = self.link.serve(asked, payload, reserved) {
             self.link.outbound.failure(asked, &failure);
@@ -167,7 +180,7 @@ impl AmaquetSession {
 
     /// Reports a framing error and closes, since the rest of the stream cannot be trusted.
     fn refuse_stream(&mut self, error: &FrameError) {
-        if let Some(code) = error.code() {
+        if let Some(code) = error.code().filter(|_| !self.link.is_published()) {
             let asked = Asked {
                 opcode: error.opcode,
                 request_id: error.request_id,

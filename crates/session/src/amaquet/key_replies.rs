@@ -37,19 +37,34 @@ impl Link {
                 .outbound
                 .result(asked, |out| write_answer(out, spec, &answer));
         }
+        let origin = (token, vhost);
+        self.reply_taken(asked, entry.stopped, origin, answer, |out, answer| {
+            write_answer(out, spec, answer);
+        });
+    }
+
+    /// Replies with an item, a lock or a permit, which is returned if the reply is not written.
+    pub(super) fn reply_taken(
+        &mut self,
+        asked: Asked,
+        stopped: Option<Stop>,
+        (token, vhost): (u32, VhostId),
+        answer: KvReply,
+        write: impl FnOnce(&mut Writer<'_>, &KvReply),
+    ) {
         let lot = |answer| Lot::Keys {
             token,
             vhost,
             answer: Box::new(answer),
         };
-        if entry.stopped == Some(Stop::Closing) {
+        if stopped == Some(Stop::Closing) {
             self.granted_late.push(lot(answer));
-            return self.reply_stopped(entry);
+            return self.outbound.failure(asked, &stop_failure(stopped));
         }
         let mut written = Ok(());
         self.outbound.deliveries(0, |out, _| {
             written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_answer(out, spec, &answer);
+                write(out, &answer);
             });
         });
         match written {
@@ -65,21 +80,8 @@ impl Link {
 
     /// Replies to a cancelled blocking command.
     pub(super) fn reply_stopped(&mut self, entry: &Entry) {
-        let (code, text) = match entry.stopped {
-            Some(Stop::Forbidden) => (
-                ErrorCode::Forbidden,
-                "the permission for this blocking command was revoked",
-            ),
-            Some(Stop::KeyLost) => (
-                ErrorCode::Unauthenticated,
-                "the API key of this connection was revoked or has expired",
-            ),
-            Some(Stop::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
-            Some(Stop::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),
-        };
-        let failure = Failure::new(code, text.to_owned());
         let asked = Asked::command(entry.request_id);
-        self.outbound.failure(asked, &failure);
+        self.outbound.failure(asked, &stop_failure(entry.stopped));
     }
 
     fn key_failure(&self, spec: &Spec, error: KvError) -> Failure {
@@ -131,10 +133,28 @@ impl Link {
                 return self.overloaded(format!("the limit of {max} keys is reached"));
             }
             KvError::LowMemory { problem } => return self.overloaded(problem),
+            KvError::Invalid(problem) => (ErrorCode::WrongType, problem),
+            KvError::Forbidden(_, key) => (ErrorCode::Forbidden, format!("no access to {key:?}")),
             KvError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)
     }
+}
+
+pub(super) fn stop_failure(stopped: Option<Stop>) -> Failure {
+    let (code, text) = match stopped {
+        Some(Stop::Forbidden) => (
+            ErrorCode::Forbidden,
+            "the permission for this blocking command was revoked",
+        ),
+        Some(Stop::KeyLost) => (
+            ErrorCode::Unauthenticated,
+            "the API key of this connection was revoked or has expired",
+        ),
+        Some(Stop::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
+        Some(Stop::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),
+    };
+    Failure::new(code, text.to_owned())
 }
 
 fn not_found(spec: &Spec) -> &'static str {
@@ -227,6 +247,11 @@ fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KvReply) {
             out.key("token").u64(*token);
             out.key("expires_at").u64(expires_at.0);
         }
+        // Only the commands of the published dialect have these replies.
+        KvReply::Document(_)
+        | KvReply::Permit(_)
+        | KvReply::Object(_)
+        | KvReply::Deleted { .. } => {}
     });
 }
 
@@ -242,7 +267,7 @@ fn write_versioned(out: &mut Writer<'_>, value: &VersionedDatum) {
 }
 
 /// The payload stored in a key. Text was validated as UTF-8 on write.
-fn payload(datum: &Datum) -> Payload<'_> {
+pub(super) fn payload(datum: &Datum) -> Payload<'_> {
     let text = || core::str::from_utf8(&datum.bytes).map(Cow::Borrowed).ok();
     let payload = match datum.form {
         DatumForm::Json => text().map(Payload::Json),

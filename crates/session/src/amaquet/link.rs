@@ -14,9 +14,10 @@ use tanda_wire::amaquet::{ErrorCode, Opcode};
 use super::active::{Active, Stop};
 use super::authority::Authority;
 use super::claims::Reserved;
-use super::config::AmaquetConfig;
+use super::config::{AmaquetConfig, Dialect};
 use super::fields::Fields;
 use super::outbound::{Asked, Outbound};
+use super::published;
 use super::subs::Subs;
 use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
@@ -43,6 +44,7 @@ pub(super) struct Link {
     pub(super) authority: Authority,
     pub(super) vhost: Vhost,
     pub(super) subs: Subs,
+    pub(super) uploads: published::Uploads,
     /// Replies deferred until the peer reads.
     pub(super) deferred: VecDeque<Event>,
     /// Approximate size of `deferred`.
@@ -79,6 +81,10 @@ impl Link {
             && !self.subs.are_starting()
             && self.outbound.unwritten() <= self.config.limits.reply_bytes_max
             && !self.requests.is_held_up()
+    }
+
+    pub(super) fn is_published(&self) -> bool {
+        self.config.dialect == Dialect::Published
     }
 
     pub(super) const fn reply_to(&self, token: u32) -> ReplyTo {
@@ -175,8 +181,12 @@ impl Link {
         payload: &[u8],
         reserved: Reserved,
     ) -> Result<(), Failure> {
-        let is_before_auth = matches!(asked.opcode, Opcode::Hello | Opcode::Auth);
-        if !is_before_auth && self.authority.caller.is_none() {
+        let is_published = self.is_published();
+        let needs_login = match is_published {
+            true => matches!(asked.opcode, Opcode::Command | Opcode::Subscribe),
+            false => !matches!(asked.opcode, Opcode::Hello | Opcode::Auth),
+        };
+        if needs_login && self.authority.caller.is_none() {
             let text = "this connection is not authenticated: send AUTH with an API key";
             return Err(Failure::new(ErrorCode::Unauthenticated, text.to_owned()));
         }
@@ -184,6 +194,10 @@ impl Link {
             self.refuse_duplicate(asked, payload)?;
         }
         match asked.opcode {
+            Opcode::Command if is_published => {
+                published::on_command(self, asked.request_id, payload, reserved)
+            }
+            Opcode::Hello if is_published => published::on_hello(self, asked, payload),
             Opcode::Command => self.on_command(asked.request_id, payload, reserved),
             Opcode::Hello => self.on_hello(asked, payload),
             Opcode::Auth => self.on_auth(asked, payload),
@@ -199,9 +213,11 @@ impl Link {
 
     fn refuse_duplicate(&self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let request_id = asked.request_id;
-        let text = if self.active.token_of(request_id).is_some() {
+        // The published dialect tells responses from events by their kind.
+        let may_clash = |opcode| !self.is_published() || asked.opcode == opcode;
+        let text = if may_clash(Opcode::Command) && self.active.token_of(request_id).is_some() {
             format!("a command with the request ID {request_id} is not answered yet")
-        } else if self.is_subscription(asked, payload) {
+        } else if may_clash(Opcode::Subscribe) && self.is_subscription(asked, payload) {
             format!("the request ID {request_id} is in use by a subscription")
         } else {
             return Ok(());

@@ -7,6 +7,7 @@ use tanda_wire::amaquet::Payload;
 use tanda_wire::amaquet::command::{FieldProblem, NAME_BYTES_MAX, RequestError, TextFields};
 use tanda_wire::amqp::{LongStr, PropertyValues, ShortStr, Table, TableWriter, Value};
 
+use super::payloads::data_of;
 use crate::batch::position;
 use crate::convert::to_amaquet::content_type;
 use crate::envelope::Envelope;
@@ -49,10 +50,7 @@ pub(super) fn write_message(
     Envelope::write_names(data, exchange, key);
     data.extend_from_slice(&position(values.encoded_size()).to_be_bytes());
     values.encode(data);
-    let body: &[u8] = match payload {
-        Payload::Json(text) | Payload::Text(text) => text.as_bytes(),
-        Payload::Bytes(bytes) => bytes,
-    };
+    let body = data_of(payload);
     data.extend_from_slice(&position(body.len()).to_be_bytes());
     data.extend_from_slice(body);
     Ok(PublishItem {

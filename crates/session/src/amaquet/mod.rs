@@ -12,6 +12,8 @@
 //! Drive it as described in [`crate::Session`]. Commands are identified by request id and answered
 //! in the engine's order. Other frames complete before the next one is read.
 //!
+//! A listener speaks one [`Dialect`]. Framing, limits, cancellation and subscriptions are shared.
+//!
 //! Where the specification is silent:
 //!
 //! - Checks run in this order: framing, authentication (UNAUTHENTICATED), opcode, duplicate request
@@ -61,6 +63,7 @@ mod on_server;
 mod outbound;
 mod payloads;
 mod popped;
+mod published;
 mod queue_replies;
 mod queue_settings;
 mod subs;
@@ -79,7 +82,7 @@ use tanda_wire::amaquet::envelope::Failure;
 use active::{Active, Stop};
 use authority::Authority;
 pub use claims::AmaquetShared;
-pub use config::{AmaquetConfig, AmaquetLimits, NodeIdentity, ServerFacts};
+pub use config::{AmaquetConfig, AmaquetLimits, Dialect, NodeIdentity, ServerFacts};
 use input::Partial;
 use link::{Link, Vhost};
 use outbound::Outbound;
@@ -121,6 +124,7 @@ impl AmaquetSession {
     #[must_use]
     pub fn new(conn: ConnId, config: Arc<AmaquetConfig>, now: Millis) -> Self {
         let authority = Authority::new(config.authentication);
+        let outbound = Outbound::new(config.dialect);
         let link = Link {
             conn,
             config,
@@ -128,7 +132,8 @@ impl AmaquetSession {
             alarm: None,
             active: Active::default(),
             requests: Requests::new(conn),
-            outbound: Outbound::default(),
+            outbound,
+            uploads: published::Uploads::default(),
             authority,
             vhost: Vhost::Missing,
             subs: Subs::default(),

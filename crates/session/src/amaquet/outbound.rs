@@ -7,11 +7,14 @@ use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 
+use super::config::Dialect;
+use super::published::Refusal;
 use super::undelivered::Lot;
 use crate::outflow::Outflow;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Outbound {
+    dialect: Dialect,
     flow: Outflow<Lot>,
 }
 
@@ -48,8 +51,17 @@ impl Asked {
 }
 
 impl Outbound {
+    pub(super) fn new(dialect: Dialect) -> Self {
+        let flow = Outflow::default();
+        Self { dialect, flow }
+    }
+
     /// Writes a success reply, or an error if it is too large.
     pub(super) fn result(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
+        let asked = match self.dialect {
+            Dialect::Tanda => asked,
+            Dialect::Published => Asked::command(asked.request_id),
+        };
         let mut written = Ok(());
         self.raw(|out| written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, write));
         if let Err(error) = written {
@@ -59,7 +71,13 @@ impl Outbound {
 
     /// Writes an error reply.
     pub(super) fn failure(&mut self, asked: Asked, failure: &Failure) {
-        self.raw(|out| write_failure(out, asked.header(), failure));
+        match self.dialect {
+            Dialect::Tanda => self.raw(|out| write_failure(out, asked.header(), failure)),
+            Dialect::Published => {
+                let refusal = Refusal::of(asked.opcode, failure.clone());
+                self.raw(|out| refusal.write(out, asked.request_id));
+            }
+        }
     }
 }
 

@@ -46,22 +46,39 @@ pub(super) fn write_payload(
     payload: &Payload<'_>,
     share: impl FnOnce(&[u8]) -> Option<Bytes>,
 ) {
-    let (data, encoding) = match payload {
-        Payload::Json(text) => (text.as_bytes(), Encoding::Plain),
-        Payload::Text(text) => (text.as_bytes(), Encoding::Escaped),
-        Payload::Bytes(bytes) => (&**bytes, Encoding::Base64),
-    };
-    let Some(shared) = share(data) else {
+    let Some(shared) = share(data_of(payload)) else {
         return payload.write(out);
     };
     out.object(|out| {
         out.key("type").str(payload.type_name());
-        let mut at = out.key("data").bytes().len();
-        if !matches!(payload, Payload::Json(_)) {
-            // The data goes between the quotes.
-            out.str("");
-            at += 1;
-        }
-        bodies.insert(at, Body::new(shared, encoding));
+        write_shared(out.key("data"), bodies, payload, shared);
     });
+}
+
+pub(super) fn data_of<'a>(payload: &'a Payload<'_>) -> &'a [u8] {
+    match payload {
+        Payload::Json(text) | Payload::Text(text) => text.as_bytes(),
+        Payload::Bytes(bytes) => bytes,
+    }
+}
+
+/// Writes the data of a payload, which stays in the buffer `shared`.
+pub(super) fn write_shared(
+    out: &mut Writer<'_>,
+    bodies: &mut Bodies,
+    payload: &Payload<'_>,
+    shared: Bytes,
+) {
+    let encoding = match payload {
+        Payload::Json(_) => Encoding::Plain,
+        Payload::Text(_) => Encoding::Escaped,
+        Payload::Bytes(_) => Encoding::Base64,
+    };
+    let mut at = out.bytes().len();
+    if !matches!(payload, Payload::Json(_)) {
+        // The data goes between the quotes.
+        out.str("");
+        at += 1;
+    }
+    bodies.insert(at, Body::new(shared, encoding));
 }

@@ -18,6 +18,7 @@ use super::fields::{Fields, mistyped, out_of_limits};
 use super::link::{Link, VHOST_TOKEN};
 use super::outbound::Asked;
 use super::payloads::{write_frame, write_payload};
+use super::published;
 use super::time::TimeText;
 use crate::convert::to_amaquet::payload;
 use crate::outflow::Bodies;
@@ -25,6 +26,7 @@ use crate::pending::consumer_token;
 
 /// Default maximum of in-flight events per subscription.
 const BUFFER_DEFAULT: u64 = 256;
+const PUBLISHED_BUFFER_DEFAULT: u64 = 16;
 const BUFFER_MAX: u64 = 65_536;
 
 /// Maximum delay before written events are reported, if they are under a quarter of the buffer.
@@ -131,16 +133,15 @@ impl Link {
     pub(super) fn on_subscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let fields = Fields::read(payload)?;
         let name = name_in(fields)?;
-        check_pattern(&name.1)?;
-        let buffer = match fields.optional("buffer") {
-            None => BUFFER_DEFAULT,
-            Some(value) => value
-                .as_u64()
-                .ok_or_else(|| mistyped("buffer", ValueType::U64, value))?,
+        let is_literal = self.is_published();
+        let buffer = if is_literal {
+            let buffer = fields.optional("buffer").and_then(|it| it.as_u64());
+            let buffer = buffer.filter(|it| *it > 0);
+            buffer.map_or(PUBLISHED_BUFFER_DEFAULT, |it| it.min(BUFFER_MAX))
+        } else {
+            check_pattern(&name.1)?;
+            buffer_in(fields)?
         };
-        if !(1..=BUFFER_MAX).contains(&buffer) {
-            return Err(out_of_limits("buffer", buffer.to_string(), "1 to 65536"));
-        }
         if !self.authority.may(Permission::Consume, &name.0) {
             return Err(self.forbid("SUBSCRIBE", Permission::Consume, &name.0));
         }
@@ -157,6 +158,7 @@ impl Link {
             vhost,
             exchange: (&*name.0).into(),
             pattern: (&*name.1).into(),
+            is_literal,
             buffer,
         });
         let token = self.subs.insert(Sub {
@@ -184,9 +186,12 @@ impl Link {
         let asked = asked_by(sub);
         match result {
             Ok(()) => {
-                let (key, channel) = &sub.name;
+                let ((key, channel), is_published) = (&sub.name, self.is_published());
                 self.outbound.result(asked, |out| {
                     out.object(|out| {
+                        if is_published {
+                            out.key("subscribed").bool(true);
+                        }
                         out.key("key").str(key);
                         out.key("channel").str(channel);
                     });
@@ -241,6 +246,10 @@ impl Link {
 
     /// Sends an event.
     pub(super) fn on_watched(&mut self, token: u32, message: &WatchedMessage) {
+        let write_value = match self.is_published() {
+            true => published::write_event_value,
+            false => write_event_payload,
+        };
         let Some(sub) = self.subs.by_token.get_mut(&token) else {
             return self.outbound.count_drained(message.budget_bytes());
         };
@@ -251,7 +260,13 @@ impl Link {
             .deliveries(message.budget_bytes(), |out, bodies| {
                 let header = Header::event(sub.request_id);
                 written = write_frame(out, bodies, header, |out, bodies| {
-                    write_event(out, bodies, key, published_at, message, lost);
+                    out.object(|out| {
+                        out.key("key").str(key);
+                        out.key("channel").str(&message.channel);
+                        write_value(out.key("payload"), bodies, message);
+                        out.key("published_at").str(published_at);
+                        out.key("dropped").u64(message.dropped.saturating_add(lost));
+                    });
                 });
             });
         match written {
@@ -271,7 +286,7 @@ impl Link {
     pub(super) fn on_watch_ended(&mut self, token: u32) {
         let text = "the key of the subscription was deleted";
         let failure = Failure::new(ErrorCode::NotFound, text.to_owned());
-        if let Some(sub) = self.subs.remove(token) {
+        if let Some(sub) = self.subs.remove(token).filter(|_| !self.is_published()) {
             self.outbound.failure(asked_by(&sub), &failure);
         }
     }
@@ -296,7 +311,9 @@ impl Link {
         };
         let failure = Failure::new(code, text.to_owned());
         for token in forbidden {
-            if let Some(sub) = self.unwatch(token) {
+            // The published dialect has no second response to a request.
+            let is_told = !self.is_published() || self.subs.starting == Some(token);
+            if let Some(sub) = self.unwatch(token).filter(|_| is_told) {
                 self.outbound.failure(asked_by(&sub), &failure);
             }
         }
@@ -375,6 +392,17 @@ fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
     Ok((text("key")?, text("channel")?))
 }
 
+fn buffer_in(fields: Fields<'_>) -> Result<u64, Failure> {
+    let Some(value) = fields.optional("buffer") else {
+        return Ok(BUFFER_DEFAULT);
+    };
+    match value.as_u64() {
+        Some(buffer @ 1..=BUFFER_MAX) => Ok(buffer),
+        Some(buffer) => Err(out_of_limits("buffer", buffer.to_string(), "1 to 65536")),
+        None => Err(mistyped("buffer", ValueType::U64, value)),
+    }
+}
+
 /// Limits the words after a `#`: the matcher may be at all of them at once, and publishers pay for
 /// each.
 fn check_pattern(pattern: &str) -> Result<(), Failure> {
@@ -389,22 +417,7 @@ fn check_pattern(pattern: &str) -> Result<(), Failure> {
     Err(out_of_limits("channel", found, &limits))
 }
 
-fn write_event(
-    out: &mut Writer<'_>,
-    bodies: &mut Bodies,
-    key: &str,
-    published_at: &str,
-    message: &WatchedMessage,
-    lost: u64,
-) {
-    out.object(|out| {
-        out.key("key").str(key);
-        out.key("channel").str(&message.channel);
-        let payload = payload(message.form, &message.content);
-        write_payload(out.key("payload"), bodies, &payload, |it| {
-            message.shared(it)
-        });
-        out.key("published_at").str(published_at);
-        out.key("dropped").u64(message.dropped.saturating_add(lost));
-    });
+fn write_event_payload(out: &mut Writer<'_>, bodies: &mut Bodies, message: &WatchedMessage) {
+    let payload = payload(message.form, &message.content);
+    write_payload(out, bodies, &payload, |it| message.shared(it));
 }

@@ -13,6 +13,9 @@ use crate::random::Random;
 pub(crate) const COUNTERS: [&str; 2] = ["counter-a", "counter-b"];
 pub(crate) const LISTS: [&str; 2] = ["list-a", "list-b"];
 pub(crate) const LOCKS: [&str; 2] = ["lock-a", "lock-b"];
+/// The keys of the published dialect's clients.
+pub(crate) const DECLARED_COUNTERS: [&str; 2] = ["multiset", "event_log"];
+pub(crate) const DECLARED_LIST: &str = "blocking_queue";
 /// Keys that all clients of a cluster read and write.
 pub(crate) const REGISTERS: [&str; 2] = ["register-a", "register-b"];
 /// The shared queue and topic exchange.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tanda_engine::{ConnId, Millis};
 use tanda_session::Session;
-use tanda_session::amaquet::AmaquetSession;
+use tanda_session::amaquet::{AmaquetSession, Dialect};
 use tanda_session::amqp::AmqpSession;
 use tanda_session::fila::FilaSession;
 use tanda_session::firemq::FireSession;
@@ -72,9 +72,10 @@ impl Host {
     }
 
     /// Accepts an Amaquet connection; `None` while the process is down.
-    pub(crate) fn accept_amaquet(&mut self, client: usize, now: Millis) -> Option<u64> {
+    pub(crate) fn accept_amaquet(&mut self, client: usize, dialect: Dialect, now: Millis) -> Option<u64> {
         let now = self.clock.local(now);
-        let config = Arc::clone(&self.amaquet_config);
+        let mut config = Arc::clone(&self.amaquet_config);
+Arc::make_mut(&mut config).dialect = dialect;
         let bounds = Bounds {
             outbound_bytes: config.limits.outbound_bytes_max,
             reply_bytes: config.limits.reply_bytes_max,

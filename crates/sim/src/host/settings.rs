@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_node::{NodeConfig, ReclaimThresholds};
-use tanda_session::amaquet::{AmaquetConfig, AmaquetLimits, NodeIdentity, ServerFacts};
+use tanda_session::amaquet::{AmaquetConfig, AmaquetLimits, Dialect, NodeIdentity, ServerFacts};
 use tanda_session::amqp::AmqpConfig;
 use tanda_session::fila::{Authentication, SessionConfig};
 use tanda_session::firemq::FireConfig;
@@ -98,6 +98,7 @@ fn amaquet(seed: u64) -> AmaquetConfig {
         ..AmaquetLimits::default()
     };
     AmaquetConfig {
+        dialect: Dialect::Tanda,
         vhost: "/".to_owned(),
         authentication: Authentication::Off,
         limits,

@@ -14,12 +14,8 @@ const DRAIN_MS_MAX: u64 = 60_000;
 
 impl World {
     pub(super) fn connect_amaquet(&mut self, index: usize, host: usize) {
-        let conn = self.hosts[host].accept_amaquet(index, self.now);
-        if let Some(conn) = conn
-            && let Some(Client {
-                role: Role::Amaquet(client),
-                ..
-            }) = self.clients.get_mut(index)
+        if let Some(Role::Amaquet(client)) = self.clients.get_mut(index).map(|it| &mut it.role)
+            && let Some(conn) = self.hosts[host].accept_amaquet(index, client.dialect, self.now)
         {
             client.connect(conn);
             self.trace.event(self.now, "connect amaquet", conn, &[]);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tanda_session::amaquet::Dialect;
+
 use crate::clients::{
     Admin, AmaquetClient, AmqpClient, Behavior, Client, Consumer, ConsumerBehavior, Job, Producer,
     Role,
@@ -59,7 +61,11 @@ pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Cl
     if of_amaquet.exists {
         let mut random = Random::stream(seed, "amaquet");
         for number in 0..random.between(2, 5) {
-            let client = Role::Amaquet(Box::new(AmaquetClient::new()));
+            let dialect = match number {
+                ..3 => Dialect::Tanda,
+                _ => Dialect::Published,
+            };
+            let client = Role::Amaquet(Box::new(AmaquetClient::new(dialect)));
             let own = Random::stream(seed, &format!("amaquet {number}"));
             clients.push(Client::new(client, own));
         }

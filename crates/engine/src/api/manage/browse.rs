@@ -134,6 +134,8 @@ pub struct Peeked {
     pub redrives: u32,
     /// When a delayed message is due.
     pub due_at: Option<Millis>,
+    /// When the lease of a leased message ends, unless it lasts as long as a connection.
+    pub leased_until: Option<Millis>,
     /// Whether the message is only in memory.
     pub is_transient: bool,
     /// The layout of `content`.

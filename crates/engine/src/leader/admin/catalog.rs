@@ -18,8 +18,8 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::state::topology::Topology;
 use crate::{
-    ApiKeyTable, Engine, Event, Millis, PublishError, QuotaTable, Rebalancing, SubId, TopologyCode,
-    TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
+    ApiKeyTable, Engine, Event, ExchangeKind, Millis, PublishError, QuotaTable, Rebalancing, SubId,
+    TopologyCode, TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
 };
 
 /// The records that an accepted request commits, in order, and its reply.
@@ -117,6 +117,13 @@ impl Engine {
             if self.config.is_replicated || is_durable(change, &self.state.topology) {
                 self.catalog_lsn = self.log(cx, &record);
             }
+            if let TopologyRecord::ExchangesDeleted(ids) = change {
+                for id in ids {
+                    if let Some(it) = self.state.topology.at(*id).map(|it| &it.declaration) {
+                        self.forget_object(cx, it.vhost, &it.name.clone(), id.0);
+                    }
+                }
+            }
             let declared = match change {
                 TopologyRecord::ExchangeDeclared(it) => Some(it.id),
                 TopologyRecord::VhostCreated(..)
@@ -178,13 +185,37 @@ impl Engine {
         let result = self
             .watches
             .check(spec, conn, bindings, &self.config.limits)
-            .and_then(|()| self.open_topic(cx, spec.vhost, &spec.exchange))
+            .and_then(|()| match spec.is_literal {
+                true => self.find_topic(cx.now, spec.vhost, &spec.exchange),
+                false => self.open_topic(cx, spec.vhost, &spec.exchange),
+            })
             .map(|exchange| {
                 self.watches
                     .add(&mut self.consumers, sub, exchange, spec, 0)
             });
         let event = Event::Watch(sub.token, WatchEvent::Started(result));
         cx.emit(sub.conn, self.catalog_lsn, event);
+    }
+
+    /// Resolves a name as the published dialect does, where keys and queues hide exchanges.
+    fn find_topic(
+        &self,
+        now: Millis,
+        vhost: VhostId,
+        name: &str,
+    ) -> Result<ExchangeId, TopologyError> {
+        let state = &self.state;
+        if state.keyspaces.contains(now, vhost, name) || state.queues.find_in(vhost, name).is_some()
+        {
+            let text = format!("the key {name:?} is not of type pubsub");
+            return Err(TopologyError::new(TopologyCode::WrongType, text));
+        }
+        let exchange = state.topology.find(vhost, name);
+        let topic = exchange.filter(|it| it.routes_as == ExchangeKind::Topic);
+        topic.map(|it| it.id()).ok_or_else(|| {
+            let text = format!("there is no key {name:?}; CREATE one of type pubsub");
+            TopologyError::new(TopologyCode::NotFound, text)
+        })
     }
 
     fn open_topic(

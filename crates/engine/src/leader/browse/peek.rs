@@ -11,7 +11,7 @@ use crate::record::put_long;
 use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;
 use crate::storage::Storage;
-use crate::{AdminReply, Content, ReplyTo};
+use crate::{AdminReply, Content, Millis, ReplyTo};
 
 /// A page ends with the message that reaches this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -119,6 +119,8 @@ impl Peeking {
             failures: message.failures,
             redrives: u32::from(message.redrives),
             due_at: found.due.filter(|_| state == MessageState::Delayed),
+            leased_until: (queue.leases.find(message.id).map(|it| it.expires_at))
+                .filter(|at| *at != Millis::NEVER),
             is_transient: found.is_transient,
             form: flags.form(),
             content: content

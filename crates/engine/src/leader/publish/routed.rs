@@ -60,6 +60,7 @@ impl Engine {
             return Ok(watched(stored, notified));
         }
         let queues = match (queues, stored) {
+            _ if item.counts_only_watches => 0,
             (_, PublishResult::Unroutable | PublishResult::Duplicate(_) | DIVERTED) => 0,
             ([_], _) => 1,
             _ => answer.stored_in,

@@ -128,6 +128,10 @@ impl Traffic {
         self.meters(Some(exchange)).map(|it| it.read(now))
     }
 
+    pub(crate) fn published(&self, exchange: ExchangeId) -> u64 {
+        self.meters(Some(exchange)).map(Meter::total).publish_in
+    }
+
     /// The meters of one exchange or of all, including the current run.
     fn meters(&self, exchange: Option<ExchangeId>) -> Meters {
         let of = |id| self.counts.get(&id).copied().unwrap_or_default();

@@ -28,12 +28,42 @@ struct Watch {
     sub: SubId,
     exchange: ExchangeId,
     pattern: Box<str>,
+    /// The only routing key that the watch takes, if its pattern matches others too.
+    literal: Option<Box<str>>,
     /// Maximum events in flight; at least one.
     buffer: u32,
     /// Events not yet sent.
     in_flight: u32,
     /// Messages dropped since the last event.
     dropped: u64,
+    events: EventCounts,
+}
+
+/// The events of a watch or an exchange since this engine started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EventCounts {
+    pub(crate) delivered: u64,
+    pub(crate) dropped: u64,
+}
+
+impl EventCounts {
+    const fn add(&mut self, other: Self) {
+        self.delivered += other.delivered;
+        self.dropped += other.dropped;
+    }
+}
+
+/// The pattern for the index. In a literal one, `*` stands in for the costlier `#`.
+fn indexed_pattern(spec: &WatchSpec) -> String {
+    let word = |it| {
+        if spec.is_literal && it == "#" {
+            "*"
+        } else {
+            it
+        }
+    };
+    let words: Vec<_> = spec.pattern.split('.').map(word).collect();
+    words.join(".")
 }
 
 impl Watch {
@@ -52,6 +82,8 @@ pub(crate) struct Watches {
     by_sub: BTreeMap<SubId, WatchId>,
     /// Holds only exchanges that have a watch.
     by_exchange: BTreeMap<ExchangeId, WatchIndex>,
+    /// The events of the watches that have ended.
+    ended: BTreeMap<ExchangeId, EventCounts>,
     /// Watches of exchanges that were deleted in this step.
     orphaned: Vec<WatchId>,
     /// Approximate memory usage.
@@ -66,6 +98,7 @@ impl Watches {
             free: Vec::new(),
             by_sub: BTreeMap::new(),
             by_exchange: BTreeMap::new(),
+            ended: BTreeMap::new(),
             orphaned: Vec::new(),
             bytes: 0,
         }
@@ -75,6 +108,22 @@ impl Watches {
     #[inline]
     pub(crate) fn of(&self, exchange: ExchangeId) -> Option<&WatchIndex> {
         self.by_exchange.get(&exchange)
+    }
+
+    /// The channel or pattern of each watch of an exchange.
+    pub(crate) fn channels(&self, exchange: ExchangeId) -> impl Iterator<Item = &str> {
+        (self.watches_of(exchange)).map(|it| it.literal.as_deref().unwrap_or(&it.pattern))
+    }
+
+    pub(crate) fn events(&self, exchange: ExchangeId) -> EventCounts {
+        let mut sum = self.ended.get(&exchange).copied().unwrap_or_default();
+        self.watches_of(exchange).for_each(|it| sum.add(it.events));
+        sum
+    }
+
+    fn watches_of(&self, exchange: ExchangeId) -> impl Iterator<Item = &Watch> {
+        let ids = self.of(exchange).into_iter().flat_map(|it| &it.ids);
+        ids.filter_map(|id| self.slots.get(id.0 as usize)?.as_ref())
     }
 
     /// Checks a new watch. Watches share a limit with the `bindings` that exist.
@@ -91,7 +140,7 @@ impl Watches {
             let text = format!("a pattern has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        check_pattern(&spec.pattern)?;
+        check_pattern(&indexed_pattern(spec))?;
         let Some(conn) = conn else {
             let text = "the connection is closed".to_owned();
             return refused(TopologyCode::NotFound, text);
@@ -117,10 +166,14 @@ impl Watches {
         spec: &WatchSpec,
         in_flight: u32,
     ) {
+        let pattern = indexed_pattern(spec);
+        let has_wildcard = spec.is_literal && pattern.contains('*');
         let watch = Watch {
             sub,
             exchange,
-            pattern: spec.pattern.as_str().into(),
+            pattern: pattern.as_str().into(),
+            literal: has_wildcard.then(|| spec.pattern.as_str().into()),
+            events: EventCounts::default(),
             buffer: spec.buffer.max(1),
             in_flight: in_flight.min(spec.buffer.max(1)),
             dropped: 0,
@@ -136,7 +189,7 @@ impl Watches {
         }
         let index = self.by_exchange.entry(exchange);
         let index = index.or_insert_with(|| WatchIndex::new(&self.hasher));
-        index.add(&spec.pattern, id);
+        index.add(&pattern, id);
         if let Some(conn) = consumers.conn_mut(sub.conn) {
             conn.watches += 1;
         }
@@ -164,7 +217,10 @@ impl Watches {
 
     /// Stops matching the exchanges' watches. [`Self::end_orphaned`] tells their clients.
     pub(crate) fn on_exchanges_deleted(&mut self, exchanges: impl Iterator<Item = ExchangeId>) {
-        let indexes = exchanges.filter_map(|id| self.by_exchange.remove(&id));
+        let indexes = exchanges.filter_map(|id| {
+            self.ended.remove(&id);
+            self.by_exchange.remove(&id)
+        });
         self.orphaned.extend(indexes.flat_map(|index| index.ids));
     }
 
@@ -194,7 +250,9 @@ impl Watches {
         let mut shared: Option<Bytes> = None;
         let mut taken = 0;
         for WatchMatch { watch: id, key } in matches {
-            let Some(watch) = self.at_mut(*id) else {
+            let channel = keys.get(*key as usize).copied().unwrap_or_default();
+            let is_wanted = |it: &&mut Watch| it.literal.as_deref().is_none_or(|it| it == channel);
+            let Some(watch) = self.at_mut(*id).filter(is_wanted) else {
                 continue;
             };
             let (conn, outbound) = (consumers.conn(watch.sub.conn), &consumers.budgets.outbound);
@@ -204,9 +262,10 @@ impl Watches {
                 .then(|| &*shared.get_or_insert_with(copy));
             let Some(bytes) = bytes.filter(|it| outbound.admits(Body::in_memory(it))) else {
                 watch.dropped = watch.dropped.saturating_add(1);
+                watch.events.dropped += 1;
                 continue;
             };
-            let channel = keys.get(*key as usize).copied().unwrap_or_default();
+            watch.events.delivered += 1;
             let message = WatchedMessage {
                 content: bytes.clone(),
                 form: content.form(),
@@ -234,6 +293,8 @@ impl Watches {
         self.free.push(id);
         if let Some(index) = self.by_exchange.get_mut(&watch.exchange) {
             index.remove(&watch.pattern, id);
+            let ended = self.ended.entry(watch.exchange).or_default();
+            ended.add(watch.events);
             if index.ids.is_empty() {
                 self.by_exchange.remove(&watch.exchange);
             }
@@ -243,7 +304,10 @@ impl Watches {
         }
         if self.by_sub.is_empty() {
             // Free the tables.
-            *self = Self::new(self.hasher.clone());
+            *self = Self {
+                ended: core::mem::take(&mut self.ended),
+                ..Self::new(self.hasher.clone())
+            };
         }
         Some(watch.sub)
     }

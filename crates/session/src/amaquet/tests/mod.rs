@@ -68,6 +68,7 @@ impl ServerFacts for Facts {
 
 fn config() -> AmaquetConfig {
     AmaquetConfig {
+        dialect: Dialect::Tanda,
         vhost: "/".to_owned(),
         authentication: Authentication::Off,
         limits: AmaquetLimits::default(),

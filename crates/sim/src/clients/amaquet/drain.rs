@@ -5,7 +5,7 @@ use tanda_wire::amaquet::Json;
 use super::line::{Connection, field, number, objects, text, text_in};
 use super::{Cx, Pending, answers};
 use crate::failure::Check;
-use crate::history::amaquet::{Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, QUEUE};
+use crate::history::amaquet::{Amaquet, COUNTERS, DECLARED_COUNTERS, DECLARED_LIST, LEASE_MS, LISTS, LOCKS, QUEUE};
 use crate::invariants::amaquet as invariant;
 
 /// A step of the drain.
@@ -32,11 +32,14 @@ pub(super) fn steps(amaquet: &Amaquet) -> Vec<Step> {
     let shared = COUNTERS
         .iter()
         .chain(&LOCKS)
+        .chain(&DECLARED_COUNTERS)
+        .chain(&[DECLARED_LIST])
         .chain(amaquet.registers.keys());
     let shared = shared.map(|it| (*it).to_owned());
     steps.extend(keys.chain(shared).map(Step::Delete));
     steps.extend([Step::Remove, Step::Take]);
     steps.extend(LISTS.map(|list| Step::Pop(list, Vec::new())));
+    steps.push(Step::Pop(DECLARED_LIST, Vec::new()));
     steps.extend(COUNTERS.map(Step::Counter));
     steps.extend(amaquet.written.keys().cloned().map(Step::Value));
     steps

@@ -7,8 +7,10 @@
 mod answers;
 mod drain;
 mod line;
+mod published;
 
 use tanda_engine::Millis;
+use tanda_session::amaquet::Dialect;
 use tanda_wire::amaquet::Opcode;
 
 use super::Cx;
@@ -82,20 +84,22 @@ enum Pending {
 }
 
 pub(crate) struct AmaquetClient {
+    pub(crate) dialect: Dialect,
     pub(crate) line: Option<Connection>,
     /// The remaining steps, if this is the draining client.
     drain: Option<Vec<Step>>,
 }
 
 impl AmaquetClient {
-    pub(crate) const fn new() -> Self {
+    pub(crate) const fn new(dialect: Dialect) -> Self {
         let (line, drain) = (None, None);
-        Self { line, drain }
+        Self { dialect, line, drain }
     }
 
     /// Creates the client that reads, drains and deletes all data.
     pub(crate) fn drainer(amaquet: &Amaquet) -> Self {
         Self {
+            dialect: Dialect::Tanda,
             line: None,
             drain: Some(drain::steps(amaquet)),
         }
@@ -134,6 +138,9 @@ impl AmaquetClient {
             return;
         }
         let amaquet = &mut cx.history.amaquet;
+        if self.dialect == Dialect::Published {
+            return published::act(line, amaquet, random);
+        }
         if !amaquet.registers.is_empty() && random.one_in(3) {
             return use_register(line, amaquet, random);
         }
@@ -174,6 +181,10 @@ impl AmaquetClient {
                         let steps = self.drain.get_or_insert_default();
                         drain::on_answer(steps, step, answer, cx)?;
                     } else {
+                        let answer = match self.dialect {
+                            Dialect::Tanda => answer,
+                            Dialect::Published => published::translate(&asked, answer),
+                        };
                         answers::on_answer(line, id, asked, answer, cx)?;
                     }
                 }

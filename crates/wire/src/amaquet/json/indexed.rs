@@ -33,19 +33,24 @@ impl<'a> IndexedObject<'a> {
             indexed: 0,
             has_more: false,
         };
-        let span = scan::whole(bytes, INCOMING_DEPTH_MAX, |(key, value): FieldRanges| {
-            let (key, value) = (all.get(key), all.get(value));
-            match object.fields.get_mut(object.indexed) {
-                Some(field) => {
-                    *field = (
-                        key.unwrap_or_default(),
-                        Json::known(value.unwrap_or_default()),
-                    );
-                    object.indexed += 1;
+        let span = scan::whole(
+            bytes,
+            INCOMING_DEPTH_MAX,
+            true,
+            |(key, value): FieldRanges| {
+                let (key, value) = (all.get(key), all.get(value));
+                match object.fields.get_mut(object.indexed) {
+                    Some(field) => {
+                        *field = (
+                            key.unwrap_or_default(),
+                            Json::known(value.unwrap_or_default()),
+                        );
+                        object.indexed += 1;
+                    }
+                    None => object.has_more = true,
                 }
-                None => object.has_more = true,
-            }
-        })?;
+            },
+        )?;
         object.json = Json::known(all.get(span).unwrap_or_default());
         let kind = object.json.kind();
         Ok(if kind == JsonKind::Object {

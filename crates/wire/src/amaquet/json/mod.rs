@@ -141,7 +141,7 @@ impl<'a> Json<'a> {
     /// # Errors
     /// Fails if the JSON is invalid or exceeds a limit.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, JsonError> {
-        Self::parse_within(bytes, DEPTH_MAX)
+        Self::parse_within(bytes, DEPTH_MAX, true)
     }
 
     /// Like [`Self::parse`], but limited to [`INCOMING_DEPTH_MAX`] so the value can be embedded in
@@ -150,12 +150,25 @@ impl<'a> Json<'a> {
     /// # Errors
     /// Same as [`Self::parse`].
     pub fn parse_incoming(bytes: &'a [u8]) -> Result<Self, JsonError> {
-        Self::parse_within(bytes, INCOMING_DEPTH_MAX)
+        Self::parse_within(bytes, INCOMING_DEPTH_MAX, true)
     }
 
-    fn parse_within(bytes: &'a [u8], depth_max: usize) -> Result<Self, JsonError> {
+    /// Like [`Self::parse_incoming`], but accepts numbers of any size. [`Self::as_number`] returns
+    /// `None` for one that is out of range.
+    ///
+    /// # Errors
+    /// Fails if the JSON is invalid or nests too deeply.
+    pub fn parse_with_any_numbers(bytes: &'a [u8]) -> Result<Self, JsonError> {
+        Self::parse_within(bytes, INCOMING_DEPTH_MAX, false)
+    }
+
+    fn parse_within(
+        bytes: &'a [u8],
+        depth_max: usize,
+        limits_numbers: bool,
+    ) -> Result<Self, JsonError> {
         let text = utf8(bytes)?;
-        let span = scan::whole(text.as_bytes(), depth_max, |_| {})?;
+        let span = scan::whole(text.as_bytes(), depth_max, limits_numbers, |_| {})?;
         Ok(Self(text.get(span).unwrap_or_default()))
     }
 

@@ -96,6 +96,9 @@ pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
         }
         digits(scanner)?;
     }
+    if !scanner.limits_numbers {
+        return Ok(());
+    }
     let number = scanner.bytes.get(start.at..scanner.at).unwrap_or_default();
     if number.len() > NUMBER_BYTES_MAX {
         return Err(start.problem(JsonProblem::NumberLength));

@@ -118,6 +118,7 @@ impl<'a> Entries<'a> {
         Scanner {
             bytes: self.text.as_bytes(),
             at: self.at,
+            limits_numbers: false,
         }
     }
 

@@ -14,6 +14,8 @@ const _: () = assert!(DEPTH_MAX <= Open::BITS as usize, "each level has a bit");
 pub(super) struct Scanner<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) at: usize,
+    /// Whether a number must fit 64 bits or a double.
+    pub(super) limits_numbers: bool,
 }
 
 /// The token expected next.
@@ -37,9 +39,14 @@ pub(super) type FieldRanges = (Range<usize>, Range<usize>);
 pub(super) fn whole(
     bytes: &[u8],
     depth_max: usize,
+    limits_numbers: bool,
     on_field: impl FnMut(FieldRanges),
 ) -> Result<Range<usize>, JsonError> {
-    let mut scanner = Scanner { bytes, at: 0 };
+    let mut scanner = Scanner {
+        bytes,
+        at: 0,
+        limits_numbers,
+    };
     scanner.skip_space();
     let start = scanner.at;
     scanner.value_with_fields(depth_max, on_field)?;

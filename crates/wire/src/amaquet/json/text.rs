@@ -131,6 +131,7 @@ fn unescape(inner: &str) -> String {
     let mut scanner = Scanner {
         bytes: rest.as_bytes(),
         at: 0,
+        limits_numbers: false,
     };
     while scanner.peek().is_some() {
         // The scanner is at an escape that was already validated.

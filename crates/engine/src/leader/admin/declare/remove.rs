@@ -93,6 +93,7 @@ impl Engine {
         let partner = dead_letters.map_or(QueueId(0), |it| self.state.queues.at(it).identity().id);
         let queue = self.state.queues.at(index);
         let (id, is_transient) = (queue.identity().id, queue.is_transient());
+        let (vhost, name) = (queue.identity().vhost, queue.identity().name.clone());
         let record = CatalogRecord::QueueDeleted {
             id,
             dead_letters: partner,
@@ -124,6 +125,7 @@ impl Engine {
             self.pressure.usage.on_deleted(index, &queue);
             self.deleted_queues.add(index, queue);
         }
+        self.forget_object(cx, vhost, &name, id.0.into());
         after
     }
 

@@ -1,0 +1,181 @@
+//! The steps of a command: a request to the engine, and what to do with its reply.
+
+use tanda_engine::typed::{self, Document, Right, Rights};
+use tanda_engine::{
+    AdminCall, AdminRequest, Caller, Event, KvError, KvReply, Millis, Permission, QueueEvent,
+    QueueRequest, VhostId,
+};
+
+use super::refusal::{Code, Refusal};
+use crate::amaquet::active::Wait;
+use crate::amaquet::link::Link;
+
+pub(super) type Flow = Result<Next, Refusal>;
+
+/// Continues a command with the engine's reply.
+pub(super) type Then = Box<dyn FnOnce(&mut Run<'_>, Event) -> Flow + Send + Sync>;
+
+pub(super) type Command = typed::Command<Caller>;
+
+pub(super) enum Next {
+    Done(Document),
+    /// An item or a permit, which returns to its key if the reply is not written.
+    Taken(KvReply),
+    Ask(Box<Step>),
+}
+
+pub(super) struct Step {
+    pub(super) question: Question,
+    pub(super) then: Then,
+    /// Set if the request may block.
+    pub(super) wait: Option<Wait>,
+}
+
+pub(super) enum Question {
+    Keys(Command),
+    Queue(QueueRequest),
+    Admin(AdminRequest),
+}
+
+/// What a step may use.
+pub(super) struct Run<'a> {
+    pub(super) link: &'a mut Link,
+    pub(super) vhost: VhostId,
+    /// The token of the request that was answered last.
+    pub(super) token: u32,
+    /// The bytes that the result may have.
+    pub(super) room: usize,
+    /// When a wait ends.
+    pub(super) deadline: Millis,
+}
+
+impl Run<'_> {
+    pub(super) fn caller(&self) -> Result<&Caller, Refusal> {
+        let text = "the API key of this connection was revoked or has expired";
+        let caller = self.link.authority.caller.as_ref();
+        caller.ok_or_else(|| Refusal::new(Code::Unauthorized, text))
+    }
+
+    /// The caller's rights on a name, which must include those in `needed`.
+    pub(super) fn require(
+        &mut self,
+        action: &str,
+        name: &str,
+        needed: &[Right],
+    ) -> Result<Rights, Refusal> {
+        let rights = self.caller()?.rights(name);
+        match needed.iter().find(|it| !rights.has(**it)) {
+            Some(right) => Err(self.forbid(action, *right, name)),
+            None => Ok(rights),
+        }
+    }
+
+    pub(super) fn forbid(&mut self, action: &str, right: Right, name: &str) -> Refusal {
+        let permission = match right {
+            Right::Consume => Permission::Consume,
+            Right::Produce => Permission::Produce,
+            Right::Admin => Permission::Admin,
+        };
+        self.link.forbid(action, permission, name).into()
+    }
+
+    /// The error for a lack of memory or disk space.
+    pub(super) fn shortage(&self) -> Refusal {
+        Refusal::new(Code::MemoryLimit, self.link.shortage_failure().message)
+    }
+}
+
+pub(super) fn done(result: impl Into<Document>) -> Flow {
+    Ok(Next::Done(result.into()))
+}
+
+/// Ends a command with the store's reply.
+pub(super) fn finish(_: &mut Run<'_>, reply: KvReply) -> Flow {
+    if let KvReply::Document(document) = reply {
+        return done(document);
+    }
+    match reply.is_taken() {
+        true => Ok(Next::Taken(reply)),
+        false => document_of(&reply).map_or_else(|| Err(unexpected()), done),
+    }
+}
+
+/// The result for a reply that the store also gives to Tanda's dialect.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "no operation has the others"
+)]
+pub(super) fn document_of(reply: &KvReply) -> Option<Document> {
+    Some(match reply {
+        KvReply::Taken { item, .. } => item.into(),
+        KvReply::Permit(_) => true.into(),
+        KvReply::Bool(it) => (*it).into(),
+        KvReply::Count(it) => (*it).into(),
+        _ => return None,
+    })
+}
+
+pub(super) fn unexpected() -> Refusal {
+    Refusal::error("internal error: unexpected reply from the engine")
+}
+
+pub(super) fn ask_keys(
+    command: Command,
+    then: impl FnOnce(&mut Run<'_>, KvReply) -> Flow + Send + Sync + 'static,
+) -> Flow {
+    let wait = command
+        .key()
+        .filter(|_| command.may_wait())
+        .map(|name| Wait {
+            name: name.into(),
+            permission: Permission::Produce,
+        });
+    ask(Question::Keys(command), wait, |run, event| {
+        let Event::Kv { result, .. } = event else {
+            return Err(unexpected());
+        };
+        match result {
+            Ok(reply) => then(run, reply),
+            Err(KvError::Forbidden(right, name)) => Err(run.forbid("this command", right, &name)),
+            Err(KvError::Storage) => Err(run.shortage()),
+            Err(error) => Err(error.into()),
+        }
+    })
+}
+
+pub(super) fn ask_queue(
+    request: QueueRequest,
+    then: impl FnOnce(&mut Run<'_>, QueueEvent) -> Flow + Send + Sync + 'static,
+) -> Flow {
+    ask(Question::Queue(request), None, |run, event| {
+        let Event::Queue(_, event) = event else {
+            return Err(unexpected());
+        };
+        then(run, event)
+    })
+}
+
+pub(super) fn ask_admin<C: AdminCall>(
+    call: C,
+    then: impl FnOnce(&mut Run<'_>, C::Reply) -> Flow + Send + Sync + 'static,
+) -> Flow {
+    ask(Question::Admin(call.into_request()), None, |run, event| {
+        let Event::Admin { reply, .. } = event else {
+            return Err(unexpected());
+        };
+        then(run, C::from_reply(*reply).ok_or_else(unexpected)?)
+    })
+}
+
+fn ask(
+    question: Question,
+    wait: Option<Wait>,
+    then: impl FnOnce(&mut Run<'_>, Event) -> Flow + Send + Sync + 'static,
+) -> Flow {
+    let then = Box::new(then);
+    Ok(Next::Ask(Box::new(Step {
+        question,
+        then,
+        wait,
+    })))
+}

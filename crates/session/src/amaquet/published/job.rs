@@ -1,0 +1,266 @@
+//! Runs the steps of a COMMAND, and the requests of a BATCH one after another.
+
+use core::fmt;
+use std::collections::VecDeque;
+
+use tanda_engine::typed::Document;
+use tanda_engine::{
+    Event, KvError, KvInput, KvOp, KvReply, KvRequest, Millis, Request, VhostId, object,
+};
+use tanda_wire::amaquet::envelope::Failure;
+use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
+
+use super::commands::{Parsed, REQUESTS_MAX};
+use super::flow::{Flow, Next, Question, Run, Step, Then, document_of, unexpected};
+use super::refusal::Refusal;
+use super::render;
+use crate::amaquet::active::{Entry, Stop};
+use crate::amaquet::claims::Reserved;
+use crate::amaquet::command::{Admitted, Call};
+use crate::amaquet::key_replies::stop_failure;
+use crate::amaquet::link::Link;
+use crate::amaquet::outbound::Asked;
+
+/// The longest time for which a command waits, in all.
+const DEADLINE_MS: u64 = 30_000;
+/// The bytes of a result, which leave room for the envelope and the errors of a batch.
+pub(super) const RESULT_BYTES_MAX: usize = PAYLOAD_BYTES_HARD_MAX as usize - (2 << 20);
+
+/// A command that waits for the engine.
+pub(in crate::amaquet) struct Suspended {
+    job: Job,
+    then: Then,
+}
+
+#[derive(Debug)]
+struct Job {
+    vhost: VhostId,
+    deadline: Millis,
+    is_large_read: bool,
+    batch: Option<Batch>,
+}
+
+#[derive(Debug)]
+struct Batch {
+    /// The requests that have not started.
+    requests: VecDeque<Box<str>>,
+    results: Vec<Document>,
+    result_bytes: usize,
+    continues_on_error: bool,
+}
+
+/// Starts a COMMAND.
+///
+/// # Errors
+/// Too many commands are in flight, or the virtual host is not known.
+pub(in crate::amaquet) fn on_command(
+    link: &mut Link,
+    request_id: u64,
+    payload: &[u8],
+    reserved: Reserved,
+) -> Result<(), Failure> {
+    let claims = (link.begin_command()?, reserved);
+    let mut job = Job {
+        vhost: link.vhost()?,
+        deadline: (link.now).after_ms(DEADLINE_MS.min(link.config.limits.max_wait_ms)),
+        is_large_read: false,
+        batch: None,
+    };
+    let flow = Parsed::of(payload).and_then(|request| {
+        job.is_large_read = request.is_large_read();
+        if !request.is_batch() {
+            return request.start(&mut job.run(link, 0));
+        }
+        job.batch = Some(Batch::of(&request)?);
+        job.next_request(link)
+    });
+    job.advance(link, Admitted { request_id, claims }, (0, None), flow);
+    Ok(())
+}
+
+/// Continues a command with the reply to its request, or with the reason why there is none.
+pub(in crate::amaquet) fn resume(
+    link: &mut Link,
+    token: u32,
+    entry: Entry,
+    reply: Result<Event, Failure>,
+) {
+    let Entry {
+        request_id,
+        call: Call::Published(suspended),
+        stopped,
+        claims,
+        ..
+    } = entry
+    else {
+        return;
+    };
+    let Suspended { job, then } = *suspended;
+    let flow = match reply {
+        Ok(Event::Kv {
+            result: Err(KvError::Cancelled),
+            ..
+        }) => Err(stop_failure(stopped).into()),
+        Ok(event) => then(&mut job.run(link, token), event),
+        Err(failure) => Err(failure.into()),
+    };
+    job.advance(
+        link,
+        Admitted { request_id, claims },
+        (token, stopped),
+        flow,
+    );
+}
+
+impl Job {
+    fn run<'a>(&self, link: &'a mut Link, token: u32) -> Run<'a> {
+        let used = self.batch.as_ref().map_or(0, |it| it.result_bytes);
+        Run {
+            link,
+            vhost: self.vhost,
+            token,
+            room: RESULT_BYTES_MAX.saturating_sub(used),
+            deadline: self.deadline,
+        }
+    }
+
+    /// Sends the next request to the engine, or the response to the client.
+    fn advance(
+        mut self,
+        link: &mut Link,
+        admitted: Admitted,
+        (token, stopped): (u32, Option<Stop>),
+        mut flow: Flow,
+    ) {
+        let asked = Asked::command(admitted.request_id);
+        loop {
+            let result = match flow {
+                Ok(Next::Ask(step)) => return self.suspend(link, admitted, *step),
+                Ok(Next::Taken(reply))
+                    if self.batch.is_none() || stopped == Some(Stop::Closing) =>
+                {
+                    return reply_taken(link, asked, stopped, (token, self.vhost), reply);
+                }
+                Ok(Next::Taken(reply)) => document_of(&reply).ok_or_else(unexpected),
+                Ok(Next::Done(document)) => Ok(document),
+                Err(refusal) => Err(refusal),
+            };
+            let Some(batch) = &mut self.batch else {
+                return reply(link, asked, result);
+            };
+            batch.add(result);
+            flow = match stopped.filter(|_| !batch.requests.is_empty()) {
+                Some(_) => batch.stop(stop_failure(stopped).into()),
+                None => self.next_request(link),
+            };
+        }
+    }
+
+    /// Starts the next request of the batch, or ends the batch with its results.
+    fn next_request(&mut self, link: &mut Link) -> Flow {
+        let Some(request) = self.batch.as_mut().and_then(|it| it.requests.pop_front()) else {
+            let results = self.batch.take().map(|it| it.results);
+            return Ok(Next::Done(Document::array(results.unwrap_or_default())));
+        };
+        let mut run = self.run(link, 0);
+        if run.room == 0 {
+            let text = format!("the results of this batch have reached {RESULT_BYTES_MAX} bytes");
+            return Err(Refusal::error(text));
+        }
+        Parsed::of(request.as_bytes())?.start(&mut run)
+    }
+
+    fn suspend(self, link: &mut Link, admitted: Admitted, step: Step) {
+        let (vhost, room) = (self.vhost, self.run(link, 0).room);
+        let (asked, then) = (Asked::command(admitted.request_id), step.then);
+        let call = Call::Published(Box::new(Suspended { job: self, then }));
+        let reply = match link.begin(admitted, call, step.wait) {
+            Ok(reply) => reply,
+            Err(failure) => return link.outbound.failure(asked, &failure),
+        };
+        link.requests.push(match step.question {
+            Question::Queue(request) => Request::Queue(reply, request),
+            Question::Admin(request) => Request::Admin { reply, request },
+            Question::Keys(command) => {
+                let request = KvRequest {
+                    vhost,
+                    answer_bytes_max: room.min(link.config.limits.max_payload as usize),
+                    op: KvOp::Typed(Box::new(command)),
+                };
+                Request::Kv(reply, KvInput::Command(request))
+            }
+        });
+    }
+}
+
+impl Batch {
+    fn of(request: &Parsed<'_>) -> Result<Self, Refusal> {
+        let requests = request.fields.items("requests", REQUESTS_MAX)?;
+        Ok(Self {
+            requests: requests.into_iter().map(|it| it.text().into()).collect(),
+            results: Vec::new(),
+            result_bytes: 0,
+            continues_on_error: request.arguments.flag("continue_on_error"),
+        })
+    }
+
+    fn add(&mut self, result: Result<Document, Refusal>) {
+        if result.is_err() && !self.continues_on_error {
+            self.requests.clear();
+        }
+        let result = match result {
+            Ok(result) => object! { ok: true, result: result },
+            Err(refusal) => object! { ok: false, error: refusal.message },
+        };
+        self.result_bytes += result.memory_bytes();
+        self.results.push(result);
+    }
+
+    /// Fails the next request of a cancelled batch, and drops the rest.
+    fn stop(&mut self, refusal: Refusal) -> Flow {
+        self.requests.clear();
+        Err(refusal)
+    }
+}
+
+impl Suspended {
+    pub(in crate::amaquet) const fn is_large_read(&self) -> bool {
+        self.job.is_large_read
+    }
+
+    pub(in crate::amaquet) const fn is_batch(&self) -> bool {
+        self.job.batch.is_some()
+    }
+
+    pub(in crate::amaquet) const fn held_bytes(&self) -> usize {
+        match &self.job.batch {
+            Some(batch) => batch.result_bytes,
+            None => 0,
+        }
+    }
+}
+
+impl fmt::Debug for Suspended {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.job.fmt(f)
+    }
+}
+
+fn reply(link: &mut Link, asked: Asked, result: Result<Document, Refusal>) {
+    match result {
+        Ok(document) => (link.outbound).result(asked, |out| render::write(out, &document)),
+        Err(refusal) => (link.outbound).raw(|out| refusal.write(out, asked.request_id)),
+    }
+}
+
+fn reply_taken(
+    link: &mut Link,
+    asked: Asked,
+    stopped: Option<Stop>,
+    origin: (u32, VhostId),
+    reply: KvReply,
+) {
+    link.reply_taken(asked, stopped, origin, reply, |out, reply| {
+        render::write(out, &document_of(reply).into());
+    });
+}

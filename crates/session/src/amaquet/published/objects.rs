@@ -1,0 +1,171 @@
+//! CREATE and DEL of the broker's queues and exchanges.
+
+use tanda_engine::admin_call::{
+    CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
+};
+use tanda_engine::typed::{
+    Action, Arguments, Content, DataType, Expiry, Object, Precondition, Rights,
+};
+use tanda_engine::{
+    Backoff, CreateQueueError, DeleteQueueError, ExchangeKind, ExchangeSpec, QueueChanges,
+    QueueSpec, TopologyCode, UpdateQueueError,
+};
+use tanda_wire::amaquet::command::NAME_BYTES_MAX;
+
+use super::commands::bad_argument;
+use super::flow::{Command, Flow, Run, ask_admin, ask_keys, done};
+use super::refusal::{Code, Refusal};
+
+const ATTEMPTS_DEFAULT: u32 = 5;
+
+/// A CREATE that the store has checked.
+pub(super) struct Creation {
+    pub(super) key: Box<str>,
+    pub(super) max_attempts: Option<i64>,
+    /// The object must not exist.
+    pub(super) is_exclusive: bool,
+    pub(super) rights: Rights,
+}
+
+impl Creation {
+    pub(super) fn complete(self, run: &Run<'_>, object: &Object) -> Flow {
+        if self.key.len() > NAME_BYTES_MAX && object.id == 0 {
+            let problem = format!("of a queue or an exchange has at most {NAME_BYTES_MAX} bytes");
+            return Err(bad_argument("key", &problem));
+        }
+        match (object.id, object.data_type) {
+            (0, DataType::Pubsub) => self.create_exchange(run),
+            (0, data_type) => self.create_queue(run, data_type),
+            (_, DataType::ReliableQueue) if self.max_attempts.is_some() => self.update_queue(run),
+            _ => done(true),
+        }
+    }
+
+    fn attempts(&self) -> u32 {
+        let given = self.max_attempts.filter(|it| *it > 0);
+        given.map_or(ATTEMPTS_DEFAULT, |it| u32::try_from(it).unwrap_or(u32::MAX))
+    }
+
+    fn create_queue(self, run: &Run<'_>, data_type: DataType) -> Flow {
+        let spec = QueueSpec {
+            vhost: run.vhost,
+            name: self.key.to_string(),
+            max_attempts: match data_type == DataType::ReliableQueue {
+                true => self.attempts(),
+                false => u32::MAX,
+            },
+            backoff: Some(Backoff::None),
+            creator: run.caller()?.subject(),
+            ..QueueSpec::default()
+        };
+        ask_admin(CreateQueue { spec }, move |run, result| match result {
+            Ok(_) => self.mark(data_type),
+            // Another client has created it meanwhile.
+            Err(CreateQueueError::AlreadyExists) if !self.is_exclusive => self.mark(data_type),
+            Err(CreateQueueError::Storage) => Err(run.shortage()),
+            Err(CreateQueueError::LowMemory { problem }) => {
+                Err(Refusal::new(Code::MemoryLimit, problem))
+            }
+            Err(error) => Err(run.link.create_failure(&self.key, &error).into()),
+        })
+    }
+
+    fn create_exchange(self, run: &Run<'_>) -> Flow {
+        let spec = ExchangeSpec {
+            vhost: run.vhost,
+            name: self.key.to_string(),
+            kind: ExchangeKind::Topic.name().to_owned(),
+            durable: true,
+            ..ExchangeSpec::default()
+        };
+        ask_admin(DeclareExchange { spec }, |run, result| match result {
+            Ok(()) => self.mark(DataType::Pubsub),
+            // An exchange of another type has the name.
+            Err(error)
+                if error.text.starts_with("inequivalent")
+                    || error.code == TopologyCode::WrongType =>
+            {
+                Err(Refusal::new(Code::Exists, error.text))
+            }
+            Err(error) => Err(run.link.topology_failure(error).into()),
+        })
+    }
+
+    /// Binds the marker to the new object, and removes a key that has the name.
+    fn mark(self, data_type: DataType) -> Flow {
+        let action = Action::Put {
+            content: Content::New(data_type, Arguments::default()),
+            expiry: Expiry::Never,
+            precondition: Precondition::default(),
+            rights: self.rights,
+        };
+        let key = self.key;
+        ask_keys(Command::Key { key, action }, |_, reply| match reply {
+            tanda_engine::KvReply::Object(object) if object.id == 0 => {
+                let text = "the name of the dead-letter queue is in use, or the key was deleted";
+                Err(Refusal::new(Code::Exists, text))
+            }
+            _ => done(true),
+        })
+    }
+
+    fn update_queue(self, run: &Run<'_>) -> Flow {
+        let changes = Box::new(QueueChanges {
+            max_attempts: Some(self.attempts()),
+            ..QueueChanges::default()
+        });
+        let (vhost, name) = (run.vhost, self.key.into());
+        ask_admin(
+            UpdateQueue {
+                vhost,
+                name,
+                changes,
+            },
+            |run, result| match result {
+                Ok(()) => done(true),
+                Err(UpdateQueueError::Storage) => Err(run.shortage()),
+                Err(UpdateQueueError::InvalidSetting { problem, .. }) => Err(bad_argument(
+                    "max_attempts",
+                    &format!("cannot be set: {problem}"),
+                )),
+                Err(_) => Err(bad_argument("max_attempts", "cannot be set on this queue")),
+            },
+        )
+    }
+}
+
+/// Deletes objects one after another. `count` keys are deleted already.
+pub(super) fn delete(run: &Run<'_>, mut objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
+    let Some((name, data_type)) = objects.pop() else {
+        return done(count);
+    };
+    let (vhost, name) = (run.vhost, String::from(name));
+    if data_type == DataType::Pubsub {
+        let if_unused = false;
+        return ask_admin(
+            DeleteExchange {
+                vhost,
+                name,
+                if_unused,
+            },
+            move |run, result| {
+                result.map_err(|error| run.link.topology_failure(error))?;
+                delete(run, objects, count + 1)
+            },
+        );
+    }
+    let quoted = format!("{name:?}");
+    ask_admin(
+        DeleteQueue { vhost, name },
+        move |run, result| match result {
+            Ok(()) => delete(run, objects, count + 1),
+            Err(DeleteQueueError::NotFound) => delete(run, objects, count),
+            Err(DeleteQueueError::ReservedName) => Err(Refusal::error(format!(
+                "{quoted} is a dead-letter queue, which is deleted with its queue"
+            ))),
+            Err(DeleteQueueError::Exclusive) => Err(Refusal::error(format!(
+                "the queue {quoted} is exclusive to another connection"
+            ))),
+        },
+    )
+}
