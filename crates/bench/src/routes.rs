@@ -207,6 +207,7 @@ impl Bench {
             exchange: exchange.to_owned(),
             pattern: pattern.to_owned(),
             buffer: u32::MAX,
+            is_literal: false,
         });
         let sub = SubId { conn, token };
         match self

@@ -65,7 +65,7 @@ pub(crate) fn held(batch: &DeliveryBatch, item: &DeliveryItem, how: Settlement) 
 pub(crate) fn push(item: &str) -> KvOp {
     let part = AddedPart::Items {
         values: vec![Datum {
-tag: None,
+            tag: None,
             form: DatumForm::Text,
             bytes: item.as_bytes().into(),
         }],

@@ -157,12 +157,22 @@ pub fn run(input: &[u8]) {
                 send(command(name, key, &rest));
             }
             Step::Batch => {
-                let requests = [(); 2].map(|()| operation(script, key, *data_type)).join(",");
-                send(command("BATCH", key, &format!(r#""requests":[{requests}]"#)));
+                let requests = [(); 2]
+                    .map(|()| operation(script, key, *data_type))
+                    .join(",");
+                send(command(
+                    "BATCH",
+                    key,
+                    &format!(r#""requests":[{requests}]"#),
+                ));
             }
             Step::Family => {
                 let rest = pick(script, &FAMILY_COMMANDS).unwrap_or_default();
-                let name = if rest.contains("queue.") { "queue" } else { "key" };
+                let name = if rest.contains("queue.") {
+                    "queue"
+                } else {
+                    "key"
+                };
                 let request = format!(r#"{{"{name}":"{key}","command":{rest}}}"#);
                 broker.request(Dialect::Tanda, 1, request.as_bytes());
             }
@@ -201,9 +211,16 @@ fn command(name: &str, key: &str, rest: &str) -> String {
 }
 
 fn put(script: &mut Script<'_>, key: &str, data_type: DataType) -> String {
-    let name = if data_type.is_value() { "SET" } else { "CREATE" };
+    let name = if data_type.is_value() {
+        "SET"
+    } else {
+        "CREATE"
+    };
     let (value, all) = (pick(script, &VALUES).unwrap_or_default(), arguments(script));
-    let rest = format!(r#"{all},"type":"{}","value":{value},"options":{{{all}}}"#, data_type.name());
+    let rest = format!(
+        r#"{all},"type":"{}","value":{value},"options":{{{all}}}"#,
+        data_type.name()
+    );
     command(name, key, &rest)
 }
 
@@ -219,6 +236,8 @@ fn arguments(script: &mut Script<'_>) -> String {
     let changed = usize::from(script.byte()).checked_sub(1);
     let change = changed.and_then(|at| names.nth(at).zip(pick(script, &VALUES)));
     let all = ARGUMENTS.into_iter().chain(change);
-    let all: Vec<_> = all.map(|(name, value)| format!(r#""{name}":{value}"#)).collect();
+    let all: Vec<_> = all
+        .map(|(name, value)| format!(r#""{name}":{value}"#))
+        .collect();
     all.join(",")
 }

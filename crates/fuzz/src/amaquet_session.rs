@@ -1,8 +1,8 @@
 //! Drives an Amaquet session with arbitrary bytes, events, responses, rejections and delays.
 //!
-//! The first byte selects the session's limits, its dialect and whether it requires API keys. The rest is a
-//! script of `Step`s. After each step the session's invariants must hold, its requests must be in
-//! order, and its output must be valid server frames.
+//! The first byte selects the session's limits, its dialect and whether it requires API keys. The
+//! rest is a script of `Step`s. After each step the session's invariants must hold, its requests
+//! must be in order, and its output must be valid server frames.
 
 mod answers;
 pub(crate) mod peer;

@@ -99,7 +99,10 @@ pub const TARGETS: &[Target] = &[
         name: "amaquet_session",
         run: amaquet_session::run,
     },
-Target { name: "amaquet_published", run: amaquet_published::run, },
+    Target {
+        name: "amaquet_published",
+        run: amaquet_published::run,
+    },
     Target {
         name: "link_input",
         run: link_input::run,

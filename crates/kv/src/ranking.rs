@@ -406,7 +406,8 @@ mod tests {
             prop_assert_eq!(within, expected);
             let mut nodes: Vec<_> = (0..).map_while(|at| tree.node(at)).flatten().collect();
             nodes.sort_by(|a, b| order((a.1, a.0), (b.1, b.0)));
-            let expected: Vec<_> = list.iter().map(|(it, member)| (member.as_slice(), *it)).collect();
+            let expected = list.iter().map(|(it, member)| (member.as_slice(), *it));
+            let expected: Vec<_> = expected.collect();
             prop_assert_eq!(nodes, expected);
         }
     }

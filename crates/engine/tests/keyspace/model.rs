@@ -152,6 +152,7 @@ impl Model {
         self.replies.clear();
         let replies = match op {
             KvOp::Read { key, read } => Some(self.read(key, read)),
+            KvOp::Typed(_) => panic!("the model has no typed commands"),
             KvOp::Write { key, write } => {
                 self.end(key);
                 Some(self.write(key, write).unwrap_or_else(|error| error))

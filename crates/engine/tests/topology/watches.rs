@@ -23,6 +23,7 @@ pub(crate) fn spec(exchange: &str, pattern: &str, buffer: u32) -> Box<WatchSpec>
         exchange: exchange.to_owned(),
         pattern: pattern.to_owned(),
         buffer,
+        is_literal: false,
     })
 }
 

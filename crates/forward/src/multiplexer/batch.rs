@@ -319,7 +319,8 @@ impl Batch {
             );
             let item = self.publish.items.get(*at as usize);
             let topic = item.filter(|it| it.target == PublishTarget::Topic);
-let counted = topic.map(|it| usize::from(!it.counts_only_watches) * part.served(number));
+            let counted =
+                topic.map(|it| usize::from(!it.counts_only_watches) * part.served(number));
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,

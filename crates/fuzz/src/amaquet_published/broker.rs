@@ -108,7 +108,11 @@ impl Broker {
     fn send(&mut self, dialect: Dialect, opcode: u8, payload: &[u8]) {
         self.last_id += 1;
         let [published, family] = &mut self.clients;
-        let client = if dialect == Dialect::Published { published } else { family };
+        let client = if dialect == Dialect::Published {
+            published
+        } else {
+            family
+        };
         client.open.insert(self.last_id);
         let opcode = Opcode::from_wire(opcode.into());
         client.input.extend(frame(opcode, self.last_id, payload));
@@ -184,7 +188,10 @@ impl Client {
                 return !written.is_empty();
             };
             let (header, text) = (frame.header, String::from_utf8_lossy(frame.payload));
-            assert!(Json::parse_with_any_numbers(frame.payload).is_ok(), "{text}");
+            assert!(
+                Json::parse_with_any_numbers(frame.payload).is_ok(),
+                "{text}"
+            );
             assert!(!text.contains(r#":"internal error"#), "{text}");
             if header.kind == Kind::Response {
                 assert!(self.open.remove(&header.request_id), "unsolicited: {text}");

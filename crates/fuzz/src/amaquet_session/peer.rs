@@ -115,7 +115,10 @@ impl ServerFacts for Fixed {
 
 pub(crate) fn config(bits: u8) -> AmaquetConfig {
     AmaquetConfig {
-        dialect: match bits & 32 { 0 => amaquet::Dialect::Tanda, _ => amaquet::Dialect::Published },
+        dialect: match bits & 32 {
+            0 => amaquet::Dialect::Tanda,
+            _ => amaquet::Dialect::Published,
+        },
         vhost: if bits & 8 == 0 { "/" } else { "other" }.to_owned(),
         authentication: if bits & 4 == 0 {
             Authentication::Off

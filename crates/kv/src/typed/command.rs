@@ -176,7 +176,7 @@ pub struct Object {
     pub data_type: DataType,
     /// Its ID; 0 if it must be created.
     pub id: u64,
-    
+
     /// The sequence number for a new delayed message.
     pub sequence: u64,
     /// The leased message that has the ID in a settlement.

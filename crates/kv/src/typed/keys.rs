@@ -217,7 +217,8 @@ impl<'s> Keys<'_, 's> {
         }
         Ok(Some(KvReply::Object(Box::new(Object {
             data_type,
-            id, sequence: 0,
+            id,
+            sequence: 0,
             message: None,
         }))))
     }
@@ -244,9 +245,10 @@ impl<'s> Keys<'_, 's> {
     fn expire(&mut self, found: Found, expiry: Expiry) -> Done {
         let expires_at = self.time_of(expiry);
         if found.object != 0 {
-            return (expiry == Expiry::Never)
-                .then(|| done(true))
-                .unwrap_or_else(|| invalid(NO_EXPIRY));
+            return match expiry == Expiry::Never {
+                true => done(true),
+                false => invalid(NO_EXPIRY),
+            };
         }
         if expires_at <= self.step.now.0 {
             self.space.remove(self.step, found.id);
@@ -361,9 +363,11 @@ fn inspect(target: &mut Target<'_, '_>, inspection: Inspection) -> Done {
             object => Ok(object),
         },
         Inspection::BlobRead { offset, length } => {
-            let blob = target.key().ok().and_then(|key| match &key.body {
-                Body::Value(it) if it.form == DatumForm::Bytes => Some(&it.bytes),
-                _ => None,
+            let blob = target.key().ok().and_then(|key| {
+                let Body::Value(value) = &key.body else {
+                    return None;
+                };
+                (value.form == DatumForm::Bytes).then_some(&value.bytes)
             });
             let found = KeyType::Other(found.data_type);
             let blob = blob.ok_or(KvError::WrongType { found })?;

@@ -72,10 +72,15 @@ impl Host {
     }
 
     /// Accepts an Amaquet connection; `None` while the process is down.
-    pub(crate) fn accept_amaquet(&mut self, client: usize, dialect: Dialect, now: Millis) -> Option<u64> {
+    pub(crate) fn accept_amaquet(
+        &mut self,
+        client: usize,
+        dialect: Dialect,
+        now: Millis,
+    ) -> Option<u64> {
         let now = self.clock.local(now);
         let mut config = Arc::clone(&self.amaquet_config);
-Arc::make_mut(&mut config).dialect = dialect;
+        Arc::make_mut(&mut config).dialect = dialect;
         let bounds = Bounds {
             outbound_bytes: config.limits.outbound_bytes_max,
             reply_bytes: config.limits.reply_bytes_max,

@@ -92,7 +92,7 @@ fn resolved(target: &Target<'_, '_>, sequence: u64, message: Option<u128>) -> Do
     Ok(Some(KvReply::Object(Box::new(Object {
         data_type: target.found.data_type,
         id: target.found.object,
-        
+
         sequence,
         message,
     }))))

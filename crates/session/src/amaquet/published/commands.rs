@@ -373,7 +373,11 @@ fn names(keys: &[Box<str>]) -> Document {
 }
 
 fn info(run: &mut Run<'_>) -> Flow {
-    let grants = run.caller()?.key().filter(|it| !it.is_superadmin).map(|it| &it.grants);
+    let grants = run
+        .caller()?
+        .key()
+        .filter(|it| !it.is_superadmin)
+        .map(|it| &it.grants);
     let reads_all = |it: &Grant| it.permission == Permission::Consume && it.covers_everything();
     if grants.is_some_and(|it| !it.iter().any(reads_all)) {
         return Err(run.forbid("INFO", Right::Consume, "*"));

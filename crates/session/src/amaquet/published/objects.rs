@@ -100,12 +100,12 @@ impl Creation {
             rights: self.rights,
         };
         let key = self.key;
-        ask_keys(Command::Key { key, action }, |_, reply| match reply {
-            tanda_engine::KvReply::Object(object) if object.id == 0 => {
+        ask_keys(Command::Key { key, action }, |_, reply| {
+            if matches!(reply, tanda_engine::KvReply::Object(it) if it.id == 0) {
                 let text = "the name of the dead-letter queue is in use, or the key was deleted";
-                Err(Refusal::new(Code::Exists, text))
+                return Err(Refusal::new(Code::Exists, text));
             }
-            _ => done(true),
+            done(true)
         })
     }
 

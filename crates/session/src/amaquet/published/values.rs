@@ -156,91 +156,93 @@ fn nested(json: Json<'_>) -> Result<Datum, String> {
 }
 
 /// Parses a value into the form that GET returns. The error continues "the argument NAME".
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no values")]
 pub(super) fn value(data_type: DataType, json: Option<Json<'_>>) -> Result<Datum, String> {
-    let plain = |text: String| Datum::typed(data_type, text.as_bytes());
-    let quoted = |text: String| written(data_type, |out| out.str(&text));
-    let string = json.and_then(Json::as_str);
-    let (text, has_point) = (string.as_deref(), data_type != DataType::BigInteger);
-    let (datum, wanted) = match data_type {
+    let name = data_type.name();
+    if !data_type.is_value() {
+        return Err(format!("cannot have the type {name}; use CREATE"));
+    }
+    let (datum, wanted) = parse(data_type, json);
+    datum.ok_or_else(|| {
+        let shown = |it: Json<'_>| it.text().chars().take(64).collect::<String>();
+        let found = json.map_or_else(|| "missing".to_owned(), shown);
+        format!("must be {wanted} for the type {name}, but is {found}")
+    })
+}
+
+/// The value if it is valid, and a description of valid ones.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others are JSON strings"
+)]
+fn parse(data_type: DataType, json: Option<Json<'_>>) -> (Option<Datum>, &'static str) {
+    let datum = |bytes: &[u8]| Datum::typed(data_type, bytes);
+    let plain = |text: Option<String>| text.map(|it| datum(it.as_bytes()));
+    let text = json.and_then(Json::as_str);
+    match data_type {
         DataType::BinaryString => {
-            let bytes = text.and_then(|it| base64::decode(it).ok());
-            (
-                bytes.map(|it| Datum::typed(data_type, &it)),
-                "padded base64",
-            )
+            let bytes = text.and_then(|it| base64::decode(&it).ok());
+            (bytes.map(|it| datum(&it)), "padded base64")
         }
-        DataType::Utf8String => (
-            text.map(|it| Datum::typed(data_type, it.as_bytes())),
-            "a string",
-        ),
+        DataType::Utf8String => (text.map(|it| datum(it.as_bytes())), "a string"),
         DataType::Integer => {
-            let number = json.and_then(Json::as_i64);
-            (
-                number.map(|it| plain(it.to_string())),
-                "a signed 64-bit integer",
-            )
+            let number = json.and_then(Json::as_i64).map(|it| it.to_string());
+            (plain(number), "a signed 64-bit integer")
         }
         DataType::UnsignedInteger => {
-            let number = json.and_then(Json::as_u64);
-            (
-                number.map(|it| plain(it.to_string())),
-                "an unsigned 64-bit integer",
-            )
+            let number = json.and_then(Json::as_u64).map(|it| it.to_string());
+            (plain(number), "an unsigned 64-bit integer")
         }
-        DataType::Float => (
-            json.and_then(float).map(|it| plain(format!("{it:?}"))),
-            "a number",
-        ),
-        DataType::Decimal | DataType::BigDecimal | DataType::BigInteger => {
-            let number = text.and_then(|it| Decimal::parse(it, has_point));
-            const _: () = assert!(DIGITS_MAX == 10_000, "the message names the limit");
-            (
-                number.map(|it| quoted(it.to_string())),
-                "a string of at most 10,000 digits",
-            )
+        DataType::Float => {
+            let number = json.and_then(float).map(|it| format!("{it:?}"));
+            (plain(number), "a number")
         }
         DataType::Boolean => {
-            let boolean = json.and_then(Json::as_bool);
-            (boolean.map(|it| plain(it.to_string())), "true or false")
+            let boolean = json.and_then(Json::as_bool).map(|it| it.to_string());
+            (plain(boolean), "true or false")
         }
-        DataType::Null => (Some(plain("null".to_owned())), ""),
-        DataType::Timestamp => (
-            text.and_then(text::normalize_time).map(quoted),
-            "an RFC 3339 time",
-        ),
+        DataType::Null => (Some(datum(b"null")), "anything"),
+        DataType::Json => (json.map(|it| datum(it.text().as_bytes())), "JSON"),
+        _ => {
+            let (text, wanted) = normalize(data_type, text.as_deref());
+            (
+                text.map(|it| written(data_type, |out| out.str(&it))),
+                wanted,
+            )
+        }
+    }
+}
+
+/// As [`parse`], for the types that are stored as a JSON string.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others are the decimals"
+)]
+fn normalize(data_type: DataType, text: Option<&str>) -> (Option<String>, &'static str) {
+    const _: () = assert!(DIGITS_MAX == 10_000, "the message names the limit");
+    match data_type {
+        DataType::Timestamp => (text.and_then(text::normalize_time), "an RFC 3339 time"),
         DataType::Duration => {
             let nanos = text.and_then(text::parse_duration);
             (
-                nanos.map(text::format_duration).map(quoted),
+                nanos.map(text::format_duration),
                 "a duration such as \"1m30s\"",
             )
         }
-        DataType::Uuid => (text.and_then(uuid_text).map(quoted), "32 hex digits"),
+        DataType::Uuid => (text.and_then(uuid_text), "32 hex digits"),
         DataType::Symbol => {
             let word = text.map(str::trim).filter(|it| !it.is_empty());
             let word = word.filter(|it| !it.contains(char::is_whitespace));
-            (word.map(|it| quoted(it.to_owned())), "one word")
+            (word.map(str::to_owned), "one word")
         }
-        DataType::Json => (
-            json.map(|it| Datum::typed(data_type, it.text().as_bytes())),
-            "JSON",
-        ),
         _ => {
-            return Err(format!(
-                "cannot have the type {}; use CREATE",
-                data_type.name()
-            ));
+            let has_point = data_type != DataType::BigInteger;
+            let number = text.and_then(|it| Decimal::parse(it, has_point));
+            (
+                number.map(|it| it.to_string()),
+                "a string of at most 10,000 digits",
+            )
         }
-    };
-    datum.ok_or_else(|| {
-        let shown = |it: Json<'_>| it.text().chars().take(64).collect::<String>();
-        let (name, found) = (
-            data_type.name(),
-            json.map_or_else(|| "missing".to_owned(), shown),
-        );
-        format!("must be {wanted} for the type {name}, but is {found}")
-    })
+    }
 }
 
 /// The bytes of a UUID, whose hyphens are ignored.

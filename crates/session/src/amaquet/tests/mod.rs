@@ -16,7 +16,7 @@ use tanda_engine::{ConnId, ConnLimits, ConnRequest, Event, Millis, Request};
 use tanda_wire::amaquet::{Header, Opcode, Sender, Split, split_frame};
 
 use super::{AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared};
-use super::{NodeIdentity, ServerFacts};
+use super::{Dialect, NodeIdentity, ServerFacts};
 use crate::Session;
 use crate::login::Authentication;
 

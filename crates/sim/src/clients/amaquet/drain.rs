@@ -5,7 +5,9 @@ use tanda_wire::amaquet::Json;
 use super::line::{Connection, field, number, objects, text, text_in};
 use super::{Cx, Pending, answers};
 use crate::failure::Check;
-use crate::history::amaquet::{Amaquet, COUNTERS, DECLARED_COUNTERS, DECLARED_LIST, LEASE_MS, LISTS, LOCKS, QUEUE};
+use crate::history::amaquet::{
+    Amaquet, COUNTERS, DECLARED_COUNTERS, DECLARED_LIST, LEASE_MS, LISTS, LOCKS, QUEUE,
+};
 use crate::invariants::amaquet as invariant;
 
 /// A step of the drain.

@@ -93,7 +93,11 @@ pub(crate) struct AmaquetClient {
 impl AmaquetClient {
     pub(crate) const fn new(dialect: Dialect) -> Self {
         let (line, drain) = (None, None);
-        Self { dialect, line, drain }
+        Self {
+            dialect,
+            line,
+            drain,
+        }
     }
 
     /// Creates the client that reads, drains and deletes all data.

@@ -14,7 +14,11 @@ pub(super) fn act(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Ran
             // Each key is named after its type.
             let key = key.unwrap_or(DECLARED_LIST);
             let arguments = format!(r#""key":"{key}","type":"{key}","nx":true"#);
-            line.command(Pending::Other, "CREATE", &format!(r#""args":{{{arguments}}}"#));
+            line.command(
+                Pending::Other,
+                "CREATE",
+                &format!(r#""args":{{{arguments}}}"#),
+            );
         }
         2..=3 => add(line, amaquet, multiset, "ADD"),
         4..=5 => add(line, amaquet, event_log, "APPEND"),
