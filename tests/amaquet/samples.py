@@ -159,6 +159,13 @@ SAMPLES = {
 }
 
 
+def in_order(reply: Json) -> Json:
+    """Sorts the value of a GET whose order is not specified."""
+    if reply["type"] in ("set", "multiset", "priority_queue", "delayed_queue"):
+        reply["value"].sort(key=json.dumps)
+    return reply
+
+
 class SampleKeys:
     """Writes the samples of some types, and remembers what GET returns for them."""
 
@@ -167,10 +174,7 @@ class SampleKeys:
         self.written = self.read(client)
 
     def read(self, client: Client) -> dict[str, Json]:
-        replies = {type: client.call("GET", key=name) for type, name in self.names.items()}
-        for type in replies.keys() & {"set", "multiset", "priority_queue", "delayed_queue"}:
-            replies[type]["value"].sort(key=json.dumps)
-        return replies
+        return {type: in_order(client.call("GET", key=name)) for type, name in self.names.items()}
 
     def verify(self, client: Client) -> None:
         """Changes the keys, so it works once."""

@@ -1,6 +1,6 @@
 //! The data types and commands of the published Amaquet dialect.
 //!
-//! Each [`DataType`] is one of the store's seven kinds plus a [`Declaration`], so that logging,
+//! Each [`DataType`] is one of the store's seven kinds plus a `Declaration`, so that logging,
 //! snapshots and memory accounting need no code per type. The session parses a [`Command`] and
 //! writes the resulting [`Document`] as JSON.
 //!

@@ -55,7 +55,7 @@ the table and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`. -
 
 # Commands of the Amaquet protocol
 
-See [the Amaquet guide](amaquet.md) for how to use them.
+See [the guide to Tanda's dialect](amaquet-tanda.md) for how to use them.
 
 A request of the opcode COMMAND is `{\"command\":\"<family>.<verb>\", ...arguments}`; its response \
 is `{\"ok\":true,\"result\":{}}` or \
