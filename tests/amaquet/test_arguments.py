@@ -3,7 +3,7 @@
 import pytest
 
 from checks import ONE, A, fails
-from client import AUTH, CANCEL, SUBSCRIBE, UNSUBSCRIBE, Value
+from client import AUTH, CANCEL, COMMAND, SUBSCRIBE, UNSUBSCRIBE, Value
 from operations import OPERATIONS
 
 ALL_OPERATIONS = {name: args for it in OPERATIONS.values() for name, args in it.items()}
@@ -107,3 +107,10 @@ def test_a_mistyped_optional_argument_takes_its_default(client, name):
     key = client.create(name, "list", nx=[])
     key.repeat(2, "PUSH_BACK", value=A)
     assert key.op("RANGE", start={}, stop="last") == [A, A]
+
+
+@pytest.mark.parametrize("last", ["0", "null", "[]"])
+def test_only_the_last_of_a_repeated_argument_counts(client, name, last):
+    args = f'"key":"{name}","type":"list","ttl_ms":60000,"ttl_ms":{last}'
+    client.result(client.send(COMMAND, f'{{"command":"CREATE","args":{{{args}}}}}'.encode()))
+    assert client.call("TTL", key=name) == -1

@@ -4,7 +4,7 @@ import pika
 import pytest
 
 from checks import HOUR_MS, ONE, TEXT, A, B, check, fails, having, now_ms, until
-from client import Key, Value
+from client import Failure, Key, Value
 from operations import BROKER_QUEUES, BROKER_TYPES, OPERATIONS
 
 broker_types = pytest.mark.parametrize("type", BROKER_TYPES)
@@ -208,3 +208,19 @@ def test_an_amqp_queue_is_a_reliable_queue(client, amqp, name):
         client.create(name, "delayed_queue")
     client.create(name, "reliable_queue")
     assert queue.op("CLAIM") == having(value=Value("binary_string", "AP8="))
+
+
+@pytest.mark.parametrize("type", BROKER_TYPES)
+def test_one_of_two_concurrent_writes_with_nx_succeeds(client, name, type):
+    started = {
+        type: client.start("CREATE", key=name, type=type, nx=True),
+        A.type: client.start("SET", key=name, **vars(A), nx=True),
+    }
+    winners = []
+    for written, request_id in started.items():
+        try:
+            client.result(request_id)
+            winners.append(written)
+        except Failure as failure:
+            assert failure.code == "EXISTS"
+    assert winners == [client.call("TYPE", key=name)]

@@ -161,6 +161,23 @@ def test_a_disconnect_ends_a_wait(client, wait):
         client.result(waiter)
 
 
+@pytest.mark.parametrize("ending", ["cancel", "disconnect"])
+@pytest.mark.parametrize(("type", "options", "operation"), WAITS)
+def test_an_ended_batch_starts_no_wait(client, new, ending, type, options, operation):
+    key = new(type, **options)
+    if type == "semaphore":
+        key.op("ACQUIRE")
+    write = {"command": "SET", "args": {"key": unique(), **vars(A)}}
+    wait = {"command": "OP", "args": {"key": key.name, "operation": operation}}
+    batch = client.start("BATCH", requests=[write] * 100 + [wait])
+    if ending == "cancel":
+        assert client.request(CANCEL, request_id=batch) == having(cancelled=True)
+    else:
+        client.socket.shutdown(socket.SHUT_WR)
+    *written, stopped = client.result(batch)
+    assert all(it["ok"] for it in written) and not stopped["ok"]
+
+
 def test_the_deadline_ends_a_wait(start_broker):
     with start_broker(NATIVE, "--amaquet-limits-max-wait=100ms").connect() as client:
         for waiter in [start_waiting(client, *wait) for wait in WAITS]:

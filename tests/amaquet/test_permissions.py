@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 
-from checks import HOUR_MS, TEXT, A, any_order, fails, having
+from checks import HOUR_MS, TEXT, A, any_order, fails, having, until
 from operations import BROKER_QUEUES, OPERATIONS, READS, WITH_OPERATIONS
 
 KINDS = ("consume", "produce", "admin")
@@ -107,6 +107,16 @@ def test_grants_cover_only_matching_names(client, connect, secret_for, name):
     with fails("FORBIDDEN"):
         limited.call("DEL", keys=[own.name, foreign.name])
     assert foreign.value() == "a"
+
+
+def test_get_lists_dead_letters_only_with_a_grant_on_their_queue(connect, new, secret_for):
+    queue = new("reliable_queue", max_attempts=1)
+    queue.op("ENQUEUE", id="m", value=A)
+    queue.op("CLAIM")
+    queue.op("NACK", id="m")
+    until(lambda: queue.op("STATS")["dead"], "the message is dead")
+    for pattern, dead in [(queue.name, []), (f"{queue.name}*", [having(value=A)])]:
+        assert queue.through(connect(secret_for(f"consume:{pattern}"))).value()["dead"] == dead
 
 
 def test_keys_and_scan_list_only_readable_names(client, connect, secret_for, name):

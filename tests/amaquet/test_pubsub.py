@@ -180,3 +180,12 @@ def test_a_pubsub_key_is_a_topic_exchange(client, bus, amqp, name):
     client.call("DEL", keys=[bus.name])
     with pytest.raises(pika.exceptions.ChannelClosedByBroker, match="404"):
         amqp.exchange_declare(bus.name, passive=True)
+
+
+@pytest.mark.parametrize("type", ["utf8_string", "binary_string", "symbol", "json"])
+def test_a_large_event_keeps_its_type(bus, type):
+    text = "abcd" * 400_000
+    value = Value(type, [2**70, text] if type == "json" else text)
+    subscription = bus.client.subscribe(bus.name, "c")
+    assert bus.op("PUBLISH", channel="c", value=value) == 1
+    assert bus.client.event(subscription)["payload"] == value

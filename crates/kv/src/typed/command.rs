@@ -167,6 +167,8 @@ pub enum UploadStep {
     Commit,
     /// Drops the upload.
     Abort,
+    /// Drops the upload if it is scoped to the connection, which has closed.
+    Disconnect,
 }
 
 /// A queue or an exchange in which a command continues.
@@ -176,7 +178,6 @@ pub struct Object {
     pub data_type: DataType,
     /// Its ID; 0 if it must be created.
     pub id: u64,
-
     /// The sequence number for a new delayed message.
     pub sequence: u64,
     /// The leased message that has the ID in a settlement.

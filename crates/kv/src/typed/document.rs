@@ -78,15 +78,45 @@ impl Document {
         &self.0
     }
 
-    /// Approximate memory usage, which is also about the size as JSON.
+    /// Approximate memory usage, which is also about the size as JSON without escapes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         let payloads = self.0.iter().map(Token::payload_bytes);
         size_of_val(self.0.as_slice()) + payloads.sum::<usize>()
     }
+
+    /// An upper bound of the size as JSON. Unlike [`Self::memory_bytes`], it reads every text.
+    #[must_use]
+    pub fn json_bytes(&self) -> usize {
+        self.0.iter().map(Token::json_bytes).sum()
+    }
 }
 
 impl Token {
+    fn json_bytes(&self) -> usize {
+        /// Covers a number and its punctuation.
+        const PLAIN: usize = 32;
+        /// Covers the ID and name of a type, and a UUID as an array.
+        const NESTED: usize = 80;
+        let text: &[u8] = if let Self::Text(text) = self {
+            text.as_bytes()
+        } else if let Self::Name(name) = self {
+            name.as_bytes()
+        } else if let Self::Plain(it) | Self::Nested(it) = self
+            && it.form == DatumForm::Text
+        {
+            &it.bytes
+        } else {
+            &[]
+        };
+        let escapes = text.iter().map(|byte| match *byte {
+            b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 1_usize,
+            other => 5 * usize::from(other < b' '),
+        });
+        let is_nested = matches!(self, Self::Nested(_));
+        self.payload_bytes() + escapes.sum::<usize>() + if is_nested { NESTED } else { PLAIN }
+    }
+
     fn payload_bytes(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),

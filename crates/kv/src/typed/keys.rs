@@ -145,17 +145,7 @@ impl<'s> Keys<'_, 's> {
             }
             Content::New(data_type, options) => (data_type, data_type.create(&options)?),
         };
-        self.space.remove_if_expired(self.step, name);
-        let found = self.find(name);
-        check(precondition, found)?;
-        if let Some(found) = found {
-            if found.object != 0 && found.data_type != data_type {
-                return Err(KvError::Exists);
-            }
-            if found.data_type.key_type() != data_type.key_type() {
-                rights.require(Right::Admin, name)?;
-            }
-        }
+        let found = self.check_put(name, data_type, precondition, rights)?;
         if data_type.is_object() {
             return match expiry {
                 Expiry::Never => self.put_object(name, data_type, found),
@@ -184,6 +174,28 @@ impl<'s> Keys<'_, 's> {
         }
         self.space.serve_all(self.step, name);
         done(true)
+    }
+
+    /// Checks that the caller may write this type to the name. Returns what the write replaces.
+    pub(super) fn check_put(
+        &mut self,
+        name: &str,
+        data_type: DataType,
+        precondition: Precondition,
+        rights: Rights,
+    ) -> Result<Option<Found>, KvError> {
+        self.space.remove_if_expired(self.step, name);
+        let found = self.find(name);
+        check(precondition, found)?;
+        if let Some(found) = found {
+            if found.object != 0 && found.data_type != data_type {
+                return Err(KvError::Exists);
+            }
+            if found.data_type.key_type() != data_type.key_type() {
+                rights.require(Right::Admin, name)?;
+            }
+        }
+        Ok(found)
     }
 
     /// Returns the id of an empty key, or of the value that is about to be overwritten.

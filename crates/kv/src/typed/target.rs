@@ -3,7 +3,7 @@
 use tanda_base::ReplyTo;
 
 use super::keys::Found;
-use super::{Arguments, Document, Done, State};
+use super::{Arguments, Document, Done, State, invalid};
 use crate::body::{Body, Key, Map, Set};
 use crate::change::{self, Change};
 use crate::commands::ReplyBudget;
@@ -119,6 +119,18 @@ impl Target<'_, '_> {
         let mut budget = self.budget;
         let charged = entries.map(|it| budget.take(bytes(&it)).map(|()| it));
         charged.collect()
+    }
+
+    /// Refuses an element that no reply could return, because it would block those behind it.
+    pub(super) fn check_readable(&self, argument: &str, reply: &Document) -> Result<(), KvError> {
+        let (mut budget, bytes) = (self.budget, reply.json_bytes());
+        if let Err(KvError::AnswerTooLarge { bytes_max }) = budget.take(bytes) {
+            return invalid(format!(
+                "the argument {argument} needs a result of {bytes} bytes; the maximum is \
+                 {bytes_max}"
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn array(&self, items: impl Iterator<Item = Document>) -> Result<Document, KvError> {

@@ -45,14 +45,23 @@ impl Uploads<'_, '_> {
             }),
             UploadStep::Chunk(offset, data) => self.add(offset, data),
             UploadStep::Commit => self.commit(),
-            UploadStep::Abort => match self.find().map(|it| it.0) {
-                Ok(id) => {
-                    self.keys.space.discard(self.keys.step, id);
-                    done(true)
-                }
-                Err(KvError::NotFound) => done(false),
-                Err(error) => Err(error),
+            UploadStep::Abort => self.abort(),
+            // The upload may have expired, and another client may have reused its ID.
+            UploadStep::Disconnect => match self.find().is_ok_and(|it| it.1.connection.is_some()) {
+                true => self.abort(),
+                false => done(false),
             },
+        }
+    }
+
+    fn abort(&mut self) -> Done {
+        match self.find().map(|it| it.0) {
+            Ok(id) => {
+                self.keys.space.discard(self.keys.step, id);
+                done(true)
+            }
+            Err(KvError::NotFound) => done(false),
+            Err(error) => Err(error),
         }
     }
 
@@ -122,18 +131,22 @@ impl Uploads<'_, '_> {
     }
 
     fn commit(&mut self) -> Done {
-        let (id, upload, chunks) = self.find()?;
+        let (id, upload, _) = self.find()?;
         let (received, total) = (upload.received_bytes, upload.total_bytes);
         if received < total {
             return invalid(format!(
                 "the upload is incomplete: {received} of {total} bytes have arrived"
             ));
         }
-        let chunks: Vec<&[u8]> = chunks.fields().values().map(|it| &*it.bytes).collect();
-        let content = Content::Value(Datum::new(DatumForm::Bytes, &chunks.concat()));
         let expiry = upload.expires_at.map_or(Expiry::Never, Expiry::At);
         let (key, precondition) = (upload.key.clone(), upload.precondition);
         let rights = self.caller.rights(&key);
+        // A client can repeat a refused commit at no cost, so it must not copy the blob.
+        let found = (self.keys).check_put(&key, DataType::BinaryString, precondition, rights)?;
+        (self.keys.space).check_capacity(self.keys.step, found.is_none())?;
+        let (_, _, chunks) = self.find()?;
+        let chunks: Vec<&[u8]> = chunks.fields().values().map(|it| &*it.bytes).collect();
+        let content = Content::Value(Datum::new(DatumForm::Bytes, &chunks.concat()));
         let reply = self.keys.put(&key, content, expiry, precondition, rights)?;
         self.keys.space.discard(self.keys.step, id);
         Ok(reply)

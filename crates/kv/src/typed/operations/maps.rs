@@ -103,6 +103,7 @@ pub(crate) fn all_multiple(target: &mut Target<'_, '_>) -> Done {
 pub(crate) fn enqueue(target: &mut Target<'_, '_>) -> Done {
     let value = target.arguments.value("value")?.clone();
     let rank = descending((target.arguments.number("priority")? + 0.0).to_bits());
+    target.check_readable("value", &item(("", &value)))?;
     let sequence = target.next_sequence()?;
     target.add_field(&format!("{rank:016x}{sequence:016x}"), value)?;
     done(target.map()?.fields().len())
@@ -111,7 +112,7 @@ pub(crate) fn enqueue(target: &mut Target<'_, '_>) -> Done {
 pub(crate) fn dequeue(target: &mut Target<'_, '_>) -> Done {
     let first = target.fields_under("")?.take(1);
     let first = first.map(|it| (it.0.to_owned(), item(it)));
-    let Some((field, item)) = target.collect(first, |it| it.1.memory_bytes())?.pop() else {
+    let Some((field, item)) = target.collect(first, |it| it.1.json_bytes())?.pop() else {
         return done(None::<bool>);
     };
     target.remove_field(&field)?;

@@ -53,6 +53,10 @@ pub(crate) fn claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
     }
     let (until, message) = (format!("{:016x}", claim.until.0), claim.message);
     let field = format!("c{}{message:032x}", delimited(&claim.id));
+    // Another protocol may have ended an earlier lease of the message.
+    if let Some(earlier) = target.map()?.fields().get(field.as_str()).cloned() {
+        target.remove_field(&format!("t{}{message:032x}", earlier.text()))?;
+    }
     for (field, text) in [
         (&format!("t{until}{message:032x}"), &field),
         (&field, &until),
@@ -92,7 +96,6 @@ fn resolved(target: &Target<'_, '_>, sequence: u64, message: Option<u128>) -> Do
     Ok(Some(KvReply::Object(Box::new(Object {
         data_type: target.found.data_type,
         id: target.found.object,
-
         sequence,
         message,
     }))))

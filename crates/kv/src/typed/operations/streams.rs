@@ -42,6 +42,11 @@ pub(crate) fn add(target: &mut Target<'_, '_>) -> Done {
         .iter()
         .flat_map(|it| [Datum::of_text(&it.0), it.1.clone()]);
     let named: Vec<_> = named.collect();
+    let shown = fields
+        .iter()
+        .map(|it| (it.0.to_string(), Document::from(&it.1)));
+    let shown = object! { id: shown_id(id), fields: Document::object(shown) };
+    target.check_readable("fields", &shown)?;
     target.add_field(&format!("e{}", hex(id)), pack(&named))?;
     let (last, length) = (id, length + 1);
     target.set_state(State::Stream { last, length });
@@ -82,7 +87,7 @@ pub(crate) fn read_group(target: &mut Target<'_, '_>) -> Done {
         });
     // The record repeats both names for each entry.
     let read = target.collect(read, |it| {
-        it.1.memory_bytes() + group.len() + consumer.len()
+        it.1.json_bytes().max(group.len() + consumer.len())
     })?;
     let now = Datum::of_integer(target.step.now.0.cast_signed());
     let delivery = pack([&Datum::of_text(consumer), &now]);

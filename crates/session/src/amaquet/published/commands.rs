@@ -23,18 +23,22 @@ const KEY_BYTES_MAX: usize = 4_096;
 const NAMES_MAX: usize = 10_000;
 const BLOB_READ_BYTES_MAX: u64 = 32 << 20;
 
-/// The operations that may return a whole collection.
-const LARGE_READS: [&str; 9] = [
+/// The operations that may return a whole collection, or that peek into a queue.
+const LARGE_READS: [&str; 10] = [
     "ENTRIES",
     "GET",
     "GROUP_READ",
     "KEYS",
     "MEMBERS",
     "PENDING",
+    "POP_READY",
     "RANGE",
     "READ",
     "VALUES",
 ];
+
+/// The operations that may wait.
+const WAITS: [&str; 3] = ["ACQUIRE", "DEQUEUE", "WAIT"];
 
 /// A request whose command is known by name.
 pub(super) struct Parsed<'a> {
@@ -72,6 +76,13 @@ impl<'a> Parsed<'a> {
         ) || LARGE_READS
             .iter()
             .any(|it| it.eq_ignore_ascii_case(operation))
+    }
+
+    /// The key on which the request may wait.
+    pub(super) fn awaited_key(&self) -> Option<Box<str>> {
+        let operation = self.arguments.text("operation").ok()?;
+        let may_wait = WAITS.iter().any(|it| it.eq_ignore_ascii_case(operation));
+        self.name("key").ok().filter(|_| may_wait)
     }
 
     pub(super) fn start(&self, run: &mut Run<'_>) -> Flow {
@@ -288,9 +299,9 @@ impl<'a> Parsed<'a> {
             let document = Datum::typed(DataType::Json, json.text().as_bytes());
             (arguments.0).push(("document".into(), Argument::Value(document)));
         }
-        let wait_ms = match &*operation {
-            "ACQUIRE" | "DEQUEUE" | "WAIT" => run.link.now.until(run.deadline).max(1),
-            _ => 0,
+        let wait_ms = match WAITS.contains(&&*operation) {
+            true => run.link.now.until(run.deadline).max(1),
+            false => 0,
         };
         let continued = queues::Operation::of(&key, &operation, &arguments);
         let action = Action::Operate {

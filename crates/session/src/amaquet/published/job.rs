@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use tanda_engine::typed::Document;
 use tanda_engine::{
-    Event, KvError, KvInput, KvOp, KvReply, KvRequest, Millis, Request, VhostId, object,
+    Event, KvError, KvInput, KvOp, KvReply, KvRequest, Millis, Permission, Request, VhostId, object,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
@@ -14,17 +14,20 @@ use super::commands::{Parsed, REQUESTS_MAX};
 use super::flow::{Flow, Next, Question, Run, Step, Then, document_of, unexpected};
 use super::refusal::Refusal;
 use super::render;
-use crate::amaquet::active::{Entry, Stop};
+use crate::amaquet::active::{Entry, Stop, Wait};
 use crate::amaquet::claims::Reserved;
 use crate::amaquet::command::{Admitted, Call};
 use crate::amaquet::key_replies::stop_failure;
 use crate::amaquet::link::Link;
 use crate::amaquet::outbound::Asked;
+use crate::amaquet::undelivered::Lot;
 
 /// The longest time for which a command waits, in all.
 const DEADLINE_MS: u64 = 30_000;
 /// The bytes of a result, which leave room for the envelope and the errors of a batch.
 pub(super) const RESULT_BYTES_MAX: usize = PAYLOAD_BYTES_HARD_MAX as usize - (2 << 20);
+/// By how much the last result of a batch may exceed that, so that a small one always fits.
+const SLACK_BYTES: usize = 64 << 10;
 
 /// A command that waits for the engine.
 pub(in crate::amaquet) struct Suspended {
@@ -38,6 +41,8 @@ struct Job {
     deadline: Millis,
     is_large_read: bool,
     batch: Option<Batch>,
+    /// Why the command was cancelled during one of its steps, if it was.
+    stopped: Option<Stop>,
 }
 
 #[derive(Debug)]
@@ -47,6 +52,8 @@ struct Batch {
     results: Vec<Document>,
     result_bytes: usize,
     continues_on_error: bool,
+    /// The key of a request that may wait. Such a batch can be cancelled at any step.
+    awaited: Option<Box<str>>,
 }
 
 /// Starts a COMMAND.
@@ -65,6 +72,7 @@ pub(in crate::amaquet) fn on_command(
         deadline: (link.now).after_ms(DEADLINE_MS.min(link.config.limits.max_wait_ms)),
         is_large_read: false,
         batch: None,
+        stopped: None,
     };
     let flow = Parsed::of(payload).and_then(|request| {
         job.is_large_read = request.is_large_read();
@@ -74,7 +82,7 @@ pub(in crate::amaquet) fn on_command(
         job.batch = Some(Batch::of(&request)?);
         job.next_request(link)
     });
-    job.advance(link, Admitted { request_id, claims }, (0, None), flow);
+    job.advance(link, Admitted { request_id, claims }, 0, flow);
     Ok(())
 }
 
@@ -95,7 +103,8 @@ pub(in crate::amaquet) fn resume(
     else {
         return;
     };
-    let Suspended { job, then } = *suspended;
+    let Suspended { mut job, then } = *suspended;
+    job.stopped = job.stopped.or(stopped);
     let flow = match reply {
         Ok(Event::Kv {
             result: Err(KvError::Cancelled),
@@ -104,12 +113,7 @@ pub(in crate::amaquet) fn resume(
         Ok(event) => then(&mut job.run(link, token), event),
         Err(failure) => Err(failure.into()),
     };
-    job.advance(
-        link,
-        Admitted { request_id, claims },
-        (token, stopped),
-        flow,
-    );
+    job.advance(link, Admitted { request_id, claims }, token, flow);
 }
 
 impl Job {
@@ -125,23 +129,15 @@ impl Job {
     }
 
     /// Sends the next request to the engine, or the response to the client.
-    fn advance(
-        mut self,
-        link: &mut Link,
-        admitted: Admitted,
-        (token, stopped): (u32, Option<Stop>),
-        mut flow: Flow,
-    ) {
-        let asked = Asked::command(admitted.request_id);
+    fn advance(mut self, link: &mut Link, admitted: Admitted, token: u32, mut flow: Flow) {
+        let (asked, stopped) = (Asked::command(admitted.request_id), self.stopped);
         loop {
             let result = match flow {
                 Ok(Next::Ask(step)) => return self.suspend(link, admitted, *step),
-                Ok(Next::Taken(reply))
-                    if self.batch.is_none() || stopped == Some(Stop::Closing) =>
-                {
+                Ok(Next::Taken(reply)) if self.batch.is_none() => {
                     return reply_taken(link, asked, stopped, (token, self.vhost), reply);
                 }
-                Ok(Next::Taken(reply)) => document_of(&reply).ok_or_else(unexpected),
+                Ok(Next::Taken(reply)) => self.keep_taken(link, token, reply),
                 Ok(Next::Done(document)) => Ok(document),
                 Err(refusal) => Err(refusal),
             };
@@ -154,6 +150,32 @@ impl Job {
                 None => self.next_request(link),
             };
         }
+    }
+
+    /// The result for an item or a permit that a batch has taken. One that the response cannot
+    /// carry returns to its key.
+    fn keep_taken(&self, link: &mut Link, token: u32, reply: KvReply) -> Result<Document, Refusal> {
+        let document = document_of(&reply).ok_or_else(unexpected)?;
+        let is_closing = self.stopped == Some(Stop::Closing);
+        if !is_closing && document.json_bytes() <= self.run(link, token).room {
+            return Ok(document);
+        }
+        let lot = Lot::Keys {
+            token,
+            vhost: self.vhost,
+            answer: Box::new(reply),
+        };
+        if is_closing {
+            link.granted_late.push(lot);
+            return Err(stop_failure(self.stopped).into());
+        }
+        // The engine drops all waits of a connection that returns a result.
+        link.stop_all(Stop::Cancelled);
+        link.return_after_close(lot);
+        Err(Refusal::error(format!(
+            "the results of this batch would exceed {RESULT_BYTES_MAX} bytes, so the request took \
+             nothing; send it again"
+        )))
     }
 
     /// Starts the next request of the batch, or ends the batch with its results.
@@ -173,8 +195,14 @@ impl Job {
     fn suspend(self, link: &mut Link, admitted: Admitted, step: Step) {
         let (vhost, room) = (self.vhost, self.run(link, 0).room);
         let (asked, then) = (Asked::command(admitted.request_id), step.then);
+        let wait = step.wait.or_else(|| {
+            Some(Wait {
+                name: self.batch.as_ref()?.awaited.clone()?,
+                permission: Permission::Produce,
+            })
+        });
         let call = Call::Published(Box::new(Suspended { job: self, then }));
-        let reply = match link.begin(admitted, call, step.wait) {
+        let reply = match link.begin(admitted, call, wait) {
             Ok(reply) => reply,
             Err(failure) => return link.outbound.failure(asked, &failure),
         };
@@ -196,7 +224,11 @@ impl Job {
 impl Batch {
     fn of(request: &Parsed<'_>) -> Result<Self, Refusal> {
         let requests = request.fields.items("requests", REQUESTS_MAX)?;
+        let awaited = requests
+            .iter()
+            .find_map(|it| Parsed::of(it.text().as_bytes()).ok()?.awaited_key());
         Ok(Self {
+            awaited,
             requests: requests.into_iter().map(|it| it.text().into()).collect(),
             results: Vec::new(),
             result_bytes: 0,
@@ -205,6 +237,15 @@ impl Batch {
     }
 
     fn add(&mut self, result: Result<Document, Refusal>) {
+        // A response above the frame limit would lose the earlier results, and the items in them.
+        let room = (RESULT_BYTES_MAX + SLACK_BYTES).saturating_sub(self.result_bytes);
+        let result = result.and_then(|it| match it.json_bytes() <= room {
+            true => Ok(it),
+            false => Err(Refusal::error(format!(
+                "the request ran, but the results of this batch would exceed {RESULT_BYTES_MAX} \
+                 bytes; send smaller batches"
+            ))),
+        });
         if result.is_err() && !self.continues_on_error {
             self.requests.clear();
         }
@@ -212,7 +253,7 @@ impl Batch {
             Ok(result) => object! { ok: true, result: result },
             Err(refusal) => object! { ok: false, error: refusal.message },
         };
-        self.result_bytes += result.memory_bytes();
+        self.result_bytes += result.json_bytes();
         self.results.push(result);
     }
 

@@ -27,9 +27,13 @@ use crate::outflow::Bodies;
 const TYPE: &str = "x-amaquet-type";
 /// The ID that the producer chose.
 pub(super) const ID: &str = "x-amaquet-id";
+/// A claim keeps its ID in memory, even while memory is short.
+pub(super) const ID_BYTES_MAX: usize = 1_024;
 /// When a delayed message is due, in Unix milliseconds.
 pub(super) const AVAILABLE_AT: &str = "x-amaquet-available-at";
 pub(super) const SEQUENCE: &str = "x-amaquet-sequence";
+/// Exceeds every value whose nested form differs from its body.
+const COPIED_BYTES_MAX: usize = 1_024;
 
 /// A message to publish. An empty exchange makes the address's key a queue.
 pub(super) struct Outgoing<'a> {
@@ -119,7 +123,7 @@ pub(super) fn value_of(content: Content<'_>) -> Datum {
 /// The ID that the producer chose, if it did.
 pub(super) fn chosen_id(content: Content<'_>) -> Option<String> {
     let id = String::from_utf8(content.header(ID.as_bytes())?.into_owned()).ok();
-    id.filter(|it| it.len() <= tanda_engine::typed::TEXT_BYTES_MAX)
+    id.filter(|it| it.len() <= ID_BYTES_MAX)
 }
 
 pub(super) fn id_of(content: Content<'_>, message: MessageId) -> String {
@@ -140,7 +144,19 @@ pub(in crate::amaquet) fn write_event_value(
     event: &WatchedMessage,
 ) {
     if let Some(datum) = tagged(event.content()) {
-        return render::write_nested(out, &datum);
+        let body = event.content().payload().ok();
+        let Some(shared) = body
+            .and_then(|it| event.shared(it))
+            .filter(|_| datum.bytes.len() > COPIED_BYTES_MAX)
+        else {
+            return render::write_nested(out, &datum);
+        };
+        // A large body that is not in its type's normal form counts as having no type.
+        if *shared == *datum.bytes {
+            return render::write_typed(out, datum.data_type(), |out| {
+                write_shared(out, bodies, &payload(&datum), shared);
+            });
+        }
     }
     let payload = to_amaquet::payload(event.form, &event.content);
     let (data_type, data) = (type_of(&payload), data_of(&payload));

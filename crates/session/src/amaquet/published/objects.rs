@@ -4,11 +4,11 @@ use tanda_engine::admin_call::{
     CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
 };
 use tanda_engine::typed::{
-    Action, Arguments, Content, DataType, Expiry, Object, Precondition, Rights,
+    Action, Arguments, Content, DataType, Expiry, Inspection, Object, Precondition, Rights,
 };
 use tanda_engine::{
-    Backoff, CreateQueueError, DeleteQueueError, ExchangeKind, ExchangeSpec, QueueChanges,
-    QueueSpec, TopologyCode, UpdateQueueError,
+    Backoff, CreateQueueError, DeleteQueueError, ExchangeKind, ExchangeSpec, KvError, KvReply,
+    QueueChanges, QueueSpec, TopologyCode, UpdateQueueError,
 };
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
@@ -59,7 +59,7 @@ impl Creation {
             ..QueueSpec::default()
         };
         ask_admin(CreateQueue { spec }, move |run, result| match result {
-            Ok(_) => self.mark(data_type),
+            Ok(_) => self.on_created(data_type),
             // Another client has created it meanwhile.
             Err(CreateQueueError::AlreadyExists) if !self.is_exclusive => self.mark(data_type),
             Err(CreateQueueError::Storage) => Err(run.shortage()),
@@ -79,7 +79,7 @@ impl Creation {
             ..ExchangeSpec::default()
         };
         ask_admin(DeclareExchange { spec }, |run, result| match result {
-            Ok(()) => self.mark(DataType::Pubsub),
+            Ok(()) => self.on_created(DataType::Pubsub),
             // An exchange of another type has the name.
             Err(error)
                 if error.text.starts_with("inequivalent")
@@ -88,6 +88,21 @@ impl Creation {
                 Err(Refusal::new(Code::Exists, error.text))
             }
             Err(error) => Err(run.link.topology_failure(error).into()),
+        })
+    }
+
+    /// With `nx`, a key that was written meanwhile keeps the name. The object stays behind it,
+    /// because another protocol may already use it.
+    fn on_created(self, data_type: DataType) -> Flow {
+        if !self.is_exclusive {
+            return self.mark(data_type);
+        }
+        let (key, action) = (self.key.clone(), Action::Inspect(Inspection::Type));
+        ask_keys(Command::Key { key, action }, move |_, reply| {
+            match reply == KvReply::Document(data_type.name().into()) {
+                true => self.mark(data_type),
+                false => Err(KvError::Exists.into()),
+            }
         })
     }
 
@@ -101,7 +116,7 @@ impl Creation {
         };
         let key = self.key;
         ask_keys(Command::Key { key, action }, |_, reply| {
-            if matches!(reply, tanda_engine::KvReply::Object(it) if it.id == 0) {
+            if matches!(reply, KvReply::Object(it) if it.id == 0) {
                 let text = "the name of the dead-letter queue is in use, or the key was deleted";
                 return Err(Refusal::new(Code::Exists, text));
             }

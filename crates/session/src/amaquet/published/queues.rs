@@ -1,23 +1,24 @@
 //! The operations of `reliable_queue`, `delayed_queue` and `pubsub`, once the store has resolved
 //! the name.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use tanda_engine::admin_call::InspectQueue;
 use tanda_engine::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
 use tanda_engine::typed::text::{format_nanos, format_time};
-use tanda_engine::typed::{Action, Arguments, Claim, DataType, Document, Object};
+use tanda_engine::typed::{Action, Arguments, Claim, DataType, Document, Object, Rights};
 use tanda_engine::{
-    Content, DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, MessageId, Millis,
-    QueueDetails, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue, Settlement, Take,
-    object,
+    Content, DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, KvReply, MessageId,
+    Millis, QueueDetails, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue,
+    Settlement, Take, object,
 };
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
 use super::commands::bad_argument;
 use super::flow::{Command, Flow, Run, ask_admin, ask_keys, ask_queue, done, unexpected};
-use super::messages::{self, AVAILABLE_AT, ID, Outgoing, SEQUENCE};
+use super::messages::{self, AVAILABLE_AT, ID, ID_BYTES_MAX, Outgoing, SEQUENCE};
 use super::refusal::Refusal;
-use super::render;
 use crate::amaquet::message::{Address, append};
 use crate::amaquet::queue_replies::no_queue;
 use crate::amaquet::undelivered::is_peek;
@@ -67,12 +68,17 @@ impl Operation {
         }
     }
 
-    fn publish(&self, run: &mut Run<'_>) -> Flow {
-        let (exchange, key) = (&*self.key, self.arguments.text("channel")?);
-        if key.len() > NAME_BYTES_MAX {
-            let problem = format!("has {} bytes; the maximum is {NAME_BYTES_MAX}", key.len());
-            return Err(bad_argument("channel", &problem));
+    fn text(&self, argument: &str, bytes_max: usize) -> Result<&str, Refusal> {
+        let text = self.arguments.text(argument)?;
+        if text.len() > bytes_max {
+            let problem = format!("has {} bytes; the maximum is {bytes_max}", text.len());
+            return Err(bad_argument(argument, &problem));
         }
+        Ok(text)
+    }
+
+    fn publish(&self, run: &mut Run<'_>) -> Flow {
+        let (exchange, key) = (&*self.key, self.text("channel", NAME_BYTES_MAX)?);
         let message = Outgoing {
             address: Address { exchange, key },
             value: self.arguments.value("value")?,
@@ -89,7 +95,7 @@ impl Operation {
         }
         let mut message = Outgoing {
             address: Address { exchange, key },
-            headers: vec![(ID.into(), self.arguments.text("id")?.into())],
+            headers: vec![(ID.into(), self.text("id", ID_BYTES_MAX)?.into())],
             value: self.arguments.value("value")?,
             delay_ms: 0,
         };
@@ -123,16 +129,41 @@ impl Operation {
         })
     }
 
-    fn settle(&self, run: &Run<'_>, object: &Object, settlement: Settlement) -> Flow {
-        let id = self.arguments.text("id")?;
-        match object
-            .message
-            .map(MessageId)
-            .or_else(|| MessageId::parse(id))
-        {
-            Some(id) => settle(run, &self.key, id, settlement, done),
-            None => done(false),
-        }
+    fn settle(self, run: &Run<'_>, object: &Object, settlement: Settlement) -> Flow {
+        let Some(id) = object.message.map(MessageId) else {
+            return match MessageId::parse(self.arguments.text("id")?) {
+                Some(id) => settle(run, &self.key, id, settlement, done),
+                None => done(false),
+            };
+        };
+        let (queue, rights) = (self.key.clone(), run.caller()?.rights(&self.key));
+        settle(
+            run,
+            &queue,
+            id,
+            settlement,
+            move |was_leased| match was_leased {
+                true => done(true),
+                false => self.settle_next(rights),
+            },
+        )
+    }
+
+    /// Tries the next claim with the same ID, because another protocol has ended the first.
+    fn settle_next(self, rights: Rights) -> Flow {
+        let key = self.key.clone();
+        let action = Action::Operate {
+            operation: self.name.clone(),
+            arguments: self.arguments.clone(),
+            rights,
+            wait_ms: 0,
+        };
+        ask_keys(Command::Key { key, action }, move |run, reply| {
+            let KvReply::Object(object) = reply else {
+                return done(false);
+            };
+            self.run(run, &object)
+        })
     }
 }
 
@@ -154,15 +185,20 @@ pub(super) fn get(run: &Run<'_>, key: Box<str>, object: &Object) -> Flow {
             .partition(|it| it.state == MessageState::Leased);
         let reply = move |dead: Vec<Peeked>| {
             let named = |it: &Peeked| (messages::id_of(peeked(it), it.id), listed(it));
+            // IDs need not be unique, but the fields of an object must be.
+            let pending: BTreeMap<_, _> = pending.iter().map(named).collect();
             whole(object! {
                 ready: Document::array(ready.iter().map(listed)),
-                pending: Document::object(pending.iter().map(named)),
+                pending: Document::object(pending),
                 dead: Document::array(dead.iter().map(listed)),
             })
         };
         inspect(run, &name, |run, details| match details.dead_letter_queue {
-            Some(name) => list(run, name, 0, Vec::new(), move |_, dead| reply(dead)),
-            None => reply(Vec::new()),
+            // A grant on a queue does not cover its dead-letter queue.
+            Some(name) if run.caller()?.rights(&name).consume => {
+                list(run, name, 0, Vec::new(), move |_, dead| reply(dead))
+            }
+            _ => reply(Vec::new()),
         })
     })
 }
@@ -230,11 +266,12 @@ fn check_size(
     batch: &DeliveryBatch,
     item: &DeliveryItem,
 ) -> Result<(), Refusal> {
-    if render::fits(result, run.room) {
+    let bytes = result.json_bytes();
+    if bytes <= run.room {
         return Ok(());
     }
     let mut own = OwnSettlements::default();
-    match render::fits(result, super::job::RESULT_BYTES_MAX) {
+    match bytes <= super::job::RESULT_BYTES_MAX {
         true => own.items.push(SettleItem::unsent(batch, item)),
         false => own.oversized(batch, item, FrameLimit::Amaquet),
     }

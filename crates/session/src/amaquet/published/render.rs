@@ -17,17 +17,6 @@ pub(super) fn write(out: &mut Writer<'_>, document: &Document) {
     write_until_end(out, &mut document.tokens().iter(), 0);
 }
 
-/// Whether the document takes at most `room` bytes as JSON.
-pub(super) fn fits(document: &Document, room: usize) -> bool {
-    /// The longest escape of one byte.
-    const GROWTH_MAX: usize = 6;
-    GROWTH_MAX * document.memory_bytes() <= room || {
-        let mut json = Vec::new();
-        write(&mut Writer::new(&mut json), document);
-        json.len() <= room
-    }
-}
-
 fn write_until_end(out: &mut Writer<'_>, tokens: &mut Iter<'_, Token>, depth: usize) {
     while let Some(token) = tokens.next().filter(|_| depth < DEPTH_MAX) {
         match token {

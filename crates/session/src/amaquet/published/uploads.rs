@@ -86,7 +86,7 @@ pub(in crate::amaquet) fn abort_uploads(link: &mut Link) {
             id,
             caller: Caller::Anyone,
             connection,
-            step: UploadStep::Abort,
+            step: UploadStep::Disconnect,
         }));
         let request = KvInput::Command(KvRequest {
             vhost,

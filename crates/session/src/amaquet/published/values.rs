@@ -1,7 +1,7 @@
 //! Parses values and arguments.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 use tanda_engine::Datum;
@@ -68,10 +68,10 @@ impl<'a> Fields<'a> {
 
     /// The fields as arguments, except those in `skipped`.
     pub(super) fn arguments(&self, skipped: &[&str]) -> Arguments {
-        let fields = self
-            .0
-            .iter()
-            .filter(|it| it.0.len() <= 32 && !skipped.contains(&&*it.0));
+        // Parsing every repetition of a name would multiply the limit on items.
+        let mut seen = BTreeSet::<&str>::new();
+        let fields = (self.0.iter().rev())
+            .filter(|&it| it.0.len() <= 32 && !skipped.contains(&&*it.0) && seen.insert(&it.0));
         let parse = |(name, value): &(Cow<'_, str>, Json<'_>)| {
             let argument = argument(name, *value)?.unwrap_or_else(Argument::Invalid);
             Some(((**name).into(), argument))

@@ -1,0 +1,49 @@
+"""The claims that map a client's IDs to the leased messages of a broker queue."""
+
+import pytest
+
+from checks import HOUR_MS, A, fails, having, until
+from operations import BROKER_QUEUES
+
+
+def enqueue_twins(queue, family):
+    """Enqueues two messages with the ID `m`, and returns the broker's IDs."""
+    queue.repeat(2, "ENQUEUE", id="m", value=A)
+    return [it["id"] for it in family.call("queue.peek", queue=queue.name, max=2)["messages"]]
+
+
+@pytest.mark.parametrize("type", BROKER_QUEUES)
+def test_an_id_has_at_most_1024_bytes(new, type):
+    queue = new(type)
+    with fails("ERROR", naming="id"):
+        queue.op("ENQUEUE", id="x" * 1025, value=A, available_at_ms=1)
+    queue.op("ENQUEUE", id="x" * 1024, value=A, available_at_ms=1)
+    assert queue.op("CLAIM" if type == "reliable_queue" else "POP_READY") == having(id="x" * 1024)
+
+
+@pytest.mark.parametrize("settlement", ["ACK", "NACK"])
+def test_a_claim_that_another_protocol_ended_hides_no_other(new, family, settlement):
+    queue = new("reliable_queue")
+    first, _ = enqueue_twins(queue, family)
+    queue.repeat(2, "CLAIM", lease_ms=HOUR_MS)
+    family.call("queue.ack", queue=queue.name, ids=[first])
+    assert [queue.op(settlement, id="m") for _ in range(2)] == [True, False]
+
+
+def test_claiming_a_message_again_takes_no_more_memory(new, family):
+    queue, sizes = new("reliable_queue"), set()
+    ids = enqueue_twins(queue, family)
+    for hours in (1, 2, 3):
+        assert all(queue.repeat(2, "CLAIM", lease_ms=hours * HOUR_MS))
+        sizes.add(queue.call("MEMORY")["approx_bytes"])
+        family.call("queue.nack", queue=queue.name, ids=ids)
+        until(lambda: queue.op("STATS")["ready"] == 2, "the messages are ready")
+    assert len(sizes) == 1
+
+
+def test_get_has_one_field_for_a_repeated_id(client, new, family):
+    queue = new("reliable_queue")
+    enqueue_twins(queue, family)
+    queue.repeat(2, "CLAIM")
+    assert queue.value()["pending"] == {"m": having(value=A)}
+    assert client.last_payload.count(b'"m":') == 1
