@@ -6,7 +6,7 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-sdks fuzz
+.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks fuzz
 .PHONY: lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -92,12 +92,24 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
+PEERS := target/peers
+ARGS ?= --json $(PEERS)/results.json --docs docs
+
+bench-peers: $(PEERS)/installed ## the same workloads on RabbitMQ, NATS and Redis; rewrites docs/comparison.md
+	$(CARGO) build --release -p tanda-cli -p tanda-bench
+	env -u CARGO PATH="$(abspath $(PEERS))/bin:$(abspath $(PEERS))/conda/bin:$$PATH" \
+		$(or $(CARGO_TARGET_DIR),target)/release/tanda-bench peers $(ARGS)
+
+$(PEERS)/installed: crates/bench/peers/install.sh crates/bench/peers/pom.xml
+	crates/bench/peers/install.sh $(PEERS)
+	touch $@
+
 bench-sdks: ## each SDK beside its language's usual AMQP client
 	$(CARGO) build --release
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
 
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
-	$(addprefix packaging/debian/,postinst prerm postrm)
+	crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
 
 lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
 

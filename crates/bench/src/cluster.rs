@@ -11,7 +11,7 @@ use crate::http;
 use crate::lab::Lab;
 use crate::server::Server;
 
-const NODES: usize = 3;
+pub(crate) const NODES: usize = 3;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {

@@ -32,6 +32,9 @@ pub(crate) enum BenchError {
     /// A workload did not reach its goal in time.
     #[error("{0}")]
     Stuck(String),
+    /// The command line asks for something impossible.
+    #[error("{0}")]
+    Usage(String),
     /// The bare log failed.
     #[error("{0}")]
     Log(String),

@@ -130,6 +130,16 @@ impl Lab {
         matches!(self.source, Source::Fresh { .. })
     }
 
+    /// The program that serves each case.
+    pub(crate) fn binary(&self) -> Result<&Path, BenchError> {
+        match &self.source {
+            Source::Fresh { binary } => Ok(binary),
+            Source::Running { addr, .. } => Err(BenchError::Usage(format!(
+                "this command starts its own servers; remove `--addr {addr}`"
+            ))),
+        }
+    }
+
     /// A directory that does not exist yet.
     pub(crate) fn fresh_dir(&self, what: &str) -> PathBuf {
         self.data_parent.join(self.fresh_name(what))

@@ -9,11 +9,13 @@
 //!      ├──> pump (epoll) ──> link (socket) <──> peers (producer, paced, consumer) ──> counters
 //!      ├──> flood (threads): AMQP and FireMQ publishers and consumers
 //!      └──> keyed (epoll): key-value commands for Amaquet and Redis
+//!  compare: the same workloads on Tanda, RabbitMQ, NATS and Redis
 //!  meter (time, CPU, memory) ──> report (table, JSON)
 //! ```
 
 mod bare_log;
 mod cluster;
+mod compare;
 mod counters;
 mod error;
 mod flood;
@@ -55,7 +57,7 @@ use report::Report;
 #[command(name = "tanda-bench", version)]
 struct Args {
     /// The server's binary. Default: `tanda` next to this program, built first when run by cargo.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, global = true, value_name = "PATH")]
     server: Option<PathBuf>,
     /// Measure an already running server. The benchmark's queues are not deleted.
     #[arg(long, value_name = "ADDR", conflicts_with = "server")]
@@ -64,23 +66,24 @@ struct Args {
     #[arg(long, value_name = "PID", requires = "addr")]
     pid: Option<u32>,
     /// Parent of the data directories, on the disk to measure. Default: next to this program.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, global = true, value_name = "DIR")]
     data_parent: Option<PathBuf>,
     /// Times each case is measured; the table shows medians.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long, global = true, default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     runs: u32,
     /// Run once with small sizes, as a smoke test rather than a measurement.
-    #[arg(long)]
+    #[arg(long, global = true)]
     quick: bool,
     /// Only cases whose `workload/case` contains this.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, global = true, value_name = "TEXT")]
     only: Option<String>,
     /// Touch this much memory before measuring. On a virtual machine, the first use of a page costs
     /// about one CPU second per GiB, which would distort the results.
-    #[arg(long, value_name = "GIB", default_value_t = 0)]
+    #[arg(long, global = true, value_name = "GIB", default_value_t = 0)]
     touch_gib: u32,
     /// Write all values to this file.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE")]
     json: Option<PathBuf>,
     #[command(flatten)]
     isolation: workloads::isolation::Options,
@@ -88,12 +91,14 @@ struct Args {
     command: Option<Action>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Subcommand)]
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 enum Action {
     /// Measure the load generator itself against a no-op server.
     SelfCheck,
     /// Measure the engine's routing cost per message.
     Routes,
+    /// Compare Tanda with RabbitMQ, NATS JetStream and Redis.
+    Peers(compare::Options),
     /// List all workloads and cases.
     List,
 }
@@ -134,6 +139,16 @@ fn run(args: &Args) -> Result<ExitCode, BenchError> {
             return Ok(ExitCode::SUCCESS);
         }
         touch(args.touch_gib);
+        if let Some(Action::Peers(options)) = &args.command {
+            let comparison = compare::Comparison {
+                lab: &lab,
+                options,
+                runs,
+                only: args.only.as_deref().unwrap_or_default(),
+                json: args.json.as_deref(),
+            };
+            return comparison.run().map(exit_code);
+        }
         measure(&lab, runs, args.only.as_deref(), &mut report)
     };
     print(&report.table())?;
@@ -141,11 +156,15 @@ fn run(args: &Args) -> Result<ExitCode, BenchError> {
         let text = format!("{:#}\n", report.json(runs));
         fs::write(path, text).map_err(BenchError::io("writing the JSON file"))?;
     }
-    Ok(if failed == 0 {
+    Ok(exit_code(failed))
+}
+
+const fn exit_code(failed: u32) -> ExitCode {
+    if failed == 0 {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
-    })
+    }
 }
 
 /// Raises the file descriptor limit, which the server inherits, for a thousand hostile connections.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use serde::Serialize;
 use serde_json::{Value, json};
 
 /// One metric of one case.
@@ -118,7 +119,7 @@ impl Report {
         json!({
             "tanda_bench": env!("CARGO_PKG_VERSION"),
             "finished_unix_s": unix_seconds(),
-            "machine": machine(),
+            "machine": Machine::detect(),
             "runs": runs,
             "workloads": workloads,
         })
@@ -261,17 +262,25 @@ fn unix_seconds() -> u64 {
     since.unwrap_or_default().as_secs()
 }
 
-/// Describes the machine.
-fn machine() -> Value {
-    let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = cpuinfo.lines().find(|line| line.starts_with("model name"));
-    let model = model.and_then(|line| line.split_once(": ")).map(|(_, m)| m);
-    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    json!({
-        "cores": std::thread::available_parallelism().map_or(0, usize::from),
-        "cpu": model,
-        "kernel": kernel.trim(),
-    })
+#[derive(Debug, Serialize)]
+pub(crate) struct Machine {
+    pub(crate) cores: usize,
+    pub(crate) cpu: String,
+    pub(crate) kernel: String,
+}
+
+impl Machine {
+    pub(crate) fn detect() -> Self {
+        let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+        let model = cpuinfo.lines().find(|line| line.starts_with("model name"));
+        let model = model.and_then(|line| line.split_once(": "));
+        let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+        Self {
+            cores: std::thread::available_parallelism().map_or(0, usize::from),
+            cpu: model.map_or("unknown", |(_, name)| name).to_owned(),
+            kernel: kernel.trim().to_owned(),
+        }
+    }
 }
 
 #[cfg(test)]

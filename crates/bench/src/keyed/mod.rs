@@ -5,7 +5,6 @@
 //! [`Dialect`].
 
 pub(crate) mod amaquet;
-pub(crate) mod redis;
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -52,6 +51,7 @@ impl Op {
 
 /// Bytes of values, items and messages.
 pub(crate) const VALUE_BYTES: usize = 100;
+pub(crate) const CONNECTIONS: usize = 50;
 /// Requests and keys per connection.
 const RING: usize = 1024;
 const READ_BYTES: usize = 64 << 10;
@@ -90,6 +90,7 @@ pub(crate) struct Connections {
     epoll: OwnedFd,
     members: Vec<Member>,
     window: usize,
+    subscriber: Option<Listener>,
     /// The number of responses.
     pub(crate) answered: u64,
     /// From writing a request to reading its response.
@@ -97,15 +98,30 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    pub(crate) fn connect<D: Dialect>(
+    /// Creates the values or the subscriber that `op` needs, and runs it for `warm_up`.
+    pub(crate) fn warmed_up<D: Dialect>(
         addr: SocketAddr,
-        connections: usize,
         op: Op,
         window: usize,
+        warm_up: Duration,
     ) -> Result<Self, BenchError> {
+        if op == Op::Get {
+            fill::<D>(addr)?;
+        }
+        let mut it = Self::connect::<D>(addr, op, window)?;
+        if op == Op::Publish {
+            it.subscriber = Some(Listener::start::<D>(addr)?);
+        }
+        it.run::<D>(warm_up)?;
+        it.answered = 0;
+        it.latencies.clear();
+        Ok(it)
+    }
+
+    fn connect<D: Dialect>(addr: SocketAddr, op: Op, window: usize) -> Result<Self, BenchError> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(BenchError::os("epoll"))?;
         let mut members = Vec::new();
-        for index in 0..connections {
+        for index in 0..CONNECTIONS {
             let stream = connect(addr)?;
             let token = EventData::new_u64(index as u64);
             epoll::add(&epoll, &stream, token, EventFlags::IN).map_err(BenchError::os("epoll"))?;
@@ -121,6 +137,7 @@ impl Connections {
             epoll,
             members,
             window,
+            subscriber: None,
             answered: 0,
             latencies: Latencies::new()?,
         })
@@ -246,14 +263,14 @@ fn connect(addr: SocketAddr) -> Result<TcpStream, BenchError> {
 }
 
 /// A subscriber that discards its messages. Closed on drop.
-pub(crate) struct Listener {
+struct Listener {
     stream: TcpStream,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Listener {
     /// Returns once the server has confirmed the subscription.
-    pub(crate) fn start<D: Dialect>(addr: SocketAddr) -> Result<Self, BenchError> {
+    fn start<D: Dialect>(addr: SocketAddr) -> Result<Self, BenchError> {
         let mut stream = connect(addr)?;
         let mut buffer = vec![0; READ_BYTES];
         stream
@@ -286,11 +303,11 @@ impl Drop for Listener {
 }
 
 /// Sets the values that [`Op::Get`] reads.
-pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(), BenchError> {
+fn fill<D: Dialect>(addr: SocketAddr) -> Result<(), BenchError> {
     const FILL_MAX: Duration = Duration::from_secs(60);
-    let mut conns = Connections::connect::<D>(addr, connections, Op::Set, 16)?;
+    let mut conns = Connections::connect::<D>(addr, Op::Set, 16)?;
     let end = Instant::now() + FILL_MAX;
-    let all = (connections * RING) as u64;
+    let all = (CONNECTIONS * RING) as u64;
     // Twice the total, because faster connections wrap around and set their keys again.
     while conns.answered < all * 2 {
         if Instant::now() > end {

@@ -1,0 +1,140 @@
+//! Minimal clients of the brokers' protocols, behind one interface.
+//!
+//! The usual libraries cost as much CPU time as a fast broker, and would limit the results.
+
+pub(super) mod amqp;
+pub(super) mod nats;
+pub(super) mod redis;
+mod socket;
+
+pub(super) use socket::{Endpoint, Socket};
+
+use crate::error::BenchError;
+
+pub(super) const BODY_BYTES: usize = 100;
+
+/// The durable queues of a workload, which are numbered from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Topology {
+    Queue,
+    /// Each message goes to one of this many queues, by a wildcard pattern.
+    Topic(u64),
+    /// Each message goes to all of this many queues.
+    Fanout(u64),
+}
+
+impl Topology {
+    pub(super) const fn queues(self) -> u64 {
+        match self {
+            Self::Queue => 1,
+            Self::Topic(count) | Self::Fanout(count) => count,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Headers {
+    None,
+    /// A message ID, a correlation ID and three headers, which differ between messages.
+    Unique,
+    /// `x-fairness-key`, which only Tanda interprets.
+    Tenant(&'static str),
+}
+
+/// A persistent message.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Message {
+    pub(super) number: u64,
+    /// The scheduled send time in nanoseconds, or 0 if the latency is not measured.
+    pub(super) stamp: u64,
+    pub(super) headers: Headers,
+}
+
+impl Message {
+    /// Passes the name and value of each header to `visit`.
+    fn visit_headers(&self, mut visit: impl FnMut(&str, &[u8])) {
+        match self.headers {
+            Headers::None => {}
+            Headers::Tenant(name) => visit("x-fairness-key", name.as_bytes()),
+            Headers::Unique => {
+                let names = [MESSAGE_ID, CORRELATION_ID, "trace", "span", "customer"];
+                for (salt, name) in (0..).zip(names) {
+                    visit(name, &self.id(salt));
+                }
+            }
+        }
+    }
+
+    /// Sixteen letters that no other message or `salt` below 8 has.
+    fn id(&self, salt: u64) -> [u8; 16] {
+        let bits = (self.number << 3 | salt).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        std::array::from_fn(|digit| b'a' + (bits >> (4 * digit) & 15) as u8)
+    }
+}
+
+const MESSAGE_ID: &str = "message-id";
+const CORRELATION_ID: &str = "correlation-id";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    /// The broker has confirmed this many more messages.
+    Confirmed(u64),
+    /// A message has arrived. Its acknowledgement is in the output buffer.
+    Delivered { stamp: u64 },
+}
+
+/// One connection. The methods that are not `async` use only its buffers.
+pub(super) trait Client: Sized + 'static {
+    async fn connect(endpoint: &Endpoint, topology: Topology) -> Result<Self, BenchError>;
+
+    /// Creates the topology, and returns the index of the node that leads queue 0.
+    async fn declare(&mut self, replicas: usize) -> Result<usize, BenchError>;
+
+    /// The number of messages in a queue that nothing has consumed from.
+    async fn depth(&mut self, queue: u64) -> Result<u64, BenchError>;
+
+    /// Starts consuming, with at most `prefetch` messages unacknowledged.
+    async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError>;
+
+    /// Starts receiving what [`Self::reply`] sends.
+    async fn consume_replies(&mut self) -> Result<(), BenchError>;
+
+    fn publish(&mut self, message: Message);
+
+    /// Sends a transient message.
+    fn reply(&mut self, stamp: u64);
+
+    fn next_event(&mut self) -> Result<Option<Event>, BenchError>;
+
+    fn socket(&mut self) -> &mut Socket;
+}
+
+fn body(stamp: u64) -> [u8; BODY_BYTES] {
+    let mut body = [b'x'; BODY_BYTES];
+    body[..8].copy_from_slice(&stamp.to_be_bytes());
+    body
+}
+
+/// The event for bytes that end with a [`body`].
+fn delivered(bytes: &[u8]) -> Result<Event, BenchError> {
+    let stamp = bytes
+        .last_chunk::<BODY_BYTES>()
+        .and_then(|it| it.first_chunk());
+    let stamp = u64::from_be_bytes(*stamp.ok_or_else(|| unexpected(bytes))?);
+    Ok(Event::Delivered { stamp })
+}
+
+/// Splits off the first line of a text protocol, without its CRLF.
+fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (line, rest) = bytes.split_at(bytes.iter().position(|it| *it == b'\n')? + 1);
+    Some((line.trim_ascii_end(), rest))
+}
+
+fn number(digits: &[u8]) -> Result<usize, BenchError> {
+    let parsed = str::from_utf8(digits).ok().and_then(|it| it.parse().ok());
+    parsed.ok_or_else(|| unexpected(digits))
+}
+
+fn unexpected(bytes: &[u8]) -> BenchError {
+    BenchError::Protocol(format!("the broker sent `{}`", bytes.escape_ascii()))
+}

@@ -1,0 +1,299 @@
+//! Redis Streams. A queue is a consumer group of one stream. Redis has no topic routing.
+
+use std::collections::VecDeque;
+
+use bytes::Buf;
+
+use super::socket::append;
+use super::{
+    Client, Endpoint, Event, Message, Socket, Topology, body, delivered, number, split_line,
+    unexpected,
+};
+use crate::error::BenchError;
+use crate::keyed::{Dialect, Op, VALUE_BYTES};
+
+const STREAM: &[u8] = b"jobs";
+const REPLY_CHANNEL: &[u8] = b"replies";
+const BODY_FIELD: &[u8] = b"body";
+
+pub(crate) struct Redis {
+    socket: Socket,
+    topology: Topology,
+    group: Option<Group>,
+    /// A reused buffer.
+    fields: Vec<u8>,
+}
+
+struct Group {
+    name: String,
+    /// The command that reads the next entries.
+    read: String,
+    is_reading: bool,
+    /// The entries that were read and are not yet acknowledged, by their IDs.
+    entries: VecDeque<(Vec<u8>, Event)>,
+}
+
+/// A value of RESP2.
+#[derive(Debug, PartialEq, Eq)]
+enum Value<'a> {
+    Integer(usize),
+    Text(&'a [u8]),
+    Array(Vec<Self>),
+}
+
+impl Value<'_> {
+    fn items(&self) -> &[Self] {
+        if let Self::Array(items) = self {
+            items
+        } else {
+            &[]
+        }
+    }
+
+    /// The last text at any depth, which is the body of an entry or of a pub/sub message.
+    fn last_text(&self) -> &[u8] {
+        match self {
+            Self::Text(text) => text,
+            Self::Array(items) => items.last().map_or(&[], Self::last_text),
+            Self::Integer(_) => &[],
+        }
+    }
+}
+
+impl Redis {
+    /// Returns the reply if it is an integer, and otherwise 0.
+    async fn call(&mut self, words: &[&[u8]]) -> Result<u64, BenchError> {
+        write_command(&mut self.socket.output, words);
+        loop {
+            if let Some((value, rest)) = parse(&self.socket.input)? {
+                let result = if let Value::Integer(it) = value {
+                    it as u64
+                } else {
+                    0
+                };
+                let length = self.socket.input.len() - rest.len();
+                self.socket.input.advance(length);
+                return Ok(result);
+            }
+            self.socket.exchange().await?;
+        }
+    }
+}
+
+impl Client for Redis {
+    async fn connect(endpoint: &Endpoint, topology: Topology) -> Result<Self, BenchError> {
+        let socket = Socket::connect(endpoint).await?;
+        Ok(Self {
+            socket,
+            topology,
+            group: None,
+            fields: Vec::new(),
+        })
+    }
+
+    async fn declare(&mut self, _replicas: usize) -> Result<usize, BenchError> {
+        for queue in 0..self.topology.queues() {
+            let group = format!("g{queue}");
+            self.call(&[
+                b"XGROUP",
+                b"CREATE",
+                STREAM,
+                group.as_bytes(),
+                b"0",
+                b"MKSTREAM",
+            ])
+            .await?;
+        }
+        Ok(0)
+    }
+
+    async fn depth(&mut self, _queue: u64) -> Result<u64, BenchError> {
+        self.call(&[b"XLEN", STREAM]).await
+    }
+
+    async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
+        let (name, stream) = (format!("g{queue}"), STREAM.escape_ascii());
+        let read =
+            format!("XREADGROUP GROUP {name} c COUNT {prefetch} BLOCK 0 STREAMS {stream} >\r\n");
+        self.group = Some(Group {
+            name,
+            read,
+            is_reading: false,
+            entries: VecDeque::new(),
+        });
+        Ok(())
+    }
+
+    async fn consume_replies(&mut self) -> Result<(), BenchError> {
+        self.call(&[b"SUBSCRIBE", REPLY_CHANNEL]).await.map(drop)
+    }
+
+    fn publish(&mut self, message: Message) {
+        let (fields, mut count) = (&mut self.fields, 5);
+        fields.clear();
+        write_words(fields, &[b"XADD", STREAM, b"*"]);
+        message.visit_headers(|name, value| {
+            write_words(fields, &[name.as_bytes(), value]);
+            count += 2;
+        });
+        write_words(fields, &[BODY_FIELD, &body(message.stamp)]);
+        append(&mut self.socket.output, format_args!("*{count}\r\n"));
+        self.socket.output.extend_from_slice(fields);
+    }
+
+    fn reply(&mut self, stamp: u64) {
+        write_command(
+            &mut self.socket.output,
+            &[b"PUBLISH", REPLY_CHANNEL, &body(stamp)],
+        );
+    }
+
+    fn next_event(&mut self) -> Result<Option<Event>, BenchError> {
+        loop {
+            let out = &mut self.socket.output;
+            if let Some(event) = self.group.as_mut().and_then(|it| it.next_entry(out)) {
+                return Ok(Some(event));
+            }
+            let Some((value, rest)) = parse(&self.socket.input)? else {
+                return Ok(None);
+            };
+            let event = match (&value, &mut self.group) {
+                (Value::Integer(_), _) => None,
+                (Value::Text(_), _) => Some(Event::Confirmed(1)),
+                (Value::Array(_), None) => Some(delivered(value.last_text())?),
+                (Value::Array(streams), Some(group)) => group.on_read(streams).map(|()| None)?,
+            };
+            let length = self.socket.input.len() - rest.len();
+            self.socket.input.advance(length);
+            if event.is_some() {
+                return Ok(event);
+            }
+        }
+    }
+
+    fn socket(&mut self) -> &mut Socket {
+        &mut self.socket
+    }
+}
+
+impl Group {
+    /// Acknowledges and returns the next entry, or else reads more. A read that waits would hold
+    /// up later commands, so it follows the last acknowledgement.
+    fn next_entry(&mut self, out: &mut Vec<u8>) -> Option<Event> {
+        if let Some((id, event)) = self.entries.pop_front() {
+            write_command(out, &[b"XACK", STREAM, self.name.as_bytes(), &id]);
+            return Some(event);
+        }
+        if !std::mem::replace(&mut self.is_reading, true) {
+            out.extend_from_slice(self.read.as_bytes());
+        }
+        None
+    }
+
+    fn on_read(&mut self, streams: &[Value<'_>]) -> Result<(), BenchError> {
+        self.is_reading = false;
+        // Each stream is its name and an array of entries.
+        for entry in streams.iter().flat_map(Value::items).flat_map(Value::items) {
+            let id = entry
+                .items()
+                .first()
+                .map(Value::last_text)
+                .unwrap_or_default();
+            self.entries
+                .push_back((id.to_vec(), delivered(entry.last_text())?));
+        }
+        Ok(())
+    }
+}
+
+fn write_command(out: &mut Vec<u8>, words: &[&[u8]]) {
+    append(out, format_args!("*{}\r\n", words.len()));
+    write_words(out, words);
+}
+
+fn write_words(out: &mut Vec<u8>, words: &[&[u8]]) {
+    for word in words {
+        append(out, format_args!("${}\r\n", word.len()));
+        out.extend_from_slice(word);
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// Returns the first value and the bytes after it, if it is complete.
+fn parse(bytes: &[u8]) -> Result<Option<(Value<'_>, &[u8])>, BenchError> {
+    let Some((line, mut rest)) = split_line(bytes) else {
+        return Ok(None);
+    };
+    let value = match line {
+        [b'+', text @ ..] => Value::Text(text),
+        [b':', digits @ ..] => Value::Integer(number(digits)?),
+        [b'$', digits @ ..] => {
+            let Some((text, [_, _, after @ ..])) = rest.split_at_checked(number(digits)?) else {
+                return Ok(None);
+            };
+            rest = after;
+            Value::Text(text)
+        }
+        [b'*', digits @ ..] => {
+            let mut items = Vec::new();
+            for _ in 0..number(digits)? {
+                let Some((item, after)) = parse(rest)? else {
+                    return Ok(None);
+                };
+                items.push(item);
+                rest = after;
+            }
+            Value::Array(items)
+        }
+        _ => return Err(unexpected(line)),
+    };
+    Ok(Some((value, rest)))
+}
+
+impl Dialect for Redis {
+    fn request(op: Op, key: &str, _id: u64, out: &mut Vec<u8>) {
+        let (key, value) = (key.as_bytes(), [b'x'; VALUE_BYTES]);
+        let words: &[&[u8]] = match op {
+            Op::Set => &[b"SET", key, &value],
+            Op::Get => &[b"GET", key],
+            Op::Count => &[b"INCR", key],
+            Op::Push => &[b"RPUSH", key, &value],
+            Op::Publish => &[b"PUBLISH", b"all", &value],
+        };
+        write_command(out, words);
+    }
+
+    fn scan(bytes: &[u8]) -> Result<(usize, usize), BenchError> {
+        let (mut rest, mut replies) = (bytes, 0);
+        while let Some((_, after)) = parse(rest)? {
+            (rest, replies) = (after, replies + 1);
+        }
+        Ok((bytes.len() - rest.len(), replies))
+    }
+
+    fn subscribe() -> Vec<u8> {
+        b"SUBSCRIBE all\r\n".to_vec()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_parsed_once_it_is_complete() {
+        let bytes = b"*3\r\n+OK\r\n:12\r\n*1\r\n$3\r\na\r\n\r\n";
+        let inner = Value::Array(vec![Value::Text(b"a\r\n")]);
+        let value = Value::Array(vec![Value::Text(b"OK"), Value::Integer(12), inner]);
+        assert_eq!(parse(bytes).unwrap(), Some((value, &[][..])));
+        assert!((0..bytes.len()).all(|end| parse(&bytes[..end]).unwrap().is_none()));
+    }
+
+    #[test]
+    fn only_complete_successes_are_counted() {
+        let bytes = b"+OK\r\n:12\r\n$3\r\na\r\n\r\n$5\r\nab";
+        assert_eq!(Redis::scan(bytes).unwrap(), (19, 3));
+        Redis::scan(b"-ERR no\r\n").unwrap_err();
+        Redis::scan(b"$-1\r\n").unwrap_err();
+    }
+}

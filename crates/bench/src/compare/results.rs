@@ -1,0 +1,112 @@
+//! The measured values, and the file that keeps them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::broker::Broker;
+use super::workloads::Section;
+use crate::error::BenchError;
+use crate::report::median;
+
+/// For each broker and run, one value per row of a workload.
+pub(super) type Runs = BTreeMap<Broker, Vec<Vec<f64>>>;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Results {
+    pub(super) machine: String,
+    pub(super) versions: BTreeMap<Broker, String>,
+    pub(super) workloads: BTreeMap<String, Runs>,
+}
+
+/// The medians of one row of a table.
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) workload: String,
+    pub(super) title: &'static str,
+    pub(super) is_rate: bool,
+    pub(super) values: BTreeMap<Broker, f64>,
+}
+
+impl Results {
+    /// Returns no results if the file does not exist.
+    pub(super) fn load(path: &Path) -> Result<Self, BenchError> {
+        match fs::read(path).and_then(|it| Ok(serde_json::from_slice(&it)?)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
+            loaded => loaded.map_err(|error| {
+                let path = path.display();
+                BenchError::Usage(format!(
+                    "cannot read the results in {path}: {error}; name a new file"
+                ))
+            }),
+        }
+    }
+
+    pub(super) fn save(&self, path: &Path) -> Result<(), BenchError> {
+        let json = serde_json::to_vec_pretty(self).map_err(io::Error::from);
+        json.and_then(|it| fs::write(path, it))
+            .map_err(BenchError::io("writing the results"))
+    }
+
+    /// The rows of the workloads that have been measured.
+    pub(super) fn rows(&self, section: &Section) -> Vec<Row> {
+        let mut rows = Vec::new();
+        for (name, workload) in section.named() {
+            let Some(runs) = self.workloads.get(&name) else {
+                continue;
+            };
+            for (index, title) in workload.rows.iter().enumerate() {
+                let values = runs.iter().filter_map(|(broker, runs)| {
+                    let values: Vec<_> = runs
+                        .iter()
+                        .filter_map(|it| it.get(index).copied())
+                        .collect();
+                    Some((*broker, median(&values)?))
+                });
+                rows.push(Row {
+                    workload: name.clone(),
+                    title,
+                    is_rate: workload.is_rate(),
+                    values: values.collect(),
+                });
+            }
+        }
+        rows
+    }
+}
+
+impl Row {
+    pub(super) fn best(&self) -> Option<f64> {
+        self.values
+            .values()
+            .copied()
+            .reduce(if self.is_rate { f64::max } else { f64::min })
+    }
+}
+
+/// Formats a value with two significant digits, because runs differ by more than the third.
+pub(super) fn rounded(value: f64) -> String {
+    let value: f64 = format!("{value:.1e}").parse().unwrap_or(value);
+    let mut text = value.to_string();
+    let mut end = text.find('.').unwrap_or(text.len());
+    while end > 3 {
+        end -= 3;
+        text.insert(end, ',');
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_have_two_significant_digits() {
+        let values = [0.0, 0.0456, 1.26, 99.7, 123.0, 9_960.0, 1_234_567.0];
+        let texts = ["0", "0.046", "1.3", "100", "120", "10,000", "1,200,000"];
+        assert_eq!(values.map(rounded), texts);
+    }
+}

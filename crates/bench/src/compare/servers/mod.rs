@@ -1,0 +1,182 @@
+//! The processes of one broker, on new directories.
+
+mod certificate;
+mod daemon;
+mod launcher;
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use self::certificate::Certificate;
+pub(super) use self::daemon::output_of;
+use self::daemon::{Daemon, free_addr};
+use self::launcher::Launcher;
+use super::broker::Broker;
+use super::client::Endpoint;
+use crate::cluster::{self, Cluster};
+use crate::error::BenchError;
+use crate::lab::Lab;
+use crate::process::Process;
+use crate::server::Server;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Deployment {
+    Single,
+    Tls,
+    Cluster,
+}
+
+/// Dropping it kills the processes and removes their data.
+pub(super) struct Servers {
+    broker: Broker,
+    nodes: Vec<Node>,
+    epmd: Option<Daemon>,
+    certificate: Option<Certificate>,
+    dir: PathBuf,
+}
+
+enum Node {
+    Tanda(Server),
+    Other(Daemon),
+}
+
+impl Servers {
+    pub(super) fn start(
+        lab: &Lab,
+        broker: Broker,
+        deployment: Deployment,
+    ) -> Result<Self, BenchError> {
+        let dir = lab.fresh_dir("peer");
+        let dir = fs::create_dir_all(&dir).and_then(|()| dir.canonicalize());
+        let dir = dir.map_err(BenchError::io("creating a data directory"))?;
+        let mut it = Self {
+            broker,
+            nodes: Vec::new(),
+            epmd: None,
+            certificate: None,
+            dir,
+        };
+        if deployment == Deployment::Tls {
+            let failed =
+                |error| BenchError::Server(format!("cannot create a certificate: {error}"));
+            it.certificate = Some(Certificate::create(&it.dir).map_err(failed)?);
+        }
+        let launcher = Launcher {
+            dir: &it.dir,
+            nodes: if deployment == Deployment::Cluster {
+                cluster::NODES
+            } else {
+                1
+            },
+            tls: it.certificate.as_ref(),
+        };
+        it.nodes = match broker {
+            Broker::Tanda => start_tanda(lab, &launcher)?,
+            Broker::RabbitQuorum | Broker::RabbitClassic => {
+                let epmd = it.epmd.insert(launcher.epmd()?).addr;
+                start_each(launcher.nodes, |index| launcher.rabbit(index, epmd))?
+            }
+            Broker::Nats | Broker::NatsFsync => {
+                let routes = (0..launcher.nodes).map(|_| free_addr());
+                let routes = routes.collect::<Result<Vec<_>, _>>()?;
+                let sync = if broker.syncs() {
+                    "sync_interval: always"
+                } else {
+                    ""
+                };
+                start_each(launcher.nodes, |index| launcher.nats(index, &routes, sync))?
+            }
+            Broker::Redis => start_each(1, |_| launcher.redis())?,
+        };
+        Ok(it)
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// The listener for queues on the first node.
+    pub(super) fn endpoint(&self) -> Result<Endpoint, BenchError> {
+        let tls = self.certificate.as_ref().map(|it| it.connector.clone());
+        let addr = self.addr(if tls.is_some() { "amqp tls" } else { "amqp" })?;
+        Ok(Endpoint {
+            broker: self.broker,
+            addr,
+            tls,
+        })
+    }
+
+    /// The first node's only listener, or Tanda's of that name.
+    pub(super) fn addr(&self, listener: &str) -> Result<SocketAddr, BenchError> {
+        match self.nodes.first() {
+            Some(Node::Tanda(it)) => it.endpoint(listener),
+            Some(Node::Other(it)) => Ok(it.addr),
+            None => Err(BenchError::Server("no node is running".to_owned())),
+        }
+    }
+
+    /// The process of the first node.
+    pub(super) fn process(&self) -> Option<Process> {
+        match self.nodes.first()? {
+            Node::Tanda(it) => it.process,
+            Node::Other(it) => Some(it.process()),
+        }
+    }
+
+    /// Moves a node to the first position.
+    pub(super) fn select(&mut self, index: usize) {
+        self.nodes.rotate_left(index);
+    }
+
+    /// Sends SIGKILL to the first node. The next one takes its position.
+    pub(super) fn kill_first(&mut self) {
+        self.nodes.remove(0);
+    }
+
+    pub(super) fn kill_and_restart(&mut self) -> Result<(), BenchError> {
+        self.nodes.iter_mut().try_for_each(|node| match node {
+            Node::Tanda(it) => it.kill_and_restart(),
+            Node::Other(it) => it.kill_and_restart(),
+        })
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        self.nodes.clear();
+        drop(fs::remove_dir_all(&self.dir));
+        // The next broker's syncs must not wait for what this one has left unwritten.
+        rustix::fs::sync();
+    }
+}
+
+fn start_each(
+    count: usize,
+    spawn: impl Fn(usize) -> Result<Daemon, BenchError>,
+) -> Result<Vec<Node>, BenchError> {
+    let start = |index| {
+        let mut daemon = spawn(index)?;
+        daemon.await_listener().map(|()| Node::Other(daemon))
+    };
+    (0..count).map(start).collect()
+}
+
+fn start_tanda(lab: &Lab, launcher: &Launcher<'_>) -> Result<Vec<Node>, BenchError> {
+    if launcher.nodes > 1 {
+        let Cluster { leader, followers } = Cluster::start(lab, &[])?;
+        return Ok([leader]
+            .into_iter()
+            .chain(followers)
+            .map(Node::Tanda)
+            .collect());
+    }
+    let mut options = Vec::new();
+    if let Some(it) = launcher.tls {
+        let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
+        options.extend(listeners.map(|name| format!("--{name}-tls=127.0.0.1:0")));
+        options.push(format!("--tls-certificate={}", it.chain_path));
+        options.push(format!("--tls-key={}", it.key_path));
+    }
+    Ok(vec![Node::Tanda(lab.server_with(&options)?)])
+}

@@ -1,0 +1,243 @@
+//! The table of workloads.
+
+use super::broker::Broker::{self, Nats, NatsFsync, RabbitClassic, RabbitQuorum, Redis, Tanda};
+use super::client::{Headers, Topology};
+use super::load::Publisher;
+use super::method::Method;
+use super::servers::Deployment;
+use super::trial::Scenario;
+use crate::keyed::Op;
+
+/// A table of the page.
+#[derive(Debug)]
+pub(super) struct Section {
+    /// The first part of its workloads' names.
+    pub(super) name: &'static str,
+    pub(super) workloads: &'static [Workload],
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Workload {
+    pub(super) name: &'static str,
+    /// One title for each value of a measurement.
+    pub(super) rows: &'static [&'static str],
+    pub(super) method: Method,
+    pub(super) brokers: &'static [Broker],
+    pub(super) deployment: Deployment,
+}
+
+impl Workload {
+    const fn new(name: &'static str, rows: &'static [&'static str], method: Method) -> Self {
+        let brokers: &[Broker] = match method {
+            // At one sync per message, storing the backlog would take minutes.
+            Method::Queues(_, Scenario::Backlog) => {
+                &[Tanda, RabbitQuorum, RabbitClassic, Nats, Redis]
+            }
+            Method::Queues(Topology::Topic(_), _) => {
+                &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync]
+            }
+            Method::Queues(..) => &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync, Redis],
+            Method::ExclusiveQueues => &[Tanda, RabbitClassic],
+            Method::Keys { .. } => &[Tanda, Redis],
+            Method::PerfTest(_) => &[Tanda, RabbitQuorum],
+        };
+        Self {
+            name,
+            rows,
+            method,
+            brokers,
+            deployment: Deployment::Single,
+        }
+    }
+
+    const fn with_tls(self) -> Self {
+        Self {
+            deployment: Deployment::Tls,
+            ..self
+        }
+    }
+
+    const fn clustered(self) -> Self {
+        Self {
+            deployment: Deployment::Cluster,
+            brokers: &[Tanda, RabbitQuorum, Nats],
+            ..self
+        }
+    }
+
+    /// Whether its values are rates. The others are times and sizes, where less is better.
+    pub(super) const fn is_rate(&self) -> bool {
+        use Scenario::{Backlog, Failover, Latency, Tenants};
+        !matches!(
+            self.method,
+            Method::Queues(_, Latency | Tenants | Backlog | Failover)
+        )
+    }
+}
+
+const fn queue(scenario: Scenario) -> Method {
+    Method::Queues(Topology::Queue, scenario)
+}
+
+const fn confirm(connections: usize, publisher: Publisher) -> Scenario {
+    Scenario::Confirm {
+        connections,
+        publisher,
+    }
+}
+
+const fn keys(op: Op, in_flight: usize) -> Method {
+    Method::Keys { op, in_flight }
+}
+
+const PIPELINED: Workload = Workload::new(
+    "pipelined",
+    &["Confirms, 1 publisher, 1,000 in flight"],
+    queue(confirm(1, Publisher::PIPELINED)),
+);
+const CONCURRENT: Workload = Workload::new(
+    "concurrent",
+    &["Confirms, 64 publishers, 1 in flight each"],
+    queue(confirm(64, Publisher::SEQUENTIAL)),
+);
+const STREAM: Workload = Workload::new(
+    "stream",
+    &["Publish and consume"],
+    queue(Scenario::Stream(Headers::None)),
+);
+
+pub(super) const SECTIONS: &[Section] = &[
+    Section {
+        name: "throughput",
+        workloads: &[
+            PIPELINED,
+            CONCURRENT,
+            Workload::new(
+                "sequential",
+                &["Confirms, 1 publisher, 1 in flight"],
+                queue(confirm(1, Publisher::SEQUENTIAL)),
+            ),
+            Workload::new(
+                "drain",
+                &["Drain, one ack per message"],
+                queue(Scenario::Drain),
+            ),
+            STREAM,
+            Workload::new(
+                "headers",
+                &["The same with unique IDs and headers"],
+                queue(Scenario::Stream(Headers::Unique)),
+            ),
+            Workload::new(
+                "tls",
+                &["The same over TLS, without headers"],
+                STREAM.method,
+            )
+            .with_tls(),
+            Workload::new(
+                "topic",
+                &["Confirms, topic routing to 100 queues"],
+                Method::Queues(Topology::Topic(100), confirm(1, Publisher::PIPELINED)),
+            ),
+            Workload::new(
+                "fanout",
+                &["Deliveries, fanout to 10 queues"],
+                Method::Queues(Topology::Fanout(10), Scenario::Stream(Headers::None)),
+            ),
+            Workload::new(
+                "request",
+                &["Request and reply, 1 in flight"],
+                queue(Scenario::RequestReply),
+            ),
+            Workload::new(
+                "exclusive",
+                &["Exclusive queues declared and bound"],
+                Method::ExclusiveQueues,
+            ),
+        ],
+    },
+    Section {
+        name: "latency",
+        workloads: &[
+            Workload::new(
+                "paced",
+                &["1,000 messages/s, p50, ms", "1,000 messages/s, p99, ms"],
+                queue(Scenario::Latency),
+            ),
+            Workload::new(
+                "tenants",
+                &[
+                    "Small tenant beside a large one, p50, ms",
+                    "Small tenant beside a large one, p99, ms",
+                ],
+                queue(Scenario::Tenants),
+            ),
+        ],
+    },
+    Section {
+        name: "backlog",
+        workloads: &[Workload::new(
+            "million",
+            &["Resident memory, MiB", "Restart after SIGKILL, s"],
+            queue(Scenario::Backlog),
+        )],
+    },
+    Section {
+        name: "cluster",
+        workloads: &[
+            PIPELINED.clustered(),
+            CONCURRENT.clustered(),
+            STREAM.clustered(),
+            Workload::new(
+                "failover",
+                &["Leader's SIGKILL to the next confirm, s"],
+                queue(Scenario::Failover),
+            )
+            .clustered(),
+        ],
+    },
+    Section {
+        name: "keys",
+        workloads: &[
+            Workload::new("set", &["Set, 1 in flight"], keys(Op::Set, 1)),
+            Workload::new("set-16", &["Set, 16 in flight"], keys(Op::Set, 16)),
+            Workload::new("get", &["Get, 1 in flight"], keys(Op::Get, 1)),
+            Workload::new("get-16", &["Get, 16 in flight"], keys(Op::Get, 16)),
+            Workload::new("publish", &["Publish, 1 in flight"], keys(Op::Publish, 1)),
+            Workload::new(
+                "publish-16",
+                &["Publish, 16 in flight"],
+                keys(Op::Publish, 16),
+            ),
+        ],
+    },
+    Section {
+        name: "perf-test",
+        workloads: &[
+            Workload::new(
+                PIPELINED.name,
+                PIPELINED.rows,
+                Method::PerfTest("-x 1 -y 0 -c 1000"),
+            ),
+            Workload::new(
+                CONCURRENT.name,
+                CONCURRENT.rows,
+                Method::PerfTest("-x 64 -y 0 -c 1"),
+            ),
+            Workload::new(
+                STREAM.name,
+                STREAM.rows,
+                Method::PerfTest("-x 1 -y 1 -c 1000 -q 1000"),
+            ),
+        ],
+    },
+];
+
+impl Section {
+    /// Its workloads with their full names.
+    pub(super) fn named(&self) -> impl Iterator<Item = (String, &'static Workload)> {
+        self.workloads
+            .iter()
+            .map(|it| (format!("{}/{}", self.name, it.name), it))
+    }
+}
