@@ -145,21 +145,22 @@ fn a_transaction_that_one_group_refuses_names_that_cause() {
     let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
     let limit = "--arg x-max-length=1 --arg x-overflow=reject-publish";
     let mut number = 0;
-    let declare = |name: &str| {
-        broker.ok(&format!("queue declare {name} {limit}"));
-        group_of(&broker, name)
+    let mut declare_outside = |groups: &[u64]| {
+        wait_for("a queue in another group", || {
+            number += 1;
+            let name = format!("queue{number}");
+            broker.ok(&format!("queue declare {name} {limit}"));
+            (!groups.contains(&group_of(&broker, &name))).then_some(name)
+        })
     };
-    let full = declare("full");
-    broker.ok("send full first");
-    let other = wait_for("a queue in another group", || {
-        number += 1;
-        let name = format!("other{number}");
-        (![0, full].contains(&declare(&name))).then_some(name)
-    });
+    // The meta group would refuse the transaction before any other group has a part of it.
+    let full = declare_outside(&[0]);
+    let other = declare_outside(&[0, group_of(&broker, &full)]);
+    broker.ok(&format!("send {full} first"));
     let mut peer = AmqpPeer::open(&broker.address("amqp"), "guest", "guest").unwrap();
     peer.say(1, tx::Select {});
     peer.expect("SelectOk");
-    peer.publish("full", "second", None);
+    peer.publish(&full, "second", None);
     peer.publish(&other, "second", None);
     peer.say(1, tx::Commit {});
     peer.expect("a queue refused a message");
