@@ -153,12 +153,12 @@ pub(crate) fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> 
 impl Peer {
     pub(super) fn new(bits: u8) -> Self {
         let config = config(bits);
+        let reader = Reader::new(config.dialect);
         let shared = Arc::clone(&config.shared);
         let mut session = AmaquetSession::new(CONN, Arc::new(config), START);
         if let Some(table) = keys::tables().get(1) {
             session.on_keys(START, table);
         }
-        let reader = Reader::default();
         let mut peer = Self::of(session, Amaquet { reader, shared });
         if bits & 16 != 0 {
             peer.send(&frame(Opcode::Auth, 1, br#"{"api_key":"root"}"#));

@@ -1,16 +1,38 @@
 //! Checks that a session's output is server frames with valid responses or events.
 
+use tanda_session::amaquet::Dialect;
 use tanda_wire::amaquet::envelope;
 use tanda_wire::amaquet::{ErrorCode, Json, Kind, Sender, Split, split_frame};
 
+const PUBLISHED_CODES: [&str; 10] = [
+    "NOT_FOUND",
+    "EXISTS",
+    "CONFLICT",
+    "WRONG_TYPE",
+    "MEMORY_LIMIT",
+    "BUSY",
+    "DUPLICATE_REQUEST",
+    "UNAUTHORIZED",
+    "FORBIDDEN",
+    "ERROR",
+];
+
 /// The reading side of the peer.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Reader {
+    dialect: Dialect,
     /// Not decoded yet.
     bytes: Vec<u8>,
 }
 
 impl Reader {
+    pub(super) const fn new(dialect: Dialect) -> Self {
+        Self {
+            dialect,
+            bytes: Vec::new(),
+        }
+    }
+
     pub(super) fn take(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
         let held = core::mem::take(&mut self.bytes);
@@ -27,7 +49,7 @@ impl Reader {
             if frame.header.kind == Kind::Event {
                 check_event(frame.payload);
             } else {
-                check_answer(frame.payload);
+                check_answer(self.dialect, frame.payload);
             }
         }
         self.bytes = held.get(at..).unwrap_or_default().to_vec();
@@ -39,12 +61,16 @@ impl Reader {
     }
 }
 
-fn check_answer(payload: &[u8]) {
+fn check_answer(dialect: Dialect, payload: &[u8]) {
     let shown = payload.escape_ascii();
     let answer = envelope::read(payload);
     assert!(answer.is_some(), "not a response: {shown}");
     if let Some(envelope::Response::Failure { code, message, .. }) = answer {
-        assert!(ErrorCode::from_name(&code).is_some(), "{code}");
+        let is_known = match dialect {
+            Dialect::Tanda => ErrorCode::from_name(&code).is_some(),
+            Dialect::Published => PUBLISHED_CODES.contains(&&*code),
+        };
+        assert!(is_known, "{code} is no code of {dialect:?}");
         assert!(!message.is_empty(), "{code} has no message");
     }
 }
