@@ -4,6 +4,8 @@ use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Options, Report, run}
 
 /// The number of fixed seeds. `tanda-sim` runs others.
 const SEEDS: u64 = 90;
+/// Few seeds overflow the buffer of an Amaquet subscription.
+const DROPS_EVENTS: u64 = 119;
 
 #[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
 fn passes(seed: u64) -> Report {
@@ -63,7 +65,7 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut amaquet = AmaquetCounts::default();
     let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
     let mut blocks = 0;
-    for seed in 0..SEEDS {
+    for seed in (0..SEEDS).chain([DROPS_EVENTS]) {
         let report = passes(seed);
         let counts = report.counts;
         starts += report.starts;

@@ -166,12 +166,12 @@ impl Amqp {
                 continue;
             }
             let mut is_taken = false;
-            for (binding, known) in &self.bindings {
+            for (binding, known) in self.bindings.iter().filter(|it| it.0.exchange == exchange) {
                 let takes = match binding.asks {
                     Some(asks) => routes::takes_headers(asks, headers),
                     None => keys.iter().any(|key| routes::takes(kind, binding.key, key)),
                 };
-                if binding.exchange != exchange || !takes {
+                if !takes {
                     continue;
                 }
                 let target = self.queues.get(&binding.queue).map(|it| it.known.presence);
