@@ -131,6 +131,9 @@ impl Joining {
                 "this node has lost its data, and waits for its cluster at {}",
                 list(config.join.iter().map(String::as_str).collect())
             ),
+            None if config.init && self.awaited(config).next().is_none() => {
+                "founding a new cluster".to_owned()
+            }
             None if config.init => format!(
                 "waiting for {} to say whether a cluster exists, or to found one",
                 list(self.awaited(config).collect())
