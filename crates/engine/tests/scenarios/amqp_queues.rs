@@ -2,8 +2,8 @@
 //! deletion. Reply texts match RabbitMQ's.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeclareQueue, DeleteQueueError, GetError, PurgeQueueError,
-    SubscribeError, TopologyCode, VhostId,
+    AdminReply, AdminRequest, BindingSpec, DeclareQueue, DeleteQueueError, Destination, GetError,
+    PurgeQueueError, SubscribeError, TopologyCode, VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -425,6 +425,32 @@ fn closing_a_connection_deletes_only_queues_it_still_owns() {
     assert_eq!(b.get(other, "jobs"), ("a".to_owned(), 0));
     b.leave(c);
     assert!(b.exists(other, "jobs"));
+}
+
+#[test]
+fn only_the_binding_of_a_durable_queue_waits_for_the_disk() {
+    for (queue, waits) in [
+        (exclusive("q"), false),
+        (transient_queue("q"), false),
+        (durable("q"), true),
+    ] {
+        let mut b = broker();
+        let c = b.client();
+        b.declared(c, durable("jobs"));
+        let catalog = b.h.journal.end;
+        b.send(&jobs(["unrelated"]));
+        b.declared(c, queue);
+        let spec = BindingSpec {
+            vhost: VhostId::DEFAULT,
+            source: "amq.direct".to_owned(),
+            destination: Destination::Queue("q".to_owned()),
+            key: String::new(),
+            args: bytes::Bytes::new(),
+        };
+        let reply = b.ask_as(c, AdminRequest::Bind(Box::new(spec)));
+        assert!(matches!(reply, AdminReply::Bound(Ok(()))), "{reply:?}");
+        assert_eq!(b.after, if waits { b.h.journal.end } else { catalog });
+    }
 }
 
 #[test]

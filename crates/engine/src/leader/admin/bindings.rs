@@ -70,6 +70,10 @@ impl BindingAdmin<'_> {
         Ok(Decision::new([record], ()))
     }
 
+    pub(super) fn is_to_transient_queue(&self, spec: &BindingSpec) -> bool {
+        matches!(self.destination(spec), Some(it @ Target::Queue(_)) if !self.outlives_restart(it))
+    }
+
     /// RabbitMQ binds an `x-local-random` exchange only to classic queues, and without a key.
     fn check_random_binding(&self, spec: &BindingSpec, to: Target) -> Result<(), TopologyError> {
         let queue = match to {

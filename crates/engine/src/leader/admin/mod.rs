@@ -27,9 +27,9 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{
-    AdminReply, AdminRequest, ConnId, CreateQueueError, DeleteQueueError, DeliveryDurability,
-    Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError, ReplyTo,
-    UpdateQueueError, VhostCounts, VhostId,
+    AdminReply, AdminRequest, BindingSpec, ConnId, CreateQueueError, DeleteQueueError,
+    DeliveryDurability, Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError,
+    ReplyTo, UpdateQueueError, VhostCounts, VhostId,
 };
 
 /// Maximum script size accepted while disk or memory is full.
@@ -142,9 +142,7 @@ impl Engine {
                 let decision = self.exchange_admin().delete(vhost, &name, if_unused);
                 AdminReply::ExchangeDeleted(self.try_execute(cx, decision))
             }
-            AdminRequest::Bind(spec) => {
-                AdminReply::Bound(self.try_execute(cx, self.binding_admin().bind(to.conn, &spec)))
-            }
+            AdminRequest::Bind(spec) => return self.on_bind(cx, to, &spec),
             AdminRequest::Unbind(spec) => AdminReply::Unbound(
                 self.try_execute(cx, self.binding_admin().unbind(to.conn, &spec)),
             ),
@@ -193,6 +191,16 @@ impl Engine {
             }
         };
         self.answer(cx, to, reply);
+    }
+
+    /// A restart removes a transient queue's bindings, so their replies wait only for the exchange.
+    fn on_bind(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: &BindingSpec) {
+        let result = self.try_execute(cx, self.binding_admin().bind(to.conn, spec));
+        let after = match result.is_ok() && self.binding_admin().is_to_transient_queue(spec) {
+            true => self.catalog_lsn,
+            false => cx.journal.end(),
+        };
+        declare::reply_after(cx, to, after, AdminReply::Bound(result));
     }
 
     /// Sends an admin reply once everything logged so far is durable, and other groups have what

@@ -282,7 +282,7 @@ impl Engine {
 }
 
 /// Sends an admin reply once `after` is durable, so that it waits only for the queue's own records.
-fn reply_after(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
+pub(super) fn reply_after(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
     let event = Event::Admin {
         token: to.token,
         reply: Box::new(reply),
