@@ -236,6 +236,12 @@ impl<D: Disk> Node<D> {
         }
     }
 
+    /// Whether any output waits for the log.
+    #[must_use]
+    pub fn has_waiting_outputs(&self) -> bool {
+        self.effects.len() > 0
+    }
+
     /// Whether every output so far has been released and drained.
     #[must_use]
     pub fn is_drained(&self) -> bool {

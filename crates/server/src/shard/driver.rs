@@ -132,6 +132,8 @@ impl<D: Disk> Driver<D> {
         self.report_changes();
         let is_written = self.flush(if self.busy || self.flushing {
             Round::Unfinished
+        } else if !self.node.has_waiting_outputs() {
+            Round::Answered
         } else if handled == 1 && self.inbox.is_empty() {
             Round::Single
         } else {

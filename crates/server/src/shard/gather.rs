@@ -1,12 +1,12 @@
 //! Batches cheap requests before waking the shard (ADR-0008).
 //!
-//! A key-value command is less work than waking a thread, and far less than a commit, so it does
-//! not wake the shard. One task does that when the shard is idle and the sockets have no more
-//! input. There is no timer: a single request is sent after one poll of the sockets.
+//! A key-value command or a single message is less work than waking a thread, and far less than a
+//! commit, so it does not wake the shard. One task does that when the shard is idle and the sockets
+//! have no more input. There is no timer: a single request is sent after one poll of the sockets.
 
 use std::{future::poll_fn, task::Poll};
 
-use tanda_engine::{KvInput, PublishTarget, QueueRequest, Request};
+use tanda_engine::{KvInput, QueueRequest, Request};
 
 use super::inbox::Inbox;
 
@@ -43,10 +43,10 @@ pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
     }
 }
 
-/// Whether this is a key-value command or a pub/sub message.
+/// Whether this is a key-value command or a single message.
 fn is_cheap(request: &Request) -> bool {
     if let Request::Queue(_, QueueRequest::Publish(batch)) = request {
-        return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
+        return batch.items.len() == 1;
     }
     matches!(request, Request::Kv(_, KvInput::Command(_)))
 }

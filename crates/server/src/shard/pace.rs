@@ -26,6 +26,8 @@ pub(super) enum Round {
     Took(Duration),
     /// It has more work to do immediately.
     Unfinished,
+    /// No output waits for the flush, so it could only delay the next request.
+    Answered,
 }
 
 /// The moving average of flush times.
@@ -61,7 +63,7 @@ impl Pace {
         match round {
             Round::Single => bytes <= SINGLE_BYTES_MAX,
             Round::Took(work) => self.is_quick_for(bytes) && work < self.average,
-            Round::Unfinished => false,
+            Round::Unfinished | Round::Answered => false,
         }
     }
 }
@@ -93,6 +95,7 @@ mod tests {
         assert!(!pace.flushes_inline(SHORT, SHARED_BYTES_MAX + 1));
         assert!(!pace.flushes_inline(Round::Took(Duration::from_micros(200)), 4096));
         assert!(!pace.flushes_inline(Round::Unfinished, 4096));
+        assert!(!pace.flushes_inline(Round::Answered, 4096));
         assert!(!pace.flushes_inline(Round::Single, SINGLE_BYTES_MAX + 1));
     }
 
