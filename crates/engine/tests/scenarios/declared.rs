@@ -86,7 +86,7 @@ impl Broker {
         })
     }
 
-    fn ask_as(&mut self, conn: ConnId, request: AdminRequest) -> AdminReply {
+    pub(crate) fn ask_as(&mut self, conn: ConnId, request: AdminRequest) -> AdminReply {
         let token = self.h.token();
         let reply = ReplyTo { conn, token };
         self.handle(Request::Admin { reply, request });
