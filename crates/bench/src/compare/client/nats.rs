@@ -14,6 +14,7 @@ use super::{
 use crate::error::BenchError;
 
 const CONNECT: &str = r#"CONNECT {"verbose":false,"headers":true,"no_responders":true}"#;
+const NO_RESPONDERS: &[u8] = b"NATS/1.0 503";
 const REPLY_SUBJECT: &str = "replies";
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
@@ -208,6 +209,13 @@ impl Client for Nats {
         {
             let out = &mut self.socket.output;
             match operation {
+                // In a cluster, a new consumer's subscription reaches the other nodes late.
+                Operation::Message { content, .. }
+                    if content.starts_with(NO_RESPONDERS)
+                        && let Some(pull) = &self.pull =>
+                {
+                    out.extend_from_slice(pull.request.as_bytes())
+                }
                 Operation::Message {
                     subject, content, ..
                 } if subject == self.inbox.as_bytes() => {
