@@ -74,6 +74,13 @@ fn an_amqp_consumer_on_a_follower_survives_the_death_of_the_leader() {
         .ok(&format!("cluster move work {id}"));
     cluster.kill(leader);
     cluster.leader();
+    // Each group has its own election, and a publish that goes to the dead leader is nacked.
+    wait_for("a new leader in every group", || {
+        let status = cluster.node(follower).json("cluster status");
+        let mut groups = status["groups"].as_array()?.iter();
+        let are_led = groups.all(|it| it["leader"].as_u64().is_some_and(|it| it != id));
+        are_led.then_some(())
+    });
     holder.finish(&cluster, follower);
     let line = format!("node {id} ({}) is unreachable", cluster.address(leader));
     cluster.wait_for_log(follower, &line);
