@@ -61,19 +61,10 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a field's key. Its value must follow.
-    #[inline(always)]
+    #[inline]
     pub fn key(&mut self, key: &str) -> &mut Self {
-        self.put(b"\"");
-        // For a literal, the compiler decides this and copies the key without a call.
-        if key
-            .bytes()
-            .fold(true, |all, it| all & matches!(it, b'_'..=b'z'))
-        {
-            self.out.extend_from_slice(key.as_bytes());
-        } else {
-            escape(self.out, key.as_bytes());
-        }
-        self.out.extend_from_slice(b"\":");
+        self.str(key);
+        self.out.push(b':');
         self.needs_comma = false;
         self
     }
