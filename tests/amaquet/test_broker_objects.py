@@ -3,6 +3,7 @@
 import pika
 import pytest
 
+from broker import ADMIN_KEY, AUTHENTICATION, NATIVE
 from checks import HOUR_MS, ONE, TEXT, A, B, check, fails, having, now_ms, until
 from client import Failure, Key, Value
 from operations import BROKER_QUEUES, BROKER_TYPES, OPERATIONS
@@ -224,3 +225,17 @@ def test_one_of_two_concurrent_writes_with_nx_succeeds(client, name, type):
         except Failure as failure:
             assert failure.code == "EXISTS"
     assert winners == [client.call("TYPE", key=name)]
+
+
+def test_deleting_an_exchange_keeps_the_type_of_a_queue_with_its_name(start_broker):
+    broker = start_broker(NATIVE, AUTHENTICATION)
+    login = pika.PlainCredentials("any", ADMIN_KEY)
+    parameters = pika.ConnectionParameters("127.0.0.1", broker.ports["amqp"], credentials=login)
+    with broker.connect() as client, pika.BlockingConnection(parameters) as connection:
+        # Queues and exchanges are numbered separately, so one of the exchanges has the queue's ID.
+        queue = [client.create(f"q{number}", "delayed_queue") for number in range(20)][-1]
+        channel = connection.channel()
+        for _ in range(80):
+            channel.exchange_declare(queue.name, "fanout")
+            channel.exchange_delete(queue.name)
+        assert queue.call("TYPE") == "delayed_queue"

@@ -10,7 +10,7 @@ use crate::change::Change;
 use crate::commands::ReplyBudget;
 use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::op::{KeyFilter, KvError, KvReply, KvRequest};
-use crate::typed::{Namespace, Objects};
+use crate::typed::{DataType, Namespace, Objects};
 
 /// The kind byte in the header of key-value records.
 pub const RECORD_KIND: u8 = 28;
@@ -124,9 +124,17 @@ impl Keyspaces {
     }
 
     /// Deletes the marker of a deleted queue or exchange, if it has one.
-    pub fn forget_object(&mut self, cx: &mut Context<'_>, vhost: VhostId, name: &str, id: u64) {
+    pub fn forget_object(
+        &mut self,
+        cx: &mut Context<'_>,
+        vhost: VhostId,
+        name: &str,
+        data_type: DataType,
+        id: u64,
+    ) {
         if let Some(space) = self.spaces.get_mut(&vhost)
             && let Some(marker) = space.store.find_in(Namespace::Markers, name)
+            && marker.data_type().is_broker_queue() == data_type.is_broker_queue()
             && marker.state().object_id() == Some(id)
         {
             let (mut step, id) = (Step::begin(cx, vhost), marker.id);

@@ -63,9 +63,16 @@ impl Engine {
     }
 
     /// Removes what the key-value store keeps for a queue or an exchange that was deleted.
-    pub(crate) fn forget_object(&mut self, cx: &mut Cx<'_>, vhost: VhostId, name: &str, id: u64) {
+    pub(crate) fn forget_object(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: VhostId,
+        name: &str,
+        data_type: DataType,
+        id: u64,
+    ) {
         self.with_kv(cx, |kv, context| {
-            kv.forget_object(context, vhost, name, id);
+            kv.forget_object(context, vhost, name, data_type, id);
             None
         });
     }

@@ -17,6 +17,7 @@ use crate::leader::Cx;
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::state::topology::Topology;
+use crate::typed::DataType;
 use crate::{
     ApiKeyTable, Engine, Event, ExchangeKind, Millis, PublishError, QuotaTable, Rebalancing, SubId,
     TopologyCode, TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
@@ -120,7 +121,7 @@ impl Engine {
             if let TopologyRecord::ExchangesDeleted(ids) = change {
                 for id in ids {
                     if let Some(it) = self.state.topology.at(*id).map(|it| &it.declaration) {
-                        self.forget_object(cx, it.vhost, &it.name.clone(), id.0);
+                        self.forget_object(cx, it.vhost, &it.name.clone(), DataType::Pubsub, id.0);
                     }
                 }
             }

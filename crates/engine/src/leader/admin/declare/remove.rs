@@ -7,6 +7,7 @@ use crate::leader::queue::Queue;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
+use crate::typed::DataType;
 use crate::{
     AdminReply, ConnId, Engine, Lsn, Millis, QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
@@ -125,7 +126,7 @@ impl Engine {
             self.pressure.usage.on_deleted(index, &queue);
             self.deleted_queues.add(index, queue);
         }
-        self.forget_object(cx, vhost, &name, id.0.into());
+        self.forget_object(cx, vhost, &name, DataType::ReliableQueue, id.0.into());
         after
     }
 
