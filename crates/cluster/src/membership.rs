@@ -322,7 +322,9 @@ impl<D: Disk> Membership<D> {
     }
 
     fn tick(&mut self, cx: &mut Cx<'_, D>) {
-        self.tick_at = cx.now.after_ms(TICK_MS);
+        let host = Some(cx.config.info.host).filter(|_| !cx.config.group().is_meta());
+        self.tick_at = next_tick(cx.now, host.unwrap_or(self.id));
+        self.reporter.on_tick(self.tick_at);
         if self.group().leader().is_some() {
             self.led_at = cx.now;
         }
@@ -434,6 +436,13 @@ impl<D: Disk> Membership<D> {
         let next = self.tick_at.min(self.reporter.next_deadline());
         self.sender.next_deadline().map_or(next, |at| at.min(next))
     }
+}
+
+/// The members of a node tick together, so that their packets share writes and wake-ups. Different
+/// nodes tick apart, because simultaneous elections split the votes.
+const fn next_tick(now: Millis, node: NodeId) -> Millis {
+    let phase_ms = node.0 % TICK_MS * 37 % TICK_MS;
+    Millis((now.0 + TICK_MS / 2 + phase_ms).next_multiple_of(TICK_MS) - phase_ms)
 }
 
 fn roster_of(entries: &Entries, config: &MemberConfig) -> Result<Roster, String> {

@@ -1,14 +1,14 @@
 //! When a member sends its status, and the counters that it shows to operators.
 
-use tanda_consensus::Group;
+use tanda_consensus::{Group, TICK_MS};
 use tanda_engine::Millis;
 use tanda_node::NodeStats;
 
 use crate::peers::Status;
 
-const STATUS_MS: u64 = 200;
-/// An unchanged status is not sent again within this time.
-const REPEAT_MS: u64 = 500;
+const STATUS_TICKS: u64 = 2;
+/// An unchanged status is sent once in each period of this length.
+const REPEAT_MS: u64 = 600;
 /// The interval while a response waits for the other nodes.
 const URGENT_MS: u64 = 5;
 /// Generous estimates of what starting the engine costs.
@@ -37,6 +37,14 @@ impl Reporter {
         (self.due_at, self.last) = (Millis(0), None);
     }
 
+    /// A regular status is due at the same ticks in all members of a node.
+    pub(super) const fn on_tick(&mut self, next_tick: Millis) {
+        let is_late = self.sent_at.until(next_tick) > (STATUS_TICKS + 1) * TICK_MS;
+        if is_late || (next_tick.0 / TICK_MS).is_multiple_of(STATUS_TICKS) {
+            self.due_at = Millis(0);
+        }
+    }
+
     pub(crate) const fn next_deadline(&self) -> Millis {
         self.due_at
     }
@@ -52,7 +60,11 @@ impl Reporter {
         self.sequence += 1;
         (self.sent_at, self.due_at) = (
             now,
-            now.after_ms(if is_urgent { URGENT_MS } else { STATUS_MS }),
+            if is_urgent {
+                now.after_ms(URGENT_MS)
+            } else {
+                Millis::NEVER
+            },
         );
         true
     }
@@ -71,7 +83,7 @@ impl Reporter {
                 if status.clock < *at {
                     return true;
                 }
-                status.clock.after_ms(REPEAT_MS)
+                Millis((status.clock.0 + 1).next_multiple_of(REPEAT_MS))
             }
             Some(_) | None => status.clock,
         };

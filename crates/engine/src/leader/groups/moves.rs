@@ -309,6 +309,9 @@ impl Engine {
             .map(|it| it.group)
             .filter(|it| is_crowded(*it))
             .collect();
+        if crowded.is_empty() && directory.queues_in(GroupId::META) == 0 {
+            return false;
+        }
         let (queues, start) = (&self.state.queues, groups.moves.cursor);
         let end = queues.end().min(start.saturating_add(SEARCH_QUEUES));
         let found = (start..end).find(|index| {

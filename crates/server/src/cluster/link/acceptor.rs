@@ -7,7 +7,7 @@ use tanda_cluster::Lane;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     sync::watch,
-    time::sleep,
+    time::sleep_until,
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
@@ -106,7 +106,7 @@ impl<R: Receiver> Acceptor<R> {
     /// Continues while the receiver has no room, so that the dialer can tell slow from dead.
     async fn keep_alive(&self, mut writer: impl AsyncWrite + Unpin) {
         loop {
-            sleep(self.settings.keepalive).await;
+            sleep_until(self.settings.next_keepalive()).await;
             if writer.write_u8(0).await.is_err() || writer.flush().await.is_err() {
                 return;
             }

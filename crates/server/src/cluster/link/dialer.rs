@@ -11,7 +11,7 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter},
     net::{TcpStream, lookup_host},
     sync::Notify,
-    time::{sleep, timeout},
+    time::{sleep, timeout, timeout_at},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
@@ -158,7 +158,7 @@ impl Outgoing {
                 used_at = Instant::now();
             } else if used_at.elapsed() >= settings.idle_timeout {
                 break;
-            } else if timeout(settings.keepalive, self.filled.notified())
+            } else if timeout_at(settings.next_keepalive(), self.filled.notified())
                 .await
                 .is_ok()
             {

@@ -4,6 +4,7 @@ use std::{io, time::Duration};
 
 use rustls::ConnectionCommon;
 use tanda_cluster::PROTOCOL_VERSION;
+use tokio::time::Instant;
 
 use super::codec::Handshake;
 use crate::config::ConfiguredSecret;
@@ -19,6 +20,8 @@ pub(crate) struct LinkSettings {
     pub(super) handshake_timeout: Duration,
     /// How often each end shows that it is alive.
     pub(super) keepalive: Duration,
+    /// The time from which the keepalives of all links are counted.
+    pub(super) epoch: Instant,
     /// The dialer reconnects after this much silence. TCP alone would take minutes to notice a dead
     /// peer, and as long to resume after a partition.
     pub(super) silence_timeout: Duration,
@@ -29,16 +32,25 @@ pub(crate) struct LinkSettings {
 }
 
 impl LinkSettings {
-    pub(crate) const fn new(secret: ConfiguredSecret) -> Self {
+    pub(crate) fn new(secret: ConfiguredSecret) -> Self {
         Self {
             secret,
             version: PROTOCOL_VERSION,
             handshake_timeout: Duration::from_secs(2),
             keepalive: Duration::from_millis(500),
+            epoch: Instant::now(),
             silence_timeout: Duration::from_secs(3),
             stall_timeout: Duration::from_secs(15),
             idle_timeout: Duration::from_secs(60),
         }
+    }
+
+    /// When a link that has just written sends its next keepalive. All links use the same times,
+    /// so that an idle node wakes once for them.
+    pub(super) fn next_keepalive(&self) -> Instant {
+        let earliest = self.epoch.elapsed() + self.keepalive / 2;
+        let periods = earliest.div_duration_f64(self.keepalive).ceil();
+        self.epoch + self.keepalive.mul_f64(periods)
     }
 
     /// Starts the proof of the secret on a connection whose TLS handshake is complete.
