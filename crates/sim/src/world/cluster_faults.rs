@@ -220,6 +220,7 @@ impl World {
         self.trace.event(self.now, "expired", number, &[]);
         self.cluster.counts.expired_connections += 1;
         self.history.amqp.disturbed.insert(number);
+        self.history.amqp.expired_at.insert(number, self.now);
         // The model of ephemeral queues needs a client to know that it may have lost them.
         if self.history.amqp.has_ephemeral {
             return self.cut(number);

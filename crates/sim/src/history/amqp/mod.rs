@@ -86,6 +86,8 @@ pub(crate) struct Amqp {
     /// Connections that a cluster has failed to serve in time. They may have lost their deliveries
     /// and settlements without knowing, and a nack on them leaves the outcome open.
     pub(crate) disturbed: BTreeSet<u64>,
+    /// When a leader last took back the deliveries of a connection that was cut off from it.
+    pub(crate) expired_at: BTreeMap<u64, Millis>,
     /// Until then, a cluster may count a subscription whose reply was lost as a consumer.
     pub(crate) detached_until: Millis,
     /// The broker is a cluster, which stores transient messages like persistent ones.

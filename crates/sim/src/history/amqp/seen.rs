@@ -7,7 +7,7 @@ use crate::invariants::amqp::{
     deaths, expires_on_time, lives, one_place, redelivered, refused, stays_gone, was_published,
 };
 
-use super::{Amqp, Arrived, Outcome, origin_of};
+use super::{Amqp, Arrived, CopyId, Outcome, origin_of};
 
 impl Amqp {
     /// Checks and records a delivery.
@@ -23,7 +23,7 @@ impl Amqp {
         }
         let origin = origin_of(&message.queue).to_owned();
         let id = (message.tag, origin);
-        if self.may_be_late(now, message) {
+        if self.may_be_late(now, message) || self.may_be_overtaken(&id, message) {
             let copy = self.copies.entry(id).or_default();
             copy.holder = copy.holder.or(message.holder);
             copy.place.clone_from(&message.queue);
@@ -63,6 +63,14 @@ impl Amqp {
     fn may_be_late(&self, now: Millis, message: &Arrived) -> bool {
         let holder = message.holder.filter(|_| !self.is_draining);
         holder.is_some_and(|it| self.may_have_timed_out(now, &message.queue, it))
+    }
+
+    /// Whether a paused node may have held the delivery while the leader took the message back and
+    /// delivered it again.
+    fn may_be_overtaken(&self, id: &CopyId, message: &Arrived) -> bool {
+        let holder = message.holder.filter(|_| !self.is_draining);
+        holder.is_some_and(|it| self.expired_at.get(&it.conn) >= Some(&it.since))
+            && (self.copies.get(id)).is_some_and(|it| !it.delivered.is_empty())
     }
 
     /// Records what a delivery reveals about a transaction with an unknown outcome.
