@@ -8,6 +8,7 @@
 mod at_least_once;
 mod copies;
 mod delays;
+mod groups;
 mod hops;
 mod limits;
 mod random;

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, Content, DeclareQueue,
-    DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec, Form, LeaseMode,
-    Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueCounts,
-    QueueEvent, QueueId, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, BindingSpec, Call, ConnId, ConnLimits, ConnRequest, Content,
+    DeclareQueue, DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec,
+    Form, GroupReply, LeaseMode, Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult,
+    PublishTarget, QueueCounts, QueueEvent, QueueId, QueueRequest, ReplyTo, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
 
@@ -26,6 +26,8 @@ pub(crate) const REQUEUE: Settlement = Settlement::Nack { requeue: true };
 pub(crate) struct World {
     pub(crate) h: Harness,
     pub(crate) held: Vec<Got>,
+    /// The calls to other groups, with their tokens.
+    pub(crate) calls: Vec<(u32, Call)>,
     next_conn: u64,
 }
 
@@ -194,6 +196,7 @@ impl World {
         Self {
             h: Harness::with_config(config),
             held: Vec::new(),
+            calls: Vec::new(),
             next_conn: 100,
         }
     }
@@ -326,6 +329,11 @@ impl World {
                     let got = self.got(output.conn, &batch, item);
                     self.held.push(got);
                 }
+            } else if let Event::Admin { token, reply } = output.event
+                && let AdminReply::Group(reply) = *reply
+                && let GroupReply::Call(_, call) = *reply
+            {
+                self.calls.push((token, call));
             }
         }
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::address::{Addressed, Source};
 use super::death::Reason;
 use super::waiting::Waiter;
-use crate::api::call::Message;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
@@ -54,11 +53,17 @@ pub(crate) struct DeadLettering {
     /// Queues with dead letters to send.
     queues: VecDeque<QueueIndex>,
     refused: VecDeque<RefusedMessage>,
-    reports: DeadLetterReports,
+    pub(crate) reports: DeadLetterReports,
     /// The last pass cost far more than its budget, so requests do not start another one.
     pub(crate) is_costly: bool,
     /// Incremented whenever an exchange, a binding or a queue is created or deleted.
     pub(crate) topology_version: u64,
+}
+
+impl DeadLettering {
+    pub(crate) fn has_refused(&self, queue: QueueId) -> bool {
+        self.refused.iter().any(|it| it.queue == queue)
+    }
 }
 
 impl Engine {
@@ -362,15 +367,26 @@ impl Engine {
             pending.dropped += count;
             pending.last_drop = Some(problem);
         }
-        let identity = &self.state.queues.at(index).identity();
-        let report = DeadLetterReport {
+        let report = self.dead_letter_report(index, problem, fate, count);
+        let id = self.state.queues.at(index).identity().id;
+        self.dead_lettering.reports.add(id, report);
+    }
+
+    pub(crate) fn dead_letter_report(
+        &self,
+        index: QueueIndex,
+        problem: DeadLetterProblem,
+        fate: DeadLetterFate,
+        count: u64,
+    ) -> DeadLetterReport {
+        let identity = self.state.queues.at(index).identity();
+        DeadLetterReport {
             vhost: self.vhost_text(identity.vhost),
             queue: Arc::clone(&identity.name),
             problem,
             fate,
             count,
-        };
-        self.dead_lettering.reports.add(identity.id, report);
+        }
     }
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.
@@ -403,23 +419,17 @@ impl Engine {
         });
     }
 
-    /// Dead-letters a rejected publish. It was never confirmed, so it is not retried. Returns the
-    /// work done.
+    /// Dead-letters a rejected publish. It was never confirmed, so it is dropped if it has no
+    /// route or space. Returns the work done.
     fn send_refused(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
         self.finish_store(cx);
         let Some(index) = self.state.queues.index_of(refused.queue) else {
             return 1;
         };
         if self.config.has_groups {
-            let message = Message {
-                id: self.ids.next(cx.now),
-                source: refused.queue,
-                form: refused.form,
-                content: refused.content.clone(),
-                priority: refused.priority,
-                ..Message::default()
-            };
-            self.depart_refused(index, message);
+            if let Err(problem) = self.depart_refused(cx, index, refused.form, &refused.content) {
+                self.report(index, problem, DeadLetterFate::Dropped, 1);
+            }
             return 1 + refused.content.len() / WORK_BYTES;
         }
         let source = Source {

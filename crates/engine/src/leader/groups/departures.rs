@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::Purpose;
+use super::{Purpose, orphans::OrphanBatch};
 use crate::api::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
 use crate::api::ids::QueueIndex;
 use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::{Cx, Engine, queue::Queue};
-use crate::{DeadLetterFate, DeadLetterProblem, GroupId, QueueId};
+use crate::record::Kind;
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::{Content, DeadLetterFate, DeadLetterProblem, Form, GroupId, MessageId, QueueId};
 
 pub(crate) const BATCH_LETTERS: usize = 512;
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
@@ -19,6 +21,8 @@ pub(crate) const BATCH_BYTES: usize = 1 << 20;
 const LAST_BATCHES: usize = 16;
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
+/// A queue with this many waiting dead letters drops its rejected publishes.
+const REFUSED_WAITING_MAX: usize = 1 << 17;
 
 #[derive(Debug, Default)]
 pub(super) struct Departures {
@@ -27,8 +31,6 @@ pub(super) struct Departures {
     due: VecDeque<QueueId>,
     listed: BTreeSet<QueueId>,
     in_flight_bytes: usize,
-    /// Rejected publishes, which are sent once.
-    refused: Vec<Letter>,
 }
 
 #[derive(Debug, Default)]
@@ -66,14 +68,41 @@ impl Engine {
         self.groups.departures.list(id);
     }
 
-    /// Dead-letters a publish that a queue has rejected.
-    pub(crate) fn depart_refused(&mut self, index: QueueIndex, message: Message) {
-        let letter = letter(self.state.queues.at(index), message, Reason::MaxLength);
-        self.groups.departures.refused.extend(letter);
+    /// Logs a publish that a queue has rejected as one of its waiting dead letters.
+    pub(crate) fn depart_refused(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        form: Form,
+        content: &[u8],
+    ) -> Result<(), DeadLetterProblem> {
+        let queue = self.state.queues.at_mut(index);
+        let waiting = &queue.pending_dead_letters.waiting;
+        // Unconfirmed messages must not pile up behind a missing route or a full target.
+        if let Some(problem) = (waiting.problem()).filter(|it| *it != DeadLetterProblem::Storage) {
+            return Err(problem);
+        }
+        if waiting.len() >= REFUSED_WAITING_MAX
+            || self.space.is_full
+            || !cx.journal.has_room_for(content.len())
+            || (self.quotas.check_bytes(queue, content.len() as u64, None)).is_err()
+        {
+            return Err(DeadLetterProblem::Storage);
+        }
+        let (id, mut record) = (queue.identity().id, Vec::new());
+        let image = refused_image(queue, self.ids.next(cx.now), form, content);
+        begin_counted(&mut record, Kind::Image, id, cx.now);
+        finish_counted(&mut record, 1);
+        for slot in self.store_images(cx, index, &[image], record) {
+            let queue = self.state.queues.at_mut(index);
+            queue.resume_waiting(slot, Reason::MaxLength.marker(), cx.now);
+        }
+        self.depart(id, Some(image.position));
+        self.touch(index);
+        Ok(())
     }
 
-    /// Sends the dead letters of a queue that is being deleted, without waiting for the result.
-    /// Returns their number.
+    /// Sends the dead letters of a queue that is being deleted. Returns their number.
     pub(crate) fn depart_last(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
         let queue = self.state.queues.at(index);
         let positions: Vec<_> = queue.pending_dead_letters.waiting.positions(0).collect();
@@ -83,16 +112,22 @@ impl Engine {
             let (_, letters) = batch(cx, self.state.queues.at(index), &mut positions);
             sent += letters.len();
             if !letters.is_empty() {
-                self.call(cx, GroupId::META, CallKind::Relay(letters), Purpose::Notice);
+                let (problem, fate) = (DeadLetterProblem::QueueDeleted, DeadLetterFate::Dropped);
+                let dropped = self.dead_letter_report(index, problem, fate, 1);
+                self.send_orphans(cx, OrphanBatch::new(cx.now, letters, dropped));
             }
         }
         sent
     }
 
+    fn send_orphans(&mut self, cx: &mut Cx<'_>, batch: OrphanBatch) {
+        let call = CallKind::Relay(batch.letters.clone());
+        self.call(cx, GroupId::META, call, Purpose::Orphans(Box::new(batch)));
+    }
+
     pub(super) fn run_departures(&mut self, cx: &mut Cx<'_>) {
-        let refused = core::mem::take(&mut self.groups.departures.refused);
-        if !refused.is_empty() {
-            self.call(cx, GroupId::META, CallKind::Relay(refused), Purpose::Notice);
+        while let Some(batch) = self.groups.orphans.take_due(cx.now) {
+            self.send_orphans(cx, batch);
         }
         while self.groups.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
             && let Some(id) = self.groups.departures.due.pop_front()
@@ -247,6 +282,32 @@ pub(super) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
         Vec::new()
     };
     known.into_iter().chain(core::iter::repeat(Fate::Unknown))
+}
+
+/// A rejected publish as a waiting dead letter of its queue.
+fn refused_image<'a>(queue: &Queue, id: MessageId, form: Form, bytes: &'a [u8]) -> Image<'a> {
+    Image {
+        position: queue.next_position(),
+        id,
+        content: ImageContent::Here { offset: 0, bytes },
+        key: "",
+        priority: 0,
+        weight: 1,
+        key_weight: (queue.keys.find("", 0)).map_or(1, |lane| queue.keys.at(lane).weight),
+        deliveries: 0,
+        failures: 0,
+        redrives: 0,
+        due: Some(Reason::MaxLength.marker()),
+        lease: None,
+        group: None,
+        dedup: false,
+        attributes: Content::new(form, bytes).without_attributes().len() < bytes.len(),
+        unclassified: None,
+        expires: None,
+        form,
+        body_len: queue.measure_body(form, bytes),
+        is_spilled: false,
+    }
 }
 
 /// The next letters that still wait and can be read, with their positions.

@@ -11,7 +11,7 @@ use crate::record::image::{Image, ImageContent, KeyImage, begin_counted, finish_
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind, POSITIONS_MAX, begin, put_positions};
-use crate::state::{messages::MessageChange, queues::QueueRole};
+use crate::state::{messages::MessageChange, queue::entries::Slot, queues::QueueRole};
 use crate::{ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, ReplayError};
 
 /// The most content of a queue that moves, for each message that it may have.
@@ -69,6 +69,7 @@ impl Engine {
                 || queue.returning > 0
                 || queue.held_for_redrive > 0
                 || queue.pending_dead_letters.relayed > 0
+                || self.dead_lettering.has_refused(queue.identity().id)
                 || self
                     .agenda
                     .jobs
@@ -206,40 +207,40 @@ impl Engine {
             cx.journal.append(&own);
         } else {
             let images = (0..count).map(|_| Image::decode(reader));
-            let images = images.collect::<Result<Vec<_>, _>>()?;
-            self.import_images(cx, index, (images, own), ahead_ms);
+            let mut images = images.collect::<Result<Vec<_>, _>>()?;
+            let dues = images.iter_mut().filter_map(|it| it.due.as_mut());
+            for due in dues.filter(|it| **it > DEAD_LETTER_MARKER_MAX) {
+                *due = due.after_ms(ahead_ms);
+            }
+            self.store_images(cx, index, &images, own);
         }
         self.touch(index);
         Ok(())
     }
 
-    /// `record` has only its header.
-    fn import_images(
+    /// Logs messages and adds them to a queue, without scheduling them. `record` has only its
+    /// header.
+    pub(super) fn store_images(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (mut images, mut record): (Vec<Image<'_>>, Vec<u8>),
-        ahead_ms: u64,
-    ) {
+        images: &[Image<'_>],
+        mut record: Vec<u8>,
+    ) -> Vec<Slot> {
         let mut offsets = Vec::with_capacity(images.len());
-        for image in &mut images {
-            if let Some(due) = image
-                .due
-                .as_mut()
-                .filter(|it| **it > DEAD_LETTER_MARKER_MAX)
-            {
-                *due = due.after_ms(ahead_ms);
-            }
+        for image in images {
             image.encode(&mut record);
             offsets.push(record.len() as u64 - u64::from(image.content.len()));
         }
         let at = cx.journal.append(&record);
-        for (image, offset) in images.iter().zip(offsets) {
+        self.store.stored += images.len() as u64;
+        let add = |(image, offset)| {
             let slot = self.apply(index, MessageChange::Image(image));
             let queue = &mut self.state.queues.at_mut(index).state;
             queue.locate(slot, Lsn(at.0 + offset), &mut self.storage.segments);
-        }
-        self.store.stored += images.len() as u64;
+            slot
+        };
+        images.iter().zip(offsets).map(add).collect()
     }
 
     /// Serves a frozen queue.

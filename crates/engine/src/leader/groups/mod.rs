@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | [`directory`], [`moves`] | [`orders`], [`frozen`] | create, find and move queues |
 //! | [`sharing`] | [`orders`] | copy policies, virtual hosts and quotas |
-//! | [`relay`] | [`departures`], [`arrivals`] | carry dead letters and redriven messages |
+//! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`grantor`] | [`tokens`] | hold throttles across groups |
 
 mod arrivals;
@@ -17,6 +17,7 @@ mod frozen;
 mod grantor;
 mod moves;
 mod orders;
+mod orphans;
 mod relay;
 mod sharing;
 mod tokens;
@@ -28,6 +29,7 @@ use self::{
     directory::Directory,
     grantor::Grantor,
     moves::Moves,
+    orphans::{OrphanBatch, Orphans},
     relay::Relays,
     sharing::Sharing,
 };
@@ -61,6 +63,7 @@ pub(crate) struct Groups {
     relays: Relays,
     grantor: Grantor,
     departures: Departures,
+    orphans: Orphans,
     /// In a data group, the `Share` orders that are answered once their policies apply.
     unapplied: Vec<ReplyTo>,
 }
@@ -80,6 +83,7 @@ enum Purpose {
     /// The relay, and the letter of each arrival.
     Arrive(u64, Vec<usize>),
     Depart(Departure),
+    Orphans(Box<OrphanBatch>),
     Redrive(Box<Job>),
     Tokens,
 }
@@ -222,6 +226,10 @@ impl Engine {
             Purpose::Survey => self.on_surveyed(cx, group, result),
             Purpose::Arrive(relay, letters) => self.on_arrived(cx, relay, &letters, result),
             Purpose::Depart(departure) => self.on_departed(cx, &departure, result),
+            Purpose::Orphans(batch) => {
+                let reports = &mut self.dead_lettering.reports;
+                (self.groups.orphans).on_result(cx.now, *batch, result, reports);
+            }
             Purpose::Redrive(job) => self.on_redrive_relayed(cx, *job, result),
             Purpose::Tokens => self.on_granted(cx.now, result),
         }
@@ -319,6 +327,7 @@ impl Engine {
             it.moves.next_time(),
             it.sharing.next_time(),
             it.grantor.next_time(),
+            it.orphans.next_time(),
             tokens,
         ];
         times.into_iter().flatten().min()

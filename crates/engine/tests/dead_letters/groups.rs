@@ -1,0 +1,173 @@
+//! Dead letters that pass between groups. The engine calls itself, and the test carries its calls.
+
+use tanda_engine::{
+    AdminReply, AdminRequest, CALLS, DeadLetterFate, DeadLetterProblem, EngineConfig, Event,
+    GroupReply, GroupRequest, PublishError, PublishResult, ReplyTo, Request, VhostId,
+};
+use tanda_wire::amqp::Value;
+
+use crate::dead_letters::world::{Msg, World, dead_to};
+use crate::harness::CONN;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Loss {
+    Nothing,
+    Call,
+    Result,
+}
+
+const LOSSES: [Loss; 3] = [Loss::Nothing, Loss::Call, Loss::Result];
+
+/// The queue `in` holds one message, and dead-letters to `dead`.
+fn world(overflow: &str) -> World {
+    let mut w = World::with(EngineConfig {
+        is_replicated: true,
+        has_groups: true,
+        ..EngineConfig::default()
+    });
+    let mut args = dead_to("dead");
+    args.push(("x-max-length", Value::I32(1)));
+    args.push(("x-overflow", Value::text(overflow)));
+    w.queue("in", &args);
+    w.queue("dead", &[]);
+    w.send(&Msg::to("in", "first"));
+    w
+}
+
+fn handle(w: &mut World, reply: ReplyTo, request: impl Into<AdminRequest>) -> Option<AdminReply> {
+    let request = request.into();
+    let out = w.h.handle(Request::Admin { reply, request });
+    let answer = out.iter().find_map(|it| match &it.event {
+        Event::Admin { reply, .. } if it.conn == CONN => Some((**reply).clone()),
+        _ => None,
+    });
+    w.take(out);
+    w.run();
+    answer
+}
+
+const CLIENT: ReplyTo = ReplyTo {
+    conn: CONN,
+    token: 0,
+};
+
+/// Carries the engine's calls for some seconds.
+fn carry(w: &mut World, loss: Loss, seconds: u64) {
+    for _ in 0..seconds {
+        for (token, call) in std::mem::take(&mut w.calls) {
+            let answer = (loss != Loss::Call).then(|| handle(w, CLIENT, GroupRequest::Call(call)));
+            let result = answer.flatten().filter(|_| loss == Loss::Nothing);
+            let result = result.map(|it| match it {
+                AdminReply::Group(it) => match *it {
+                    GroupReply::Return(result) => result,
+                    other => panic!("{other:?}"),
+                },
+                other => panic!("{other:?}"),
+            });
+            handle(
+                w,
+                ReplyTo { conn: CALLS, token },
+                GroupRequest::Return(result),
+            );
+        }
+        w.advance(1_000);
+    }
+}
+
+fn overflow(w: &mut World, name: &str) {
+    let (result, _) = w.publish(&Msg::to("in", name));
+    assert_eq!(result, PublishResult::Refused(PublishError::QueueFull));
+}
+
+fn delete_source(w: &mut World) {
+    let request = AdminRequest::RemoveQueue {
+        vhost: VhostId::DEFAULT,
+        name: "in".to_owned(),
+        if_unused: false,
+        if_empty: false,
+    };
+    handle(w, CLIENT, request);
+}
+
+fn dropped(w: &mut World) -> Vec<(DeadLetterProblem, u64)> {
+    let reports = w.h.engine.take_dead_letter_reports();
+    let all = reports
+        .iter()
+        .filter(|it| it.fate == DeadLetterFate::Dropped && &*it.queue == "in");
+    all.map(|it| (it.problem, it.count)).collect()
+}
+
+#[test]
+fn rejected_publishes_arrive_once_and_in_order() {
+    for loss in LOSSES {
+        for (has_snapshot, restarts) in [(false, false), (false, true), (true, true)] {
+            let mut w = world("reject-publish-dlx");
+            overflow(&mut w, "a");
+            overflow(&mut w, "b");
+            carry(&mut w, loss, 3);
+            if has_snapshot {
+                w.h.take_snapshot();
+            }
+            if restarts {
+                w.calls.clear();
+                w.h.restart(10);
+            }
+            carry(&mut w, Loss::Nothing, 5);
+            assert_eq!(w.counts("in").dead_lettering, 0);
+            let names = w.all_names(&["in", "dead"]);
+            assert_eq!(names["in"], ["first"], "{loss:?}");
+            assert_eq!(names["dead"], ["a", "b"], "{loss:?}");
+            w.consume("dead");
+            assert_eq!(w.newest("a").deaths(), ["in maxlen*1 /in"]);
+        }
+    }
+}
+
+#[test]
+fn a_waiting_rejected_publish_is_not_delivered_and_takes_no_room() {
+    let mut w = world("reject-publish-dlx");
+    overflow(&mut w, "a");
+    w.consume("in");
+    w.send(&Msg::to("in", "second"));
+    let names: Vec<_> = w.held.iter().map(|it| &it.name).collect();
+    assert_eq!(names, ["first", "second"]);
+}
+
+#[test]
+fn a_rejected_publish_that_is_dropped_is_reported() {
+    let mut w = world("reject-publish-dlx");
+    w.delete("dead");
+    overflow(&mut w, "unroutable");
+    carry(&mut w, Loss::Nothing, 3);
+    assert_eq!(dropped(&mut w), [(DeadLetterProblem::NoRoute, 1)]);
+    assert_eq!(w.counts("in").dead_lettering, 0);
+}
+
+#[test]
+fn the_dead_letters_of_a_deleted_queue_arrive_once() {
+    for loss in LOSSES {
+        let mut w = world("drop-head");
+        w.send(&Msg::to("in", "second"));
+        w.send(&Msg::to("in", "third"));
+        delete_source(&mut w);
+        carry(&mut w, loss, 5);
+        carry(&mut w, Loss::Nothing, 3);
+        assert_eq!(
+            w.all_names(&["dead"])["dead"],
+            ["first", "second"],
+            "{loss:?}"
+        );
+        assert_eq!(dropped(&mut w), []);
+        assert!(w.calls.is_empty());
+    }
+}
+
+#[test]
+fn the_retries_for_a_deleted_queue_end_with_a_report() {
+    let mut w = world("drop-head");
+    w.send(&Msg::to("in", "second"));
+    delete_source(&mut w);
+    carry(&mut w, Loss::Call, 100);
+    assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 1)]);
+    assert!(w.calls.is_empty());
+}
