@@ -266,3 +266,24 @@ test("the cluster page drains a node, and names the missing ones", async (contex
   await page.getByText("1 of 3").waitFor();
   await page.locator(".banners").getByText("does not reach nodes 2, 3").waitFor();
 });
+
+test("the cluster page moves a queue, and shows why it cannot", async (context) => {
+  const nodes = await Broker.startCluster();
+  context.after(() => Promise.all(nodes.map((it) => it.stop())));
+  const operator = await Ui.open(browser, nodes[0].url);
+  const { page } = operator;
+  await operator.logInWithKey(ROOT_KEY);
+  await operator.link("Cluster").click();
+  const groups = operator.region("Groups").getByRole("row", { name: /up Node . 1, 2, 3/ });
+  for (const id of [1, 2, 3]) await groups.getByText(`Node ${id}`).first().waitFor();
+  await nodes[0].api("PUT", "/api/queues/%2F/orders", { durable: true });
+  for (const id of ["2", "3"]) {
+    await operator.act("Move", { "Number of the node": id });
+    await page.getByRole("row", { name: "orders" }).getByText(`Node ${id}`).waitFor();
+  }
+  assert.deepEqual(operator.problems, []);
+  await operator.button("Move").click();
+  await operator.fill({ "Number of the node": "9" });
+  await page.getByRole("dialog").getByRole("button", { name: "Move" }).click();
+  await page.getByRole("dialog").getByText("node 9").waitFor();
+});
