@@ -2,11 +2,13 @@ FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo install --locked --path crates/cli --root /out && strip /out/bin/tanda
+RUN packaging/licenses.sh >/out/THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
 RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda tanda \
     && install -d -o tanda -g tanda -m 700 /var/lib/tanda
 COPY --from=build /out/bin/tanda /usr/local/bin/tanda
+COPY --from=build /out/THIRD-PARTY-LICENSES /usr/share/doc/tanda/
 COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/tanda/
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 10001:10001

@@ -109,7 +109,7 @@ bench-sdks: ## each SDK beside its language's usual AMQP client
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
 
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
-	crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
+	packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
 
 lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
 

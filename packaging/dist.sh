@@ -17,6 +17,7 @@ maintainer="${DEBFULLNAME:-The Tanda authors} <${DEBEMAIL:-tanda@example.invalid
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 artifacts=()
+./licenses.sh | gzip -9n >"$work/THIRD-PARTY-LICENSES.gz"
 
 # Writes standard input to a file, and creates its directory.
 write() {
@@ -35,6 +36,7 @@ install_shared() {
     write "$prefix/lib/sysusers.d/tanda.conf" <tanda.sysusers
     mkdir -p "$prefix/share/doc/tanda"
     cp -r --no-preserve=mode ../{README,ARCHITECTURE,CHANGELOG}.md ../docs "$prefix/share/doc/tanda"
+    cp "$work/THIRD-PARTY-LICENSES.gz" "$prefix/share/doc/tanda"
     install -D -m 644 -t "$prefix/share/doc/tanda/packaging/monitoring" monitoring/{alerts.yml,dashboard.json}
 }
 
@@ -69,6 +71,7 @@ install_debian_docs() {
         cat ../LICENSE-MIT
         printf '\nAlternatively, you may use Tanda under the Apache License, Version 2.0:\n'
         printf 'see /usr/share/common-licenses/Apache-2.0.\n'
+        printf '\nTHIRD-PARTY-LICENSES.gz has the licences of the libraries in the binary.\n'
     } >"$1/copyright"
     printf 'tanda (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' \
         "$version" "$maintainer" "$(date -R)" | gzip -9n >"$1/changelog.gz"

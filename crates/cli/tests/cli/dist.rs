@@ -90,6 +90,10 @@ fn the_installed_archive_sends_and_receives_a_message() {
          ls lib/sysusers.d/tanda.conf share/doc/tanda/LICENSE-MIT share/doc/tanda/LICENSE-APACHE
          ls share/man/man1/tanda.1.gz share/bash-completion/completions/tanda",
     );
+    let licenses = dist.shell("zcat root/usr/local/share/doc/tanda/THIRD-PARTY-LICENSES.gz");
+    for holder in ["Tokio Contributors", "Lua.org", "preact"] {
+        assert!(licenses.contains(holder), "{holder}");
+    }
     let sections = dist.shell("readelf --sections --wide root/usr/local/bin/tanda");
     assert!(!sections.contains(".symtab"), "not stripped: {sections}");
 
