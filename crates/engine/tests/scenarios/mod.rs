@@ -25,6 +25,7 @@ mod keys;
 mod late_settlements;
 mod leases;
 mod log_release;
+mod lookups;
 mod mixed_pages;
 mod monitor;
 mod oldest;

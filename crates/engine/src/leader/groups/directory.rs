@@ -25,7 +25,7 @@ const PASS_ORDERS: usize = 256;
 pub(super) struct Directory {
     /// The number of queues by group.
     counts: BTreeMap<GroupId, u32>,
-    /// Queues whose home is not final, by the time of their next order.
+    /// Queues whose home is not final or whose check has failed, by the time of their next step.
     due: BTreeSet<(Millis, QueueId)>,
     /// Queues that their group is being asked about.
     checking: BTreeSet<QueueId>,
@@ -88,6 +88,10 @@ impl Directory {
 
     pub(super) fn schedule(&mut self, at: Millis, id: QueueId) {
         self.due.insert((at, id));
+    }
+
+    fn end_check(&mut self, id: QueueId) {
+        self.has_changed |= self.checking.remove(&id);
     }
 
     pub(super) fn has_due(&self) -> bool {
@@ -202,7 +206,11 @@ impl Engine {
         result: Option<ReturnKind>,
     ) {
         let directory = &mut self.groups.directory;
-        directory.has_changed |= directory.checking.remove(&id);
+        // The requester may reach the group although this node cannot, and would ask again at once.
+        if result.is_none() {
+            return directory.schedule(cx.now.after_ms(RETRY_MS), id);
+        }
+        directory.end_check(id);
         let index = self.state.queues.index_of(id);
         if result == Some(ReturnKind::Missing)
             && index.is_some_and(|it| self.home(it) == Home::In(group))
@@ -290,7 +298,8 @@ impl Engine {
                 self.order(cx, group, order, Purpose::Activate(id));
             }
             Home::Moving { from, to } => self.resolve_orphaned_move(cx, index, (from, to)),
-            Home::Here { .. } | Home::Frozen | Home::In(_) => {}
+            Home::In(_) => self.groups.directory.end_check(id),
+            Home::Here { .. } | Home::Frozen => {}
         }
     }
 
