@@ -81,11 +81,15 @@ pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
     }
 }
 
-/// Whether a resent settlement has failed in a way that its first attempt could explain. Only
-/// clients that name the queue are told the result.
+/// Whether a resent settlement has failed in a way that its first attempt could explain, or would
+/// in the group to which its queue has moved. Only clients that name the queue are told the result.
 pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
     items.iter().zip(results).any(|(item, result)| {
-        matches!(item.queue, SettleQueue::Name(_)) && *result == Err(SettleError::MessageNotFound)
+        matches!(item.queue, SettleQueue::Name(_))
+            && matches!(
+                result,
+                Err(SettleError::MessageNotFound | SettleError::Elsewhere)
+            )
     })
 }
 
@@ -178,5 +182,29 @@ const fn is_read(request: &manage::Request) -> bool {
         | manage::Request::Monitor(_)
         | manage::Request::Routing(_)
         | manage::Request::Throttles(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tanda_engine::{MessageId, Span};
+
+    use super::*;
+
+    #[test]
+    fn a_resent_ack_that_finds_no_lease_or_no_queue_is_ambiguous() {
+        let ack = SettleItem {
+            queue: SettleQueue::Name(Span::default()),
+            id: MessageId(1),
+            settlement: Settlement::Ack,
+        };
+        for (result, expected) in [
+            (Ok(Millis(0)), false),
+            (Err(SettleError::Forbidden), false),
+            (Err(SettleError::MessageNotFound), true),
+            (Err(SettleError::Elsewhere), true),
+        ] {
+            assert_eq!(is_ambiguous(&[ack], &[result]), expected);
+        }
     }
 }
