@@ -55,7 +55,7 @@ pub struct Entries {
     durable_commit: u64,
     /// While the node leads: its term, and the newest entry that was handed to consensus.
     leading: Option<(u32, u64)>,
-    pub(crate) has_diverged: bool,
+    pub(crate) unknown_positions: u64,
 }
 
 impl Entries {
@@ -271,7 +271,7 @@ impl Entries {
     /// Whether an entry has changed a message that the replica lacks, which is a bug.
     #[must_use]
     pub const fn has_diverged(&self) -> bool {
-        self.has_diverged
+        self.unknown_positions > 0 && self.is_stable()
     }
 
     pub(crate) const fn has_unwritten_commit(&self) -> bool {

@@ -108,7 +108,9 @@ pub(crate) fn apply_next(
         // The log of a single node that founded the cluster may have such changes too.
         let unknown = replica.counts().unknown_positions;
         replica.replay_with_pages(entry.payload_at(), bytes, pages)?;
-        entries.has_diverged |= replica.counts().unknown_positions > unknown;
+        entries.unknown_positions = (entries.unknown_positions
+            + replica.counts().unknown_positions)
+            .saturating_sub(unknown);
     }
     replica.set_order(Lsn(index + 1));
     entries.on_applied(index);

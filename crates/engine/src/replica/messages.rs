@@ -30,6 +30,8 @@ pub(crate) struct IndexedQueue {
     pub(super) by_position: HashMap<u64, Slot, RandomState>,
     /// The pages that the log has not loaded, by id.
     pub(super) pages: BTreeMap<u64, PageOrigin>,
+    /// The queue's share of [`ReplayCounts::unknown_positions`].
+    pub(super) unknown_positions: u64,
 }
 
 impl IndexedQueue {
@@ -44,6 +46,7 @@ impl QueueRole for IndexedQueue {
             state,
             by_position: HashMap::with_hasher(config.hasher()),
             pages: BTreeMap::new(),
+            unknown_positions: 0,
         }
     }
 
@@ -161,10 +164,15 @@ impl MessageReplay<'_> {
             let change = change(reader)?;
             match self.state.queues.at(index).slot_at(position) {
                 Some(slot) => _ = self.apply(index, MessageChange::Lease(slot, change)),
-                None => self.counts.unknown_positions += 1,
+                None => self.count_unknown(index),
             }
         }
         Ok(())
+    }
+
+    fn count_unknown(&mut self, index: QueueIndex) {
+        self.counts.unknown_positions += 1;
+        self.state.queues.at_mut(index).unknown_positions += 1;
     }
 
     /// Returns the messages with a deduplication key if the queue has no name yet.
@@ -180,7 +188,7 @@ impl MessageReplay<'_> {
         for position in positions {
             let queue = self.state.queues.at_mut(index);
             let Some(slot) = queue.by_position.remove(&position) else {
-                self.counts.unknown_positions += 1;
+                self.count_unknown(index);
                 continue;
             };
             let entry = queue.state.entries.at(slot);
@@ -213,7 +221,7 @@ impl MessageReplay<'_> {
         };
         for (old, position) in old.into_iter().zip(new) {
             let Some(slot) = self.state.queues.at_mut(from).by_position.remove(&old) else {
-                self.counts.unknown_positions += 1;
+                self.count_unknown(from);
                 continue;
             };
             let to = self.state.queues.index_or_placeholder(to);

@@ -65,7 +65,7 @@ pub struct Replica {
 pub struct ReplayCounts {
     /// Messages added.
     pub stored: u64,
-    /// Changes to messages that the replica lacks. Only a salvaged log should have any.
+    /// Changes to messages that the replica's queues lack. Only a salvaged log should leave any.
     pub unknown_positions: u64,
 }
 
@@ -341,6 +341,8 @@ impl Replica {
                 .state
                 .release(&mut cursor, segments, |page| self.freed.push(page))
             {}
+            // A snapshot omits the messages of a queue that is deleted while it is taken.
+            self.counts.unknown_positions -= queue.unknown_positions;
             self.journaled.remove(&index);
             self.state.queues.free_index(index);
         }

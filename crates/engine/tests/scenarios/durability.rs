@@ -1,9 +1,11 @@
 //! Durability of leases and acks: a crash loses none on a committed queue, and few on a fast one.
 
 use tanda_engine::{
-    Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Settlement,
+    AdminRequest, Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Replica,
+    Settlement, VhostId,
 };
 
+use crate::harness::{CONN, Harness, Msg};
 use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, fail, job, jobs, queue};
 
 fn fast() -> QueueSpec {
@@ -323,4 +325,32 @@ fn leases_of_a_queue_that_becomes_committed_are_on_disk() {
     b.advance(1);
     b.advance(100);
     assert_eq!(b.got(), ["v: a#2"]);
+}
+
+#[test]
+fn changes_to_unknown_messages_count_until_their_queue_is_deleted() {
+    let mut h = Harness::new();
+    for name in ["a", "b"] {
+        h.create_plain(name);
+        // A snapshot omits the messages of a queue that is deleted while it is taken.
+        let kept = h.journal.records.len();
+        let ids = h.publish_ids(&[Msg::to(name)]);
+        h.subscribe(CONN, name, None);
+        h.run();
+        h.journal.records.truncate(kept);
+        h.ack(name, &ids);
+    }
+    let unknown = |h: &Harness| {
+        let mut replica = Replica::new(h.config.clone());
+        for (at, record) in &h.journal.records {
+            replica.replay(*at, record).unwrap();
+        }
+        replica.counts().unknown_positions
+    };
+    assert_eq!(unknown(&h), 2);
+    for (name, left) in [("a", 1), ("b", 0)] {
+        let (vhost, name) = (VhostId::DEFAULT, name.to_owned());
+        h.admin(AdminRequest::DeleteQueue { vhost, name });
+        assert_eq!(unknown(&h), left);
+    }
 }
