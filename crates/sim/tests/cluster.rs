@@ -10,6 +10,8 @@ const GROUP_SEEDS: u64 = 7;
 
 /// Seeds that found bugs without data groups, as in `seeds.rs`.
 const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
+/// The same with the groups that the seed chooses.
+const FOUND_WITH_GROUPS: &[u64] = &[2109, 3553, 5675, 6055, 7736];
 
 fn options(canary: Canary, shards: u8) -> Options {
     Options {
@@ -47,6 +49,9 @@ fn the_same_seed_gives_the_same_bytes() {
 fn regression_seeds_pass() {
     for seed in FOUND {
         passes(*seed, 0);
+    }
+    for seed in FOUND_WITH_GROUPS {
+        run(*seed, &Options::for_cluster()).unwrap();
     }
 }
 

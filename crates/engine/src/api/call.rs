@@ -234,6 +234,19 @@ impl Call {
         }
     }
 
+    /// When the source read the part of a moving queue that this call carries.
+    pub const fn part_read_at(&self) -> Option<Millis> {
+        if let CallKind::Order {
+            order: Order::Import(part),
+            ..
+        } = &self.0
+        {
+            Some(part.read_at)
+        } else {
+            None
+        }
+    }
+
     /// Whether only an engine that still leads may send this call.
     pub const fn needs_leadership(&self) -> bool {
         matches!(&self.0, CallKind::Order { order, .. } if !matches!(order, Order::Survey { .. }))

@@ -2,7 +2,7 @@
 
 use core::ops::RangeInclusive;
 
-use tanda_engine::Millis;
+use tanda_engine::{AdminRequest, GroupRequest, Millis, Request};
 
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
@@ -12,9 +12,29 @@ pub(crate) struct Leaders {
     pub(crate) has_groups: bool,
     /// The times from which the engine's clock jumped ahead, and how far.
     pub(crate) jumps: Vec<(Millis, u64)>,
+    /// When a part of a moving queue reached its group, and how long it had travelled.
+    imports: Vec<(Millis, u64)>,
 }
 
 impl Leaders {
+    pub(crate) fn on_request(&mut self, now: Millis, request: &Request) {
+        if let Request::Admin {
+            request: AdminRequest::Group(request),
+            ..
+        } = request
+            && let GroupRequest::Call(call) = &**request
+        {
+            self.imports
+                .extend(call.part_read_at().map(|at| (now, at.until(now))));
+        }
+    }
+
+    /// How much moves may have extended a deduplication window that began at `since`.
+    pub(crate) fn moved_ms(&self, since: Millis) -> u64 {
+        let later = self.imports.iter().filter(|it| it.0 >= since);
+        later.map(|it| it.1).sum()
+    }
+
     /// How much of the span passed only on the engine's clock.
     pub(crate) fn skipped_ms(&self, span: &RangeInclusive<Millis>) -> u64 {
         let jumps = self.jumps.iter();

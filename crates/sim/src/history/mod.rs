@@ -90,6 +90,7 @@ pub(crate) struct History {
     pub(crate) pool: Vec<Held>,
     /// Faults have stopped, and every delivery is part of the final drain.
     pub(crate) is_draining: bool,
+    pub(crate) drain_began: Millis,
     pub(crate) counts: Counts,
     pub(crate) purges: Vec<Purge>,
     /// Deliveries during the final drain.

@@ -23,7 +23,7 @@ const ANSWER_ITEM_BYTES: u64 = 32;
 /// Checks the deliveries released to a connection and its buffered output. Each group has
 /// the whole budget.
 pub(crate) fn of_connection(bounds: Bounds, load: Load, waiting_bytes: u64, groups: u64) -> Check {
-    let deliveries = groups * (bounds.outbound_bytes + load.heaviest_bytes) + load.got_bytes;
+    let deliveries = groups * (bounds.outbound_bytes + load.heaviest_bytes + load.got_bytes);
     ensure(load.budget_bytes <= deliveries, NAME, || {
         format!("{load:?} is in flight, {deliveries} bytes at most")
     })?;

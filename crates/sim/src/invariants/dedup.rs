@@ -48,7 +48,8 @@ pub(crate) fn on_duplicate(history: &History, tag: usize, id: u128, sent_at: Mil
     })?;
     let gone_at = history.message(id)?.ack_ok;
     let window_ms = queue.dedup_window_ms_max;
-    let is_remembered = gone_at.is_none_or(|at| sent_at <= at.after_ms(window_ms));
+    let is_remembered =
+        gone_at.is_none_or(|at| sent_at <= at.after_ms(window_ms + history.leaders.moved_ms(at)));
     ensure(is_remembered || !queue.is_committed(), NAME, || {
         format!(
             "message {tag}, sent at {sent_at:?}, counted as a duplicate of {id:032x}, whose ack \

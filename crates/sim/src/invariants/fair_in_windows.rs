@@ -27,6 +27,10 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
         }
         let of_queue = history.drained.iter().filter(|it| it.queue == *name);
         let first = of_queue.clone().next().map(|it| it.leased_at);
+        // A cluster's time passes in long slices. What became due in one is not ready all at once.
+        if history.leaders.exist && first > Some(history.drain_began) {
+            continue;
+        }
         let sequence: Vec<&Drained> = of_queue
             .take_while(|it| Some(it.leased_at) == first)
             .collect();

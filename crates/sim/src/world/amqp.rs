@@ -147,6 +147,12 @@ impl World {
         if self.history.leaders.exist {
             self.compare_cluster_topology()?;
         }
+        // A member that needs a snapshot detaches its connections, even after the faults.
+        while self.now <= self.history.amqp.detached_until
+            && self.count_amqp()?.values().any(|it| it.1 > 0)
+        {
+            self.wait_between_queries()?;
+        }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         while self.dead_lettering()? > 0 {
             ensure(self.now < until, recovers::NAME, || {

@@ -195,6 +195,7 @@ impl World {
 
     fn drain(&mut self) -> Check {
         self.history.is_draining = true;
+        self.history.drain_began = self.now;
         // A consumer must be on the node that leads its queue.
         let has_groups = self.history.leaders.has_groups;
         for host in 0..if has_groups { self.hosts.len() } else { 1 } {

@@ -1,7 +1,7 @@
 //! Runs the members of a cluster, and carries their packets.
 
 use tanda_cluster::{Lane, Member};
-use tanda_engine::{Event, GroupId, GroupView, OwnState};
+use tanda_engine::{Event, GroupId, GroupView, OwnState, QueueEvent};
 
 use super::World;
 use crate::Canary;
@@ -137,6 +137,8 @@ impl World {
             }
             if matches!(event, Event::Unavailable { .. }) {
                 self.history.amqp.disturbed.insert(conn.0);
+            } else if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
+                self.history.amqp.on_released(batch);
             }
         }
         Ok(self.hosts[index].pass_released(self.now, &mut self.trace))
@@ -208,6 +210,7 @@ impl World {
             if is_leader {
                 checks.attachments.on_request(self.now, &request);
                 self.cluster.moved_consumers.on_request(self.now, &request);
+                self.history.leaders.on_request(self.now, &request);
             }
             host.handle_forwarded(group, self.now, request);
             let end = host.member_of_mut(group).map(|it| it.probe().last_index());

@@ -1,6 +1,6 @@
 //! Checks deliveries and records what they prove.
 
-use tanda_engine::Millis;
+use tanda_engine::{Content, DeliveryBatch, Millis};
 
 use crate::failure::Check;
 use crate::invariants::amqp::{
@@ -56,6 +56,26 @@ impl Amqp {
             copy.drained = Some(message.queue.clone());
         }
         Ok(())
+    }
+
+    /// Records the deliveries that use up a delivery limit, which no client may ever read.
+    pub(crate) fn on_released(&mut self, batch: &DeliveryBatch) {
+        let queue = self
+            .queues
+            .get(&*batch.queue)
+            .filter(|it| it.draw.dead_may_go);
+        let Some(limit) = queue.and_then(|it| it.draw.delivery_limit) else {
+            return;
+        };
+        let last = batch.items.iter().filter(|it| it.deliveries > limit);
+        let tags = last.filter_map(|it| {
+            let tag = Content::new(it.form, batch.content(it)).header(b"tag")?;
+            str::from_utf8(&tag).ok()?.parse().ok()
+        });
+        for tag in tags {
+            let copy = self.copies.entry((tag, batch.queue.to_string()));
+            copy.or_default().may_be_gone = true;
+        }
     }
 
     /// Whether the delivery may have timed out in flight, in which case it does not show where the
