@@ -327,8 +327,11 @@ impl Cluster<'_> {
                 .is_some_and(|it| it.is_damaged)
         };
         let id = self.roster.nodes.keys().copied().find(is_damaged)?;
-        // The node's replicas of data groups are rebuilt with it.
-        if !self.has_intact_majority() || self.groups.iter().any(|it| it.leader.is_none()) {
+        // The node's replicas of data groups stop with it, and may be damaged too. A group of fewer
+        // than three can never spare one, so waiting would not help it.
+        let can_spare =
+            |it: &GroupView| it.leader.is_some() && (self.replication() < 3 || it.can_spare(id));
+        if !self.has_intact_majority() || !self.groups.iter().all(can_spare) {
             return None;
         }
         let node = self.peers.describe(id);

@@ -140,6 +140,16 @@ impl GroupView {
             && (self.replicas.iter()).all(|it| votes(it) && self.planned.contains(&it.node))
     }
 
+    /// Whether a node has no part in the group, or a majority is up without it. Its replica counts
+    /// as a voter, because it may become one at any time.
+    pub fn can_spare(&self, node: NodeId) -> bool {
+        let has_part =
+            self.planned.contains(&node) || self.replicas.iter().any(|it| it.node == node);
+        let others = (self.replicas.iter())
+            .filter(|it| it.node != node && it.membership == Membership::Voter);
+        !has_part || 2 * others.clone().filter(|it| it.is_up).count() > others.count() + 1
+    }
+
     /// Whether the group is as planned, and all its replicas are up.
     pub fn is_settled(&self) -> bool {
         self.has_replicas()

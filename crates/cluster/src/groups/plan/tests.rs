@@ -121,3 +121,40 @@ fn a_drained_node_keeps_its_replicas_and_leads_nothing() {
     assert_eq!(settle(&hosts, drained.clone(), false), drained);
     assert_balanced(&hosts, &settle(&hosts, drained, true));
 }
+
+#[test]
+fn a_group_spares_a_node_only_with_a_majority_of_other_voters() {
+    // The replica of each node from node 1 on: a voter, a voter that is down, a learner, or none.
+    for (replicas, expected) in [
+        ("VVV", true),
+        ("DVV", true),
+        ("LVV", true),
+        ("VVVVD", true),
+        ("-V", true),
+        ("V", false),
+        ("VVL", false),
+        ("VVD", false),
+        ("LV", false),
+        ("VVVD", false),
+    ] {
+        let present = (1..).zip(replicas.chars()).filter(|it| it.1 != '-');
+        let views = present.map(|(id, kind)| ReplicaView {
+            node: NodeId(id),
+            membership: if kind == 'L' {
+                Membership::Learner
+            } else {
+                Membership::Voter
+            },
+            is_up: kind != 'D',
+            lag_entries: 0,
+        });
+        let group = GroupView {
+            id: GroupId(1),
+            leader: None,
+            planned_leader: NodeId(2),
+            planned: Vec::new(),
+            replicas: views.collect(),
+        };
+        assert_eq!(group.can_spare(NodeId(1)), expected, "{replicas}");
+    }
+}
