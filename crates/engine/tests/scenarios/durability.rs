@@ -288,8 +288,8 @@ fn durability_can_change() {
         durability: Some(DeliveryDurability::Fast),
         ..QueueChanges::default()
     };
-    b.admin(tanda_engine::AdminRequest::UpdateQueue {
-        vhost: tanda_engine::VhostId::DEFAULT,
+    b.admin(AdminRequest::UpdateQueue {
+        vhost: VhostId::DEFAULT,
         name: "jobs".to_owned(),
         changes: Box::new(changes),
     });
@@ -310,8 +310,8 @@ fn leases_of_a_queue_that_becomes_committed_are_on_disk() {
         durability: Some(DeliveryDurability::Committed),
         ..QueueChanges::default()
     };
-    b.h.admin(tanda_engine::AdminRequest::UpdateQueue {
-        vhost: tanda_engine::VhostId::DEFAULT,
+    b.h.admin(AdminRequest::UpdateQueue {
+        vhost: VhostId::DEFAULT,
         name: "jobs".to_owned(),
         changes: Box::new(changes),
     });
