@@ -163,33 +163,16 @@ impl Open {
 }
 
 fn partial_commit(error: PublishError, reasons: &Reasons) -> Fault {
-    let cause = match error {
-        PublishError::Limited(limit) => return Fault::precondition(reasons.of_limit(limit)),
-        PublishError::TooLarge => {
-            return Fault::precondition(
-                "the transaction is too large for the queues it goes to: commit less at a time",
-            );
-        }
-        PublishError::RouteTooCostly => {
-            return Fault::precondition(
-                "routing the transaction takes too much work: commit less at a time",
-            );
-        }
-        PublishError::QueueFull => "a queue is full",
-        PublishError::QueueNotFound => "a queue does not exist",
-        PublishError::ReservedQueueName => "a dead-letter queue takes no publishes",
-        PublishError::Forbidden => "the user may not publish to a queue",
-        PublishError::OrderingKeyMissing => "a message lacks its queue's ordering key",
-        PublishError::ScriptFailed => "a queue's script failed",
-        PublishError::ScriptTimedOut => "a queue's script timed out",
-        PublishError::ExchangeNotFound | PublishError::TooManyExchanges => {
-            "an exchange does not exist"
-        }
-        PublishError::ExchangeInternal | PublishError::ExchangeNotTopic => {
-            "an exchange does not accept the message"
-        }
-        PublishError::Overloaded => "the broker is overloaded; try again",
-        PublishError::Storage => "the broker cannot store messages now; try again",
-    };
-    Fault::precondition(format!("partial tx completion: {cause}"))
+    if let PublishError::Limited(limit) = error {
+        return Fault::precondition(reasons.of_limit(limit));
+    }
+    if error == PublishError::TooLarge {
+        let text = "the transaction is too large for the queues it goes to: commit less at a time";
+        return Fault::precondition(text);
+    }
+    if error == PublishError::RouteTooCostly {
+        let text = "routing the transaction takes too much work: commit less at a time";
+        return Fault::precondition(text);
+    }
+    Fault::precondition(format!("partial tx completion: {error:?}"))
 }

@@ -222,7 +222,7 @@ fn a_failed_commit_closes_the_channel_and_requeues() {
             vec![],
         ),
     ));
-    let text = "PRECONDITION_FAILED - partial tx completion: a queue is full";
+    let text = "PRECONDITION_FAILED - partial tx completion: QueueFull";
     assert_eq!(peer.lines(), [channel_close(1, 406, text, (90, 20))]);
     let request = peer.request();
     assert!(
