@@ -20,6 +20,8 @@ const BY_TENANT: &str = "function on_enqueue(msg)
     return { fairness_key = tenant, weight = tonumber(fila.get('weight.' .. tenant)) }
 end";
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
+/// Only an endless script reaches this limit, even on a loaded machine.
+const TIME_LIMIT: (&str, &str) = ("script.time_limit", "250ms");
 
 fn create(peer: &mut Peer, queue: &CreateQueue<'_>) -> ErrorCode {
     let answer = peer.ask(1, queue);
@@ -70,7 +72,7 @@ fn first(frame: &Frame) -> (String, u32, u32, [u8; 16]) {
 #[test]
 fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let mut peer = server.connect();
     assert_eq!(
         create(&mut peer, &scripted("orders", BY_TENANT)),
@@ -104,7 +106,7 @@ fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
 #[test]
 fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let mut peer = server.connect();
     for source in [
         "function on_enqueue(",
@@ -137,7 +139,7 @@ fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
 #[test]
 fn script_errors_are_reported_over_http() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let check = |scripts: serde_json::Value| {
         let head = "POST /api/tanda/scripts/check HTTP/1.1\r\nHost: localhost";
         let (status, answer) = server.http_with(head, &scripts.to_string());
@@ -160,7 +162,7 @@ fn script_errors_are_reported_over_http() {
 #[test]
 fn a_parked_message_is_classified_by_a_later_script() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let mut peer = server.connect();
     let broken = "function on_enqueue(msg) error('no') end";
     let queue = |name| CreateQueue {
@@ -225,7 +227,7 @@ fn a_parked_message_is_classified_by_a_later_script() {
 #[test]
 fn a_message_on_which_the_script_fails_is_refused_alone() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let mut peer = server.connect();
     let source = "function on_enqueue(msg)
         local tenant = msg.headers.tenant
@@ -253,7 +255,7 @@ fn a_message_on_which_the_script_fails_is_refused_alone() {
 #[test]
 fn on_failure_decides_what_follows() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
     let mut peer = server.connect();
     let source = "function on_failure(msg)
         if msg.attempts < 5 then return { action = 'retry', delay_ms = 0 } end
@@ -285,7 +287,7 @@ fn on_failure_decides_what_follows() {
 #[test]
 fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.ping_idle", "1h")]);
+    let server = TestServer::start(dir.path(), &[TIME_LIMIT, ("limits.ping_idle", "1h")]);
     let mut bad = server.connect();
     let mut good = server.connect();
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use tanda_script::{Host, Limits};
 
-use crate::support::{classify, content, failure_of, key_of, message};
+use crate::support::{classify, content, failure_of, key_of, message, untimed};
 
 #[test]
 fn the_host_system_is_unreachable() {
@@ -76,7 +76,7 @@ fn shadowed_globals_affect_only_the_script() {
         function on_enqueue(msg)
             return { fairness_key = msg.headers.tenant, weight = 3, attributes = { a = 'b' } }
         end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     let content = content(&[("tenant", "acme")]);
     let classified = classify(&mut host, source, message(&content)).unwrap();
     assert_eq!(classified.fairness_key.as_deref(), Some("acme"));
@@ -95,7 +95,7 @@ fn a_retained_message_never_exposes_a_later_one() {
             return { fairness_key = kept.headers.tenant .. tostring(rawequal(kept, msg))
                 .. tostring(rawequal(kept.headers, msg.headers)) }
         end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     let mut key = |tenant: &str| {
         let content = content(&[("tenant", tenant)]);
         classify(&mut host, source, message(&content))
@@ -118,7 +118,7 @@ fn changes_to_the_message_do_not_outlive_the_call() {
         msg.queue, msg.headers = nil, nil
         return { fairness_key = seen .. tostring(msg.queue) }
     end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     for tenant in ["a", "b", "c"] {
         let content = content(&[("tenant", tenant)]);
         let classified = classify(&mut host, source, message(&content)).unwrap();
@@ -147,7 +147,7 @@ fn a_hook_cannot_yield() {
 
 #[test]
 fn fila_get_reads_runtime_configuration() {
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     let source = "function on_enqueue()
         return { fairness_key = tostring(fila.get('plan')) .. tostring(fila.get('other'))
             .. tostring(fila.get('empty')) .. tostring(fila.get('\\xff')) } end";

@@ -5,7 +5,7 @@ use tanda_script::{
     KEY_BYTES_MAX, Limits, Reason, ScriptError,
 };
 
-use crate::support::{classify, content, decide, enqueue, failure_of, key_of};
+use crate::support::{classify, content, decide, enqueue, failure_of, key_of, untimed};
 
 fn returning(value: &str) -> String {
     format!("function on_enqueue(msg) return {value} end")
@@ -64,7 +64,7 @@ fn the_message_has_all_its_fields() {
         return { fairness_key = table.concat(seen, ',') .. '|' .. msg.payload_size .. '|'
             .. msg.queue .. '|' .. msg.fairness_key .. '|' .. msg.weight }
     end";
-    let classified = classify(&mut Host::new(Limits::default()), source, call).unwrap();
+    let classified = classify(&mut Host::new(untimed()), source, call).unwrap();
     let key = classified.fairness_key.unwrap();
     assert_eq!(key, "a=2,b=|3000000000|orders|claimed|7");
 }
@@ -80,7 +80,7 @@ fn an_absent_fairness_key_is_nil_and_an_empty_one_may_be_returned() {
 
 #[test]
 fn headers_of_any_shape_arrive_intact() {
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     let source = "function on_enqueue(msg)
         local count, bytes = 0, 0
         for name, value in msg.headers do
@@ -288,7 +288,7 @@ fn an_invalid_decision_is_named_with_its_value() {
 
 #[test]
 fn an_unusable_script_is_rejected_by_the_check() {
-    let host = Host::new(Limits::default());
+    let host = Host::new(untimed());
     let check = |source: &str| host.check(HookKind::OnEnqueue, "orders", source);
     assert_eq!(check("function on_enqueue() end"), Ok(()));
     for (source, named) in [
@@ -301,7 +301,6 @@ fn an_unusable_script_is_rejected_by_the_check() {
         ("on_enqueue = { }", "on_enqueue is a table"),
         ("error('at load', 0)", "at load"),
         ("local x = nil; x.y = 1", "on_enqueue:1:"),
-        ("while true do end", "ran for longer than 10ms"),
         (
             "local t = {} while true do t[#t + 1] = ('x'):rep(100) .. #t end",
             "memory",
@@ -312,6 +311,9 @@ fn an_unusable_script_is_rejected_by_the_check() {
         let text = check(source).unwrap_err();
         assert!(text.contains(named), "{source}: {text}");
     }
+    let timed = Host::new(Limits::default());
+    let endless = timed.check(HookKind::OnEnqueue, "orders", "while true do end");
+    assert!(endless.unwrap_err().contains("ran for longer than 10ms"));
     let long = format!("--{}\n", "x".repeat(1 << 20));
     assert!(check(&long).unwrap_err().contains("at most"));
     let deep = format!(

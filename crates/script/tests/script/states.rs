@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tanda_script::{Host, Limits, Script, ScriptError};
 
-use crate::support::{classify, content, message, script};
+use crate::support::{classify, content, message, script, untimed};
 
 #[test]
 fn a_discarded_state_is_reloaded() {
@@ -17,7 +17,10 @@ fn a_discarded_state_is_reloaded() {
             if msg.headers.bad == 'error' then error('told', 0) end
             return { weight = calls }
         end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(Limits {
+        time: Duration::from_secs(1),
+        ..Limits::default()
+    });
     let mut weight = |bad: &str| {
         let content = content(&[("bad", bad)]);
         classify(&mut host, source, message(&content)).map(|classified| classified.weight)
@@ -44,7 +47,7 @@ fn data_accumulated_in_locals_fails_no_message() {
             seen[#seen + 1] = ('x'):rep(1000) .. msg.headers.n
             return { weight = #seen }
         end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     let mut restarts = 0;
     for n in 0..5000 {
         let content = content(&[("n", &n.to_string())]);
@@ -60,7 +63,7 @@ fn garbage_of_many_messages_fits_into_the_limit() {
     let source = "function on_enqueue(msg)
         local t = {} for n = 1, 200 do t[n] = msg.headers.n .. n end
         return { fairness_key = msg.headers.n } end";
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     for n in 0..3000 {
         let content = content(&[("n", &n.to_string())]);
         classify(&mut host, source, message(&content)).unwrap();
@@ -71,7 +74,7 @@ fn garbage_of_many_messages_fits_into_the_limit() {
 fn scripts_of_many_queues_share_the_memory_limit() {
     let limits = Limits {
         states_bytes_max: 4 << 20,
-        ..Limits::default()
+        ..untimed()
     };
     let mut host = Host::new(limits);
     let content = content(&[]);
@@ -120,11 +123,10 @@ fn a_turn_ends_when_its_budget_is_used_up() {
 fn the_limits_can_be_changed() {
     let content = content(&[]);
     let source = "function on_enqueue() local t = table.create(1000000, 1) return nil end";
-    let small = Limits::default();
+    let small = untimed();
     assert!(classify(&mut Host::new(small), source, message(&content)).is_err());
     let large = Limits {
         memory_bytes: 32 << 20,
-        time: Duration::from_secs(10),
         ..small
     };
     assert!(classify(&mut Host::new(large), source, message(&content)).is_ok());

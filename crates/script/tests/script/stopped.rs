@@ -3,12 +3,12 @@
 
 use tanda_script::{Classification, Host, Limits, ScriptError};
 
-use crate::support::{classify, content, enqueue, failure_of, message};
+use crate::support::{classify, content, enqueue, failure_of, message, untimed};
 
-/// Runs `body` as a hook, then checks that a well-behaved script still runs on the same host.
-fn outcome(body: &str) -> Result<Classification, ScriptError> {
+/// Runs `body` as a hook twice on one host, and returns the first result.
+fn outcome(body: &str, limits: Limits) -> Result<Classification, ScriptError> {
     let content = content(&[("tenant", "acme")]);
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(limits);
     let source = format!("function on_enqueue(msg)\n{body}\nend");
     let first = classify(&mut host, &source, message(&content));
     let again = classify(&mut host, &source, message(&content));
@@ -21,7 +21,11 @@ fn outcome(body: &str) -> Result<Classification, ScriptError> {
 }
 
 fn assert_timed_out(body: &str) {
-    assert_eq!(outcome(body), Err(ScriptError::TimedOut), "{body}");
+    assert_eq!(
+        outcome(body, Limits::default()),
+        Err(ScriptError::TimedOut),
+        "{body}"
+    );
 }
 
 #[test]
@@ -119,7 +123,10 @@ fn linear_time_string_functions_time_out() {
         ));
     }
     let repeated = "local _ = (''):rep(2^31 - 1) return nil";
-    assert_eq!(outcome(repeated), Ok(Classification::default()));
+    assert_eq!(
+        outcome(repeated, Limits::default()),
+        Ok(Classification::default())
+    );
 }
 
 #[test]
@@ -128,7 +135,7 @@ fn statements_without_interrupts_are_stopped() {
     let statements = "_=a..b ".repeat(20_000);
     let body = format!("{strings} local _ {statements} return nil");
     // Either the time limit or the memory limit stops it.
-    assert!(outcome(&body).is_err());
+    assert!(outcome(&body, Limits::default()).is_err());
 }
 
 #[test]
@@ -232,17 +239,15 @@ fn memory_bombs() {
         "local s = ('x'):rep(400000) return s:upper() .. s:lower() .. s:reverse()",
         "return string.format('%s%s%s', ('x'):rep(400000), ('y'):rep(400000), ('z'):rep(400000))",
     ] {
-        match outcome(body) {
+        match outcome(body, untimed()) {
             Err(ScriptError::Failed(text)) => assert!(text.contains("memory"), "{body}: {text}"),
-            // A loop that catches failed allocations times out instead.
-            Err(ScriptError::TimedOut) => {}
-            Ok(classified) => panic!("{body}: {classified:?}"),
+            other => panic!("{body}: {other:?}"),
         }
     }
     let caught = "local function bomb() return ('x'):rep(100000000) end
         return { fairness_key = tostring((pcall(bomb))) }";
     assert_eq!(
-        outcome(caught).unwrap().fairness_key.as_deref(),
+        outcome(caught, untimed()).unwrap().fairness_key.as_deref(),
         Some("false")
     );
     assert_timed_out("while true do pcall(string.rep, 'x', 1e8) end");
@@ -260,13 +265,14 @@ fn deep_recursion() {
         "local function f() return ('x'):gsub('x', f) end f()",
         "local function f() local _ = coroutine.wrap(f)() end f()",
     ] {
-        assert!(outcome(body).is_err(), "{body}");
+        assert!(outcome(body, untimed()).is_err(), "{body}");
     }
     let caught = "local function f() return 1 + f() end
         return { fairness_key = tostring((pcall(f))) }";
     assert_eq!(
-        outcome(caught).unwrap().fairness_key.as_deref(),
+        outcome(caught, untimed()).unwrap().fairness_key.as_deref(),
         Some("false")
     );
-    assert!(outcome("local function f() return pcall(f) end f() return 5").is_err());
+    let nested = "local function f() return pcall(f) end f() return 5";
+    assert!(outcome(nested, untimed()).is_err());
 }

@@ -6,6 +6,15 @@ use tanda_script::{
     Classification, Decision, EnqueueCall, FailureCall, Host, Limits, Reason, Script, ScriptError,
 };
 
+/// The default limits, without a time limit that a finite script could reach. Page faults count as
+/// CPU time, so on a loaded machine any script that allocates can exceed the default.
+pub(crate) fn untimed() -> Limits {
+    Limits {
+        time: Duration::from_secs(60),
+        ..Limits::default()
+    }
+}
+
 /// Headers in the layout of a message's content.
 pub(crate) fn content(headers: &[(&str, &str)]) -> Vec<u8> {
     let mut bytes = u16::try_from(headers.len()).unwrap().to_be_bytes().to_vec();
@@ -53,7 +62,7 @@ pub(crate) fn enqueue(
     headers: &[(&str, &str)],
 ) -> Result<Classification, ScriptError> {
     let content = content(headers);
-    classify(&mut Host::new(Limits::default()), source, message(&content))
+    classify(&mut Host::new(untimed()), source, message(&content))
 }
 
 /// The `on_enqueue` error for a message without headers.
@@ -91,7 +100,7 @@ pub(crate) fn decide(
         reason,
     };
     let mut results = Vec::new();
-    let mut host = Host::new(Limits::default());
+    let mut host = Host::new(untimed());
     host.on_failure(&script(source), [call], Duration::ZERO, &mut results);
     assert_eq!(results.len(), 1);
     results.remove(0)

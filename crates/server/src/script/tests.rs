@@ -29,8 +29,12 @@ struct Bench {
 }
 
 impl Bench {
+    /// Starts with a time limit that only an endless script reaches, even on a loaded machine.
     fn start() -> Self {
-        Self::start_with(Limits::default())
+        Self::start_with(Limits {
+            time: Duration::from_millis(250),
+            ..Limits::default()
+        })
     }
 
     fn start_with(limits: Limits) -> Self {
