@@ -12,6 +12,7 @@ mod attach;
 mod cluster;
 mod leader;
 mod malformed;
+mod moves;
 mod random;
 mod requests;
 mod sessions;

@@ -71,8 +71,19 @@ impl SettleQueue {
         }
     }
 
+    /// Turns `Held` into `Delivered`.
+    pub const fn restrict(&mut self, deliveries: u32) {
+        if let Self::Held { queue, holder } = *self {
+            *self = Self::Delivered {
+                queue,
+                holder,
+                deliveries,
+            };
+        }
+    }
+
     /// Whether a lease of `consumer` matches. `count` gives the message's delivery count.
-    pub(crate) fn matches_lease(self, consumer: u64, count: impl FnOnce() -> u32) -> bool {
+    pub fn matches_lease(self, consumer: u64, count: impl FnOnce() -> u32) -> bool {
         match self {
             Self::Name(_) | Self::Id(_) => true,
             Self::Held { holder, .. } => holder == holder_of(consumer),
@@ -156,6 +167,14 @@ pub enum SettleError {
     Forbidden,
     /// The queue is in another group. Sessions never see this.
     Elsewhere,
+    /// A node's router reports this for a settlement that it has restricted to one delivery, so
+    /// that the restriction follows the queue. To a session it means `MessageNotFound`.
+    Restricted {
+        /// See [`SettleQueue::Delivered`].
+        deliveries: u32,
+        /// The error was `Elsewhere`, and not `MessageNotFound`.
+        is_elsewhere: bool,
+    },
 }
 
 impl Settlement {

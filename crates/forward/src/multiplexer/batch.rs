@@ -333,14 +333,8 @@ impl Batch {
     fn add_settled(&mut self, part: &Part, results: Vec<SettleResult>) {
         for (at, result) in part.settlements.iter().zip(results) {
             self.has_effect |= result.is_ok();
-            let queue = self
-                .settle
-                .items
-                .get(*at as usize)
-                .and_then(|it| it.queue.id());
-            let has_left = queue.is_some_and(|it| part.left.contains(&it));
-            let is_misdirected = result == Err(SettleError::Elsewhere)
-                || has_left && result == Err(SettleError::MessageNotFound);
+            let item = self.settle.items.get_mut(*at as usize);
+            let is_misdirected = item.is_some_and(|it| part.redirect(it, result));
             match self.settled.get_mut(*at as usize) {
                 Some(_) if is_misdirected => self.settlements.push(*at),
                 Some(known) => *known = result,

@@ -1,6 +1,8 @@
 //! The part of a batch that one group gets.
 
-use tanda_engine::{Outcome, PublishBatch, PublishResult, QueueId, Span};
+use tanda_engine::{
+    Outcome, PublishBatch, PublishResult, QueueId, SettleError, SettleItem, SettleResult, Span,
+};
 
 /// What one group gets.
 #[derive(Debug, Default)]
@@ -37,6 +39,23 @@ impl Part {
             }
         }
         self.routes.push(id);
+    }
+
+    /// Prepares a settlement for the next group of its queue. Returns false if its result is final.
+    pub(super) fn redirect(&self, item: &mut SettleItem, result: SettleResult) -> bool {
+        let has_left = item.queue.id().is_some_and(|it| self.left.contains(&it));
+        match result {
+            Ok(_) | Err(SettleError::Forbidden) => false,
+            Err(SettleError::Elsewhere) => true,
+            Err(SettleError::MessageNotFound) => has_left,
+            Err(SettleError::Restricted {
+                deliveries,
+                is_elsewhere,
+            }) => {
+                item.queue.restrict(deliveries);
+                is_elsewhere || has_left
+            }
+        }
     }
 
     /// The number of an item's queues that the group has.

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{
     AttachedWatch, Attachment, ConnId, ConnLimits, ConnRequest, Event, Millis, Origin, Outcome,
-    PublishResult, QueueEvent, QueueRequest, Request, SubRequest, WatchEvent, WatchRequest,
+    PublishResult, QueueEvent, QueueRequest, Request, SettleError, SubRequest, WatchEvent,
+    WatchRequest,
 };
 
 use super::backlog::Unsent;
@@ -15,7 +16,6 @@ use super::consumers::Consumers;
 use super::pending::{Aftermath, Kind, Pending, PendingRequests};
 use super::retry::{self, Ending};
 use crate::undo::batch_of;
-use tanda_engine::SettleError;
 
 #[derive(Debug, Default)]
 pub(super) struct Connection {
@@ -189,6 +189,7 @@ impl Connection {
                         if *result == Err(SettleError::Elsewhere) {
                             self.consumers.on_rolled_back(&[*item]);
                         }
+                        retry::report_restriction(item, result);
                     }
                 }
                 self.consumers.on_settled(&batch.items);

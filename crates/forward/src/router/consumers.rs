@@ -44,6 +44,8 @@ struct Hold {
     /// A settlement was sent. Until its reply, the message is still attached, so that the
     /// settlement can be resent.
     is_settling: bool,
+    /// The count of the previous delivery, if its settlement was unanswered when this one arrived.
+    superseded: Option<u32>,
 }
 
 impl Consumers {
@@ -90,6 +92,7 @@ impl Consumers {
             deliveries: it.deliveries,
             redrives: it.redrives,
             is_settling: false,
+            superseded: None,
         };
         consumer.held = it
             .held
@@ -203,20 +206,24 @@ impl Consumers {
                 // The next delivery has the same count, so a claim could take it from its consumer.
                 it.held.remove(&item.id);
                 self.remove_if_unused(holder);
-            } else if let Some(hold) = it.held.get_mut(&item.id) {
+            } else if let Some(hold) = it.held.get_mut(&item.id)
+                && item.queue.matches_lease(it.number, || hold.deliveries)
+            {
                 hold.is_settling = true;
             }
         }
     }
 
-    /// The count of the delivery that an unanswered settlement refers to, if it is still held.
+    /// The count of the delivery that an unanswered settlement refers to, if it is known.
     pub(super) fn settling_delivery(&self, item: &SettleItem) -> Option<u32> {
         let hold = self
             .by_holder
             .get(&ending_hold(item)?.0)?
             .held
             .get(&item.id)?;
-        hold.is_settling.then_some(hold.deliveries)
+        hold.is_settling
+            .then_some(hold.deliveries)
+            .or(hold.superseded)
     }
 
     /// Follows settlements that were answered.
@@ -225,6 +232,9 @@ impl Consumers {
             if let Some(it) = self.by_holder.get_mut(&holder)
                 && let Entry::Occupied(hold) = it.held.entry(item.id)
                 && hold.get().is_settling
+                && item
+                    .queue
+                    .matches_lease(it.number, || hold.get().deliveries)
             {
                 hold.remove();
                 if it.held.is_empty() {
@@ -237,8 +247,10 @@ impl Consumers {
     /// Follows the settlements of a transaction that had no effect.
     pub(super) fn on_rolled_back(&mut self, items: &[SettleItem]) {
         for (holder, item) in items.iter().filter_map(ending_hold) {
-            let consumer = self.by_holder.get_mut(&holder);
-            if let Some(hold) = consumer.and_then(|it| it.held.get_mut(&item.id)) {
+            if let Some(it) = self.by_holder.get_mut(&holder)
+                && let Some(hold) = it.held.get_mut(&item.id)
+                && item.queue.matches_lease(it.number, || hold.deliveries)
+            {
                 hold.is_settling = false;
             }
         }
@@ -291,10 +303,12 @@ impl Consumer {
             return;
         }
         for item in batch.items.iter().filter(|it| it.is_leased) {
+            let previous = self.held.get(&item.id).filter(|it| it.is_settling);
             let hold = Hold {
                 deliveries: item.deliveries,
                 redrives: item.redrives,
                 is_settling: false,
+                superseded: previous.map(|it| it.deliveries),
             };
             self.held.insert(item.id, hold);
         }

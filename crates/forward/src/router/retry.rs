@@ -94,7 +94,7 @@ pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bo
 }
 
 /// Restricts a settlement whose first attempt may have requeued its message, so that it cannot end
-/// a later lease. `deliveries` is the count of the delivery that the connection still holds.
+/// a later lease. `deliveries` is the count of the delivery that it refers to.
 pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
     match (item.settlement, item.queue, deliveries) {
         (
@@ -104,15 +104,23 @@ pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
             | Settlement::Refused(_),
             ..,
         ) => {}
-        (_, SettleQueue::Held { queue, holder }, Some(deliveries)) => {
-            item.queue = SettleQueue::Delivered {
-                queue,
-                holder,
-                deliveries,
-            };
+        (_, SettleQueue::Held { .. } | SettleQueue::Delivered { .. }, Some(deliveries)) => {
+            item.queue.restrict(deliveries);
         }
-        (_, SettleQueue::Delivered { .. }, Some(_)) => {}
         _ => item.settlement = Settlement::Refused(SettleError::MessageNotFound),
+    }
+}
+
+/// Adds the restriction of a settlement to its error. The multiplexer has only the original.
+pub(super) fn report_restriction(item: &SettleItem, result: &mut SettleResult) {
+    if let SettleQueue::Delivered { deliveries, .. } = item.queue
+        && let Err(error @ (SettleError::MessageNotFound | SettleError::Elsewhere)) = result
+    {
+        let is_elsewhere = *error == SettleError::Elsewhere;
+        *error = SettleError::Restricted {
+            deliveries,
+            is_elsewhere,
+        };
     }
 }
 

@@ -1,0 +1,248 @@
+//! A settlement that follows its queue to another group. The test answers for the engines.
+
+use tanda_engine::{
+    AdminReply, ConnId, ConnLimits, ConnRequest, DeliveryBatch, DeliveryItem, Event, GroupId,
+    GroupReply, Located, MessageId, Millis, NodeId, Place, QueueEvent, QueueId, QueueRequest,
+    ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement, VhostId,
+};
+use tanda_forward::{Gateway, Leader, Multiplexer};
+
+const NOW: Millis = Millis(1);
+const NODE: NodeId = NodeId(1);
+const CONN: ConnId = ConnId(7);
+const QUEUE: QueueId = QueueId(3);
+const MESSAGE: MessageId = MessageId(4);
+const HOLDER: u32 = 5;
+const TOKEN: u32 = 6;
+/// These tell the test's connection from the one on which the node looks up queues.
+const LIMITS: ConnLimits = ConnLimits {
+    outbound_bytes_max: 12_345,
+    subscriptions_max: 1,
+};
+const SOURCE: u8 = 0;
+const TARGET: u8 = 1;
+
+struct Group {
+    gateway: Gateway,
+    /// The connection's ID in the engine.
+    conn: ConnId,
+    /// The delivery counts of the leases that the connection claimed when it attached.
+    attached: Vec<u32>,
+    settled: Vec<SettleQueue>,
+}
+
+impl Group {
+    fn new(term: u64) -> Self {
+        Self {
+            gateway: Gateway::new(term),
+            conn: CONN,
+            attached: Vec::new(),
+            settled: Vec::new(),
+        }
+    }
+
+    fn on_request(&mut self, request: Request) {
+        if let Request::Conn(conn, ConnRequest::Attach(ref it)) = request
+            && it.limits == LIMITS
+        {
+            self.conn = conn;
+            let held = it.consumers.iter().flat_map(|it| &it.held);
+            self.attached.extend(held.map(|it| it.deliveries));
+        } else if let Request::Queue(_, QueueRequest::Settle(batch)) = request {
+            self.settled.extend(batch.items.iter().map(|it| it.queue));
+        } else if let Request::Admin {
+            reply: ReplyTo { conn, token },
+            ..
+        } = request
+        {
+            let place = Place {
+                id: QUEUE,
+                vhost: VhostId::DEFAULT,
+                name: "q".into(),
+                group: GroupId(TARGET),
+            };
+            let located = Located {
+                places: vec![Some(place)],
+                as_of: 1,
+            };
+            let reply = Box::new(AdminReply::from(GroupReply::Located(located)));
+            self.gateway.on_event(conn, Event::Admin { token, reply });
+        }
+    }
+}
+
+struct Node {
+    multiplexer: Multiplexer,
+    groups: [Group; 2],
+}
+
+impl Node {
+    /// A node whose connection has settled the first delivery in the source, without a reply.
+    fn settling(settlement: Settlement) -> Self {
+        let mut node = Self {
+            multiplexer: Multiplexer::new(1, true),
+            groups: [1, 1].map(Group::new),
+        };
+        node.elect(SOURCE, 1);
+        node.elect(TARGET, 1);
+        node.request(Request::Conn(CONN, ConnRequest::Connect(LIMITS)));
+        node.emit(SOURCE, [delivery(1)]);
+        node.settle(settlement);
+        node
+    }
+
+    fn settle(&mut self, settlement: Settlement) {
+        let queue = SettleQueue::Held {
+            queue: QUEUE,
+            holder: HOLDER,
+        };
+        let batch = SettleBatch {
+            items: vec![SettleItem {
+                queue,
+                id: MESSAGE,
+                settlement,
+            }],
+            ..SettleBatch::default()
+        };
+        let reply = ReplyTo {
+            conn: CONN,
+            token: TOKEN,
+        };
+        self.request(Request::Queue(reply, QueueRequest::Settle(batch)));
+    }
+
+    fn group(&mut self, group: u8) -> &mut Group {
+        &mut self.groups[usize::from(group)]
+    }
+
+    fn elect(&mut self, group: u8, term: u64) {
+        *self.group(group) = Group::new(term);
+        let leader = Leader {
+            id: NODE,
+            term,
+            is_local: true,
+        };
+        self.multiplexer
+            .set_leader(NOW, GroupId(group), Some(leader));
+        self.run();
+    }
+
+    fn request(&mut self, request: Request) {
+        self.multiplexer.on_request(NOW, request);
+        self.run();
+    }
+
+    /// Sends events in one packet.
+    fn emit(&mut self, group: u8, events: impl IntoIterator<Item = QueueEvent>) {
+        let group = self.group(group);
+        for event in events {
+            group
+                .gateway
+                .on_event(group.conn, Event::Queue(TOKEN, event));
+        }
+        self.run();
+    }
+
+    fn run(&mut self) {
+        for _ in 0..10 {
+            self.multiplexer.run(NOW);
+            self.multiplexer.drain_events(NOW, &mut Vec::new());
+            while let Some((group, _, packet)) = self.multiplexer.take_upstream() {
+                self.group(group.0).gateway.on_upstream(NOW, NODE, packet);
+            }
+            for (id, group) in (0..).map(GroupId).zip(&mut self.groups) {
+                while let Some(request) = group.gateway.next_request() {
+                    group.on_request(request);
+                }
+                while let Some((_, packet)) = group.gateway.take_downstream() {
+                    self.multiplexer.on_downstream(NOW, (id, NODE), packet);
+                }
+            }
+        }
+    }
+}
+
+fn delivery(deliveries: u32) -> QueueEvent {
+    let item = DeliveryItem {
+        id: MESSAGE,
+        deliveries,
+        is_leased: true,
+        ..DeliveryItem::default()
+    };
+    QueueEvent::Delivery(DeliveryBatch {
+        consumer: HOLDER.into(),
+        queue_id: QUEUE,
+        lease_expires_at: Millis::NEVER,
+        items: vec![item],
+        ..DeliveryBatch::default()
+    })
+}
+
+fn delivered(deliveries: u32) -> SettleQueue {
+    SettleQueue::Delivered {
+        queue: QUEUE,
+        holder: HOLDER,
+        deliveries,
+    }
+}
+
+fn left() -> QueueEvent {
+    QueueEvent::Left(HOLDER.into())
+}
+
+fn refused(error: SettleError) -> QueueEvent {
+    QueueEvent::Settled(vec![Err(error)])
+}
+
+#[test]
+fn a_resent_requeue_stays_restricted_to_its_delivery() {
+    for settlement in [Settlement::Requeue, Settlement::Nack { requeue: true }] {
+        for error in [SettleError::Elsewhere, SettleError::MessageNotFound] {
+            for packets in [
+                vec![vec![left(), refused(error)]],
+                vec![vec![left()], vec![refused(error)]],
+            ] {
+                let case = format!("{settlement:?} {packets:?}");
+                let mut node = Node::settling(settlement);
+                node.elect(SOURCE, 2);
+                assert_eq!(node.group(SOURCE).settled, [delivered(1)]);
+                packets.into_iter().for_each(|it| node.emit(SOURCE, it));
+                assert_eq!(node.group(TARGET).settled, [delivered(1)], "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_resent_requeue_leaves_the_next_delivery_held() {
+    let mut node = Node::settling(Settlement::Requeue);
+    node.elect(SOURCE, 2);
+    node.emit(
+        SOURCE,
+        [delivery(2), left(), refused(SettleError::Elsewhere)],
+    );
+    node.emit(TARGET, [refused(SettleError::MessageNotFound)]);
+    node.elect(TARGET, 2);
+    assert_eq!(node.group(TARGET).attached, [2]);
+}
+
+#[test]
+fn a_requeue_that_is_resent_after_the_next_delivery_refers_to_its_own() {
+    let mut node = Node::settling(Settlement::Requeue);
+    node.emit(SOURCE, [delivery(2)]);
+    node.elect(SOURCE, 2);
+    node.emit(SOURCE, [left(), refused(SettleError::MessageNotFound)]);
+    assert_eq!(node.group(TARGET).settled, [delivered(1)]);
+}
+
+#[test]
+fn the_reply_to_a_resent_requeue_leaves_the_next_settlement_pending() {
+    let mut node = Node::settling(Settlement::Requeue);
+    node.elect(SOURCE, 2);
+    node.emit(SOURCE, [delivery(2)]);
+    node.settle(Settlement::Reject);
+    node.emit(SOURCE, [refused(SettleError::MessageNotFound)]);
+    node.elect(SOURCE, 3);
+    assert_eq!(node.group(SOURCE).attached, [2]);
+    assert_eq!(node.group(SOURCE).settled, [delivered(2)]);
+}
