@@ -276,7 +276,7 @@ impl Engine {
         let scratch = records + self.atomic.memory_bytes();
         let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
-        (parts + throttles + self.routes.traffic.memory_bytes()) as u64
+        (parts + throttles + self.routes.traffic.memory_bytes() + self.groups.memory_bytes()) as u64
     }
 
     /// Reverts a delivery that was never released because its subscription is ending or its content

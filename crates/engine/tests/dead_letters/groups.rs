@@ -2,11 +2,11 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, CALLS, DeadLetterFate, DeadLetterProblem, EngineConfig, Event,
-    GroupReply, GroupRequest, PublishError, PublishResult, ReplyTo, Request, VhostId,
+    GroupReply, GroupRequest, PublishError, PublishResult, QueueRequest, ReplyTo, Request, VhostId,
 };
 use tanda_wire::amqp::Value;
 
-use crate::dead_letters::world::{Msg, World, dead_to};
+use crate::dead_letters::world::{Msg, World, dead_to, publish_batch};
 use crate::harness::CONN;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -25,13 +25,17 @@ fn world(overflow: &str) -> World {
         has_groups: true,
         ..EngineConfig::default()
     });
+    w.queue("dead", &[]);
+    declare_source(&mut w, overflow);
+    w
+}
+
+fn declare_source(w: &mut World, overflow: &str) {
     let mut args = dead_to("dead");
     args.push(("x-max-length", Value::I32(1)));
     args.push(("x-overflow", Value::text(overflow)));
     w.queue("in", &args);
-    w.queue("dead", &[]);
     w.send(&Msg::to("in", "first"));
-    w
 }
 
 fn handle(w: &mut World, reply: ReplyTo, request: impl Into<AdminRequest>) -> Option<AdminReply> {
@@ -170,4 +174,39 @@ fn the_retries_for_a_deleted_queue_end_with_a_report() {
     carry(&mut w, Loss::Call, 100);
     assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 1)]);
     assert!(w.calls.is_empty());
+}
+
+#[test]
+fn the_retries_for_deleted_queues_count_as_memory_up_to_their_limit() {
+    let (mut w, large) = (world("drop-head"), "x".repeat(1 << 20));
+    for _ in 0..2 {
+        (0..11).for_each(|_| w.send(&Msg::to("in", &large)));
+        delete_source(&mut w);
+        declare_source(&mut w, "drop-head");
+    }
+    let before = w.h.engine.memory_bytes();
+    carry(&mut w, Loss::Call, 5);
+    let waiting = w.h.engine.memory_bytes();
+    assert!(waiting > before + (15 << 20), "{before} {waiting}");
+    assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 4)]);
+    w.delete("dead");
+    carry(&mut w, Loss::Nothing, 3);
+    assert!(w.h.engine.memory_bytes() < waiting - (15 << 20));
+}
+
+#[test]
+fn rejected_publishes_beyond_the_waiting_limit_are_dropped() {
+    let mut w = world("reject-publish-dlx");
+    let mut batch = publish_batch(&Msg::to("in", "m"));
+    batch.items = batch.items.repeat(1 << 14);
+    for _ in 0..8 {
+        let out =
+            w.h.handle(Request::Queue(CLIENT, QueueRequest::Publish(batch.clone())));
+        w.take(out);
+        w.run();
+    }
+    assert_eq!(dropped(&mut w), []);
+    overflow(&mut w, "last");
+    assert_eq!(dropped(&mut w), [(DeadLetterProblem::Storage, 1)]);
+    assert_eq!(w.counts("in").dead_lettering, 1 << 17);
 }

@@ -89,6 +89,11 @@ enum Purpose {
 }
 
 impl Groups {
+    /// The memory of the deleted queues' dead letters that are being retried.
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.orphans.memory_bytes()
+    }
+
     fn suspended_jobs(&self) -> impl Iterator<Item = &Job> {
         self.calls.values().filter_map(|(_, purpose)| {
             let Purpose::Redrive(job) = purpose else {

@@ -78,6 +78,10 @@ impl Orphans {
         }
     }
 
+    pub(super) const fn memory_bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn take_due(&mut self, now: Millis) -> Option<OrphanBatch> {
         Some(self.waiting.pop_front_if(|it| it.0 <= now)?.1)
     }
