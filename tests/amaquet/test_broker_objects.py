@@ -227,6 +227,15 @@ def test_one_of_two_concurrent_writes_with_nx_succeeds(client, name, type):
     assert winners == [client.call("TYPE", key=name)]
 
 
+@broker_types
+def test_one_of_many_concurrent_creations_with_nx_succeeds(client, name, type):
+    first, *others = [client.start("CREATE", key=name, type=type, nx=True) for _ in range(5)]
+    assert client.result(first) is True
+    for request_id in others:
+        with fails("EXISTS"):
+            client.result(request_id)
+
+
 def test_deleting_an_exchange_keeps_the_type_of_a_queue_with_its_name(start_broker):
     broker = start_broker(NATIVE, AUTHENTICATION)
     login = pika.PlainCredentials("any", ADMIN_KEY)

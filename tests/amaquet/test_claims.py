@@ -47,3 +47,25 @@ def test_get_has_one_field_for_a_repeated_id(client, new, family):
     queue.repeat(2, "CLAIM")
     assert queue.value()["pending"] == {"m": having(value=A)}
     assert client.last_payload.count(b'"m":') == 1
+
+
+@pytest.mark.parametrize("settlement", ["ACK", "NACK"])
+def test_concurrent_settlements_end_one_claim_each(new, settlement):
+    queue = new("reliable_queue")
+    empty = queue.call("MEMORY")["approx_bytes"]
+    queue.repeat(20, "ENQUEUE", id="m", value=A)
+    queue.repeat(20, "CLAIM", lease_ms=HOUR_MS)
+    assert sum(queue.repeat(30, settlement, id="m")) == 20
+    assert queue.op("STATS")["pending"] == 0
+    assert queue.call("MEMORY")["approx_bytes"] == empty
+
+
+def test_a_settlement_removes_the_expired_claims_that_it_passes(new):
+    queue = new("reliable_queue", max_attempts=1)
+    empty = queue.call("MEMORY")["approx_bytes"]
+    queue.repeat(601, "ENQUEUE", id="m", value=A)
+    queue.repeat(600, "CLAIM", lease_ms=1_000)
+    queue.op("CLAIM", lease_ms=HOUR_MS)
+    until(lambda: queue.op("STATS")["dead"] == 600, "the short leases have expired")
+    assert [queue.op("ACK", id="m") for _ in range(2)] == [True, False]
+    assert queue.call("MEMORY")["approx_bytes"] == empty

@@ -61,3 +61,24 @@ def test_an_accepted_item_can_be_taken(start_broker, type):
                 assert size > 1000 and f"argument {argument}" in failure.message
             else:
                 assert key.op(take, **READER)
+
+
+def test_a_group_read_returns_at_most_10000_entries(client, new):
+    stream = new("stream")
+    stream.op("GROUP_CREATE", group="g")
+    stream.repeat(10_001, "ADD", fields={"f": A})
+    assert [len(stream.op("GROUP_READ", count=20_000, **READER)) for _ in range(2)] == [10_000, 1]
+    client.call("DEL", keys=[stream.name])
+
+
+def test_remove_searches_a_multimap_up_to_the_result_limit(start_broker):
+    broker = start_broker(NATIVE, "--amaquet-limits-native-max-payload=64KiB")
+    older = Value("utf8_string", "x" * 40_000)
+    with broker.connect(None) as client:
+        multimap = client.create("m", "multimap")
+        for value in (older, older, A):
+            multimap.op("ADD", field="f", value=value)
+        with fails("ERROR", naming="first 2"):
+            multimap.op("REMOVE", field="f", value=A)
+        removed = [multimap.op("REMOVE", field="f", value=it) for it in (older, A, A)]
+        assert removed == [True, True, False]

@@ -71,6 +71,8 @@ pub enum Action {
     },
     /// Records the lease of a message of a reliable queue, so that any client can settle it.
     Claim(Claim),
+    /// Removes a claim whose lease has ended, unless the message has been claimed again.
+    EndClaim(Claim),
 }
 
 /// A read of a whole key or of one of its properties.
@@ -135,7 +137,7 @@ pub struct Rights {
 }
 
 /// A leased message of a reliable queue.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// The ID that its producer chose.
     pub id: Box<str>,
@@ -178,10 +180,23 @@ pub struct Object {
     pub data_type: DataType,
     /// Its ID; 0 if it must be created.
     pub id: u64,
+    /// What the store adds for this command.
+    pub detail: Detail,
+}
+
+/// The result of the store's part of a command on an [`Object`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Detail {
+    /// The store has nothing to add.
+    None,
+    /// This command was the first to mark the object.
+    Marked,
     /// The sequence number for a new delayed message.
-    pub sequence: u64,
-    /// The leased message that has the ID in a settlement.
-    pub message: Option<u128>,
+    Sequence(u64),
+    /// The oldest claim with the ID in a settlement.
+    Claim(Claim),
+    /// The search for a claim has reached its limit. Repeating the command continues it.
+    Unfinished,
 }
 
 impl Object {
@@ -216,7 +231,9 @@ impl<F> Command<F> {
             Self::Key { action, .. } => match action {
                 Action::Inspect(_) => true,
                 Action::Operate { operation, .. } => is_read(operation),
-                Action::Put { .. } | Action::Expire(_) | Action::Claim(_) => false,
+                Action::Put { .. } | Action::Expire(_) | Action::Claim(_) | Action::EndClaim(_) => {
+                    false
+                }
             },
             Self::Scan { .. } => true,
             Self::Delete(_) | Self::Upload { .. } => false,
@@ -273,7 +290,7 @@ impl Action {
                 Content::New(_, options) => options.memory_bytes(),
             },
             Self::Operate { arguments, .. } => arguments.memory_bytes(),
-            Self::Claim(claim) => claim.id.len(),
+            Self::Claim(claim) | Self::EndClaim(claim) => claim.id.len(),
             Self::Inspect(_) | Self::Expire(_) => 0,
         }
     }

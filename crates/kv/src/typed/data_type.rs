@@ -161,8 +161,8 @@ data_types! {
     DelayedQueue = 34, "delayed_queue", Map, false, empty, objects::resolve,
         { ENQUEUE: objects::number, POP_READY: objects::resolve, LEN: objects::resolve };
     ReliableQueue = 35, "reliable_queue", Map, false, empty, objects::resolve, {
-        ENQUEUE: objects::resolve, CLAIM: objects::resolve, ACK: objects::settle,
-        NACK: objects::settle, STATS: objects::resolve };
+        ENQUEUE: objects::resolve, CLAIM: objects::resolve, ACK: objects::find_claim,
+        NACK: objects::find_claim, STATS: objects::resolve };
     Stream = 36, "stream", Map, false, empty, streams::get, {
         ADD: streams::add, RANGE: streams::range, GROUP_CREATE: streams::create_group,
         GROUP_READ: streams::read_group, ACK: streams::acknowledge, PENDING: streams::pending,

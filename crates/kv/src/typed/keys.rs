@@ -6,7 +6,7 @@ use super::operations::objects;
 use super::target::Target;
 use super::text::{excerpt, format_time};
 use super::{
-    Action, Arguments, Content, DataType, Declaration, Document, Done, Expiry, Inspection,
+    Action, Arguments, Content, DataType, Declaration, Detail, Document, Done, Expiry, Inspection,
     Namespace, Object, Precondition, Right, Rights, State, done, invalid, is_read,
 };
 use crate::body::{Body, Key, NEVER};
@@ -73,6 +73,12 @@ impl<'s> Keys<'_, 's> {
                 }
                 objects::claim(&mut self.target(name, found, none, reply), &claim)
             }
+            Action::EndClaim(claim) => match found {
+                Ok(found) if found.data_type == DataType::ReliableQueue && found.id != 0 => {
+                    objects::end_claim(&mut self.target(name, found, none, reply), &claim)
+                }
+                Ok(_) | Err(_) => done(false),
+            },
         }
     }
 
@@ -220,9 +226,11 @@ impl<'s> Keys<'_, 's> {
         }
         let id = existing.map_or(0, |it| it.object);
         let marker = existing.and_then(|it| self.space.store.keys.get(it.id));
+        let mut detail = Detail::None;
         if marker.is_none_or(|it| it.state().object_id() != Some(id)) {
             self.space.check_capacity(self.step, marker.is_none())?;
             self.mark(name, data_type, id);
+            detail = Detail::Marked;
         }
         if let Some(key) = found.filter(|it| it.object == 0 && id != 0) {
             self.space.remove(self.step, key.id);
@@ -230,8 +238,7 @@ impl<'s> Keys<'_, 's> {
         Ok(Some(KvReply::Object(Box::new(Object {
             data_type,
             id,
-            sequence: 0,
-            message: None,
+            detail,
         }))))
     }
 

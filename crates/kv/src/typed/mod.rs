@@ -22,8 +22,8 @@ use tanda_base::{ReplyTo, VhostId};
 
 pub use arguments::{Argument, Arguments, TEXT_BYTES_MAX};
 pub use command::{
-    Action, Claim, Command, Content, Expiry, Inspection, Object, Precondition, Right, Rights,
-    UploadStep,
+    Action, Claim, Command, Content, Detail, Expiry, Inspection, Object, Precondition, Right,
+    Rights, UploadStep,
 };
 pub use data_type::{DataType, is_read};
 pub(crate) use declaration::{Declaration, Lease, Namespace, State};

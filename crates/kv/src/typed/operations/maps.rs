@@ -10,7 +10,7 @@
 use crate::datum::Datum;
 use crate::object;
 use crate::typed::target::{Target, delimited, hex_at, pack, unpack};
-use crate::typed::{Document, Done, done};
+use crate::typed::{Document, Done, done, invalid};
 
 const SIGN: u64 = 1 << 63;
 
@@ -80,11 +80,22 @@ pub(crate) fn get_multiple(target: &mut Target<'_, '_>) -> Done {
 pub(crate) fn remove_multiple(target: &mut Target<'_, '_>) -> Done {
     let name = delimited(target.arguments.text("field")?);
     let value = target.arguments.value("value")?;
-    let found = target.fields_under(&name)?.find(|it| it.1 == value);
-    match found.map(|(sequence, _)| format!("{name}{sequence}")) {
-        Some(field) => done(target.remove_field(&field)?),
-        None => done(false),
+    let (mut budget, mut found) = (target.budget, None);
+    for (index, (sequence, other)) in target.fields_under(&name)?.enumerate() {
+        if other == value {
+            found = Some(format!("{name}{sequence}"));
+            break;
+        }
+        // The search may cost as much as reading the field.
+        if budget.take(other.memory_bytes()).is_err() {
+            return invalid(format!(
+                "the value is not among the first {} of the field, and REMOVE searches no \
+                 further; remove older values first",
+                index + 1
+            ));
+        }
     }
+    done(found.map_or(Ok(false), |field| target.remove_field(&field))?)
 }
 
 pub(crate) fn all_multiple(target: &mut Target<'_, '_>) -> Done {

@@ -7,18 +7,22 @@
 //! | `c`, the delimited client's ID and the broker's ID | the end of the lease |
 //! | `t`, the end of a lease and the broker's ID | the field of that claim |
 
+use tanda_base::Millis;
+
 use crate::change::Change;
 use crate::datum::Datum;
 use crate::object;
-use crate::op::KvReply;
+use crate::op::{KvError, KvReply};
 use crate::typed::target::{Target, delimited, hex_at};
-use crate::typed::{Claim, Done, Object, State, done};
+use crate::typed::{Claim, Detail, Done, Object, State, done};
 
 /// Expired claims that each new one removes. More than one, so that they cannot accumulate.
 const SWEPT_PER_CLAIM: usize = 4;
+/// Expired claims with one ID that a settlement removes before other commands get a turn.
+const SWEPT_PER_STEP: usize = 256;
 
 pub(crate) fn resolve(target: &mut Target<'_, '_>) -> Done {
-    resolved(target, 0, None)
+    resolved(target, Detail::None)
 }
 
 /// Takes the sequence number of a delayed message.
@@ -32,7 +36,7 @@ pub(crate) fn number(target: &mut Target<'_, '_>) -> Done {
     };
     let sequence = sequence.saturating_add(1);
     target.set_state(State::Marker { object, sequence });
-    resolved(target, sequence, None)
+    resolved(target, Detail::Sequence(sequence))
 }
 
 /// Records a claim even if memory is short, because settling messages frees memory.
@@ -51,15 +55,16 @@ pub(crate) fn claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
         }
         target.remove_field(&timer)?;
     }
-    let (until, message) = (format!("{:016x}", claim.until.0), claim.message);
-    let field = format!("c{}{message:032x}", delimited(&claim.id));
-    // Another protocol may have ended an earlier lease of the message.
-    if let Some(earlier) = target.map()?.fields().get(field.as_str()).cloned() {
-        target.remove_field(&format!("t{}{message:032x}", earlier.text()))?;
+    let (field, mut until) = (field_of(claim), claim.until);
+    // The claim of an earlier lease of the message may remain.
+    if let Some(earlier) = recorded_end(target, &field)? {
+        target.remove_field(&timer_of(earlier, claim.message))?;
+        // `end_claim` tells two claims apart by their ends.
+        until.0 = until.0.saturating_sub((earlier == until).into());
     }
     for (field, text) in [
-        (&format!("t{until}{message:032x}"), &field),
-        (&field, &until),
+        (&timer_of(until, claim.message), &field),
+        (&field, &format!("{:016x}", until.0)),
     ] {
         let (field, datum) = (field.as_str().into(), Datum::of_text(text));
         target.change(Change::Field { field, datum });
@@ -67,19 +72,56 @@ pub(crate) fn claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
     done(true)
 }
 
-/// Ends the oldest claim with the client's ID, and returns its message.
-pub(crate) fn settle(target: &mut Target<'_, '_>) -> Done {
-    let prefix = format!("c{}", delimited(target.arguments.text("id")?));
-    let found = target.fields_under(&prefix).ok().and_then(|mut claims| {
-        let (message, until) = claims.find(|it| hex_at(it.1.text(), 0) > target.step.now.0)?;
-        Some((message.to_owned(), until.clone()))
-    });
-    let Some((message, until)) = found else {
-        return resolve(target);
-    };
-    target.remove_field(&format!("{prefix}{message}"))?;
-    target.remove_field(&format!("t{}{message}", until.text()))?;
-    resolved(target, 0, u128::from_str_radix(&message, 16).ok())
+/// Finds the oldest claim with the client's ID. The only claim with an ID stays until its message
+/// is settled, so that the client can repeat a settlement that was not executed. One of several is
+/// removed at once, so that concurrent settlements get different messages.
+pub(crate) fn find_claim(target: &mut Target<'_, '_>) -> Done {
+    let id = target.arguments.text("id")?;
+    let prefix = format!("c{}", delimited(id));
+    for _ in 0..SWEPT_PER_STEP {
+        let oldest = target.fields_under(&prefix).ok().and_then(|mut claims| {
+            let (message, until) = claims.next()?;
+            Some(Claim {
+                id: id.into(),
+                message: u128::from_str_radix(message, 16).ok()?,
+                until: Millis(hex_at(until.text(), 0)),
+            })
+        });
+        let Some(claim) = oldest else {
+            return resolve(target);
+        };
+        let is_expired = claim.until <= target.step.now;
+        if is_expired || target.fields_under(&prefix)?.nth(1).is_some() {
+            end_claim(target, &claim)?;
+        }
+        if !is_expired {
+            return resolved(target, Detail::Claim(claim));
+        }
+    }
+    resolved(target, Detail::Unfinished)
+}
+
+pub(crate) fn end_claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
+    let field = field_of(claim);
+    let is_current = recorded_end(target, &field)? == Some(claim.until);
+    if is_current {
+        target.remove_field(&field)?;
+        target.remove_field(&timer_of(claim.until, claim.message))?;
+    }
+    done(is_current)
+}
+
+fn recorded_end(target: &Target<'_, '_>, field: &str) -> Result<Option<Millis>, KvError> {
+    let until = target.map()?.fields().get(field);
+    Ok(until.map(|it| Millis(hex_at(it.text(), 0))))
+}
+
+fn field_of(claim: &Claim) -> String {
+    format!("c{}{:032x}", delimited(&claim.id), claim.message)
+}
+
+fn timer_of(until: Millis, message: u128) -> String {
+    format!("t{:016x}{message:032x}", until.0)
 }
 
 pub(crate) fn channels(target: &mut Target<'_, '_>) -> Done {
@@ -92,11 +134,10 @@ pub(crate) fn totals(target: &mut Target<'_, '_>) -> Done {
     done(object! { published: published, delivered: delivered, dropped: dropped })
 }
 
-fn resolved(target: &Target<'_, '_>, sequence: u64, message: Option<u128>) -> Done {
+fn resolved(target: &Target<'_, '_>, detail: Detail) -> Done {
     Ok(Some(KvReply::Object(Box::new(Object {
         data_type: target.found.data_type,
         id: target.found.object,
-        sequence,
-        message,
+        detail,
     }))))
 }

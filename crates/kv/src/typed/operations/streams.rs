@@ -20,6 +20,8 @@ use crate::typed::{Argument, Arguments, Document, Done, State, done, invalid};
 
 /// How many entries GET returns.
 const ENTRIES_SHOWN: usize = 1_000;
+/// The most entries of one GROUP_READ, which logs a change for each.
+const GROUP_READ_MAX: usize = 10_000;
 const ID_FORM: &str = "of the form \"1700000000000-0\"";
 
 /// Milliseconds and a sequence number.
@@ -80,7 +82,7 @@ pub(crate) fn read_group(target: &mut Target<'_, '_>) -> Done {
     let unread = (Excluded(position(target)?), Excluded("f"));
     let unread = target.map()?.fields().range::<str, _>(unread);
     let read = unread
-        .take(arguments.count("count", 10))
+        .take(arguments.count("count", 10).min(GROUP_READ_MAX))
         .map(|(field, fields)| {
             let id = field.get(1..).unwrap_or_default();
             (id.to_owned(), entry(id, fields))

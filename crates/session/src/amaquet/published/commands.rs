@@ -14,7 +14,7 @@ use tanda_wire::amaquet::{Json, PROTOCOL_VERSION};
 use super::flow::{Command, Flow, Run, ask_admin, ask_keys, done, finish, unexpected};
 use super::refusal::Refusal;
 use super::values::{self, Fields};
-use super::{objects, queues, uploads};
+use super::{objects, queue_reads, queues, uploads};
 
 /// The maximum requests of a BATCH.
 pub(super) const REQUESTS_MAX: usize = 1_024;
@@ -172,7 +172,7 @@ impl<'a> Parsed<'a> {
         let (name, action) = (key.clone(), Action::Inspect(inspection));
         ask_keys(Command::Key { key, action }, |run, reply| {
             if let KvReply::Object(object) = reply {
-                return queues::get(run, name, &object);
+                return queue_reads::get(run, name, &object);
             }
             finish(run, reply)
         })

@@ -15,6 +15,9 @@ pub(super) type Flow = Result<Next, Refusal>;
 /// Continues a command with the engine's reply.
 pub(super) type Then = Box<dyn FnOnce(&mut Run<'_>, Event) -> Flow + Send + Sync>;
 
+/// Continues a command whose request got no reply, with the reason.
+pub(super) type Fallback = Box<dyn FnOnce(&mut Run<'_>, Refusal) -> Flow + Send + Sync>;
+
 pub(super) type Command = typed::Command<Caller>;
 
 pub(super) enum Next {
@@ -29,6 +32,8 @@ pub(super) struct Step {
     pub(super) then: Then,
     /// Set if the request may block.
     pub(super) wait: Option<Wait>,
+    /// See [`after_effect`].
+    pub(super) fallback: Option<Fallback>,
 }
 
 pub(super) enum Question {
@@ -115,6 +120,18 @@ pub(super) fn document_of(reply: &KvReply) -> Option<Document> {
     })
 }
 
+/// Marks a step that follows the command's effect. If the engine does not answer it, the command
+/// continues with `fallback`, because BUSY tells the client that nothing has happened.
+pub(super) fn after_effect(
+    mut flow: Flow,
+    fallback: impl FnOnce(&mut Run<'_>, Refusal) -> Flow + Send + Sync + 'static,
+) -> Flow {
+    if let Ok(Next::Ask(step)) = &mut flow {
+        step.fallback = Some(Box::new(fallback));
+    }
+    flow
+}
+
 pub(super) fn unexpected() -> Refusal {
     Refusal::error("internal error: unexpected reply from the engine")
 }
@@ -177,5 +194,6 @@ fn ask(
         question,
         then,
         wait,
+        fallback: None,
     })))
 }

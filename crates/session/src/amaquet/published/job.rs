@@ -11,7 +11,7 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 
 use super::commands::{Parsed, REQUESTS_MAX};
-use super::flow::{Flow, Next, Question, Run, Step, Then, document_of, unexpected};
+use super::flow::{Fallback, Flow, Next, Question, Run, Step, Then, document_of, unexpected};
 use super::refusal::Refusal;
 use super::render;
 use crate::amaquet::active::{Entry, Stop, Wait};
@@ -33,6 +33,7 @@ const SLACK_BYTES: usize = 64 << 10;
 pub(in crate::amaquet) struct Suspended {
     job: Job,
     then: Then,
+    fallback: Option<Fallback>,
 }
 
 #[derive(Debug)]
@@ -103,7 +104,11 @@ pub(in crate::amaquet) fn resume(
     else {
         return;
     };
-    let Suspended { mut job, then } = *suspended;
+    let Suspended {
+        mut job,
+        then,
+        fallback,
+    } = *suspended;
     job.stopped = job.stopped.or(stopped);
     let flow = match reply {
         Ok(Event::Kv {
@@ -111,7 +116,10 @@ pub(in crate::amaquet) fn resume(
             ..
         }) => Err(stop_failure(stopped).into()),
         Ok(event) => then(&mut job.run(link, token), event),
-        Err(failure) => Err(failure.into()),
+        Err(failure) => match fallback {
+            Some(fallback) => fallback(&mut job.run(link, token), failure.into()),
+            None => Err(failure.into()),
+        },
     };
     job.advance(link, Admitted { request_id, claims }, token, flow);
 }
@@ -194,14 +202,18 @@ impl Job {
 
     fn suspend(self, link: &mut Link, admitted: Admitted, step: Step) {
         let (vhost, room) = (self.vhost, self.run(link, 0).room);
-        let (asked, then) = (Asked::command(admitted.request_id), step.then);
+        let asked = Asked::command(admitted.request_id);
         let wait = step.wait.or_else(|| {
             Some(Wait {
                 name: self.batch.as_ref()?.awaited.clone()?,
                 permission: Permission::Produce,
             })
         });
-        let call = Call::Published(Box::new(Suspended { job: self, then }));
+        let call = Call::Published(Box::new(Suspended {
+            job: self,
+            then: step.then,
+            fallback: step.fallback,
+        }));
         let reply = match link.begin(admitted, call, wait) {
             Ok(reply) => reply,
             Err(failure) => return link.outbound.failure(asked, &failure),

@@ -16,6 +16,7 @@ mod flow;
 mod job;
 mod messages;
 mod objects;
+mod queue_reads;
 mod queues;
 mod refusal;
 mod render;

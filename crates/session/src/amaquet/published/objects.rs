@@ -4,7 +4,7 @@ use tanda_engine::admin_call::{
     CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
 };
 use tanda_engine::typed::{
-    Action, Arguments, Content, DataType, Expiry, Inspection, Object, Precondition, Rights,
+    Action, Arguments, Content, DataType, Detail, Expiry, Inspection, Object, Precondition, Rights,
 };
 use tanda_engine::{
     Backoff, CreateQueueError, DeleteQueueError, ExchangeKind, ExchangeSpec, KvError, KvReply,
@@ -13,7 +13,7 @@ use tanda_engine::{
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
 use super::commands::bad_argument;
-use super::flow::{Command, Flow, Run, ask_admin, ask_keys, done};
+use super::flow::{Command, Flow, Run, after_effect, ask_admin, ask_keys, done, unexpected};
 use super::refusal::{Code, Refusal};
 
 const ATTEMPTS_DEFAULT: u32 = 5;
@@ -98,12 +98,13 @@ impl Creation {
             return self.mark(data_type);
         }
         let (key, action) = (self.key.clone(), Action::Inspect(Inspection::Type));
-        ask_keys(Command::Key { key, action }, move |_, reply| {
+        let check = ask_keys(Command::Key { key, action }, move |_, reply| {
             match reply == KvReply::Document(data_type.name().into()) {
                 true => self.mark(data_type),
                 false => Err(KvError::Exists.into()),
             }
-        })
+        });
+        after_effect(check, interrupted_creation)
     }
 
     /// Binds the marker to the new object, and removes a key that has the name.
@@ -114,14 +115,23 @@ impl Creation {
             precondition: Precondition::default(),
             rights: self.rights,
         };
+        // Every declaration of an exchange succeeds, so the marker decides which command wins.
+        let must_be_first = self.is_exclusive && data_type == DataType::Pubsub;
         let key = self.key;
-        ask_keys(Command::Key { key, action }, |_, reply| {
-            if matches!(reply, KvReply::Object(it) if it.id == 0) {
+        let mark = ask_keys(Command::Key { key, action }, move |_, reply| {
+            let KvReply::Object(object) = reply else {
+                return Err(unexpected());
+            };
+            if must_be_first && object.detail != Detail::Marked {
+                return Err(KvError::Exists.into());
+            }
+            if object.id == 0 {
                 let text = "the name of the dead-letter queue is in use, or the key was deleted";
                 return Err(Refusal::new(Code::Exists, text));
             }
             done(true)
-        })
+        });
+        after_effect(mark, interrupted_creation)
     }
 
     fn update_queue(self, run: &Run<'_>) -> Flow {
@@ -149,8 +159,26 @@ impl Creation {
     }
 }
 
+fn interrupted_creation(_: &mut Run<'_>, _: Refusal) -> Flow {
+    let text =
+        "CREATE was interrupted after the queue or exchange was created; repeat it without nx";
+    Err(Refusal::error(text))
+}
+
 /// Deletes objects one after another. `count` keys are deleted already.
-pub(super) fn delete(run: &Run<'_>, mut objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
+pub(super) fn delete(run: &Run<'_>, objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
+    after_effect(
+        delete_last(run, objects, count),
+        move |_, refusal| match count {
+            0 => Err(refusal),
+            _ => Err(Refusal::error(format!(
+                "DEL was interrupted after {count} of its keys; repeat it"
+            ))),
+        },
+    )
+}
+
+fn delete_last(run: &Run<'_>, mut objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
     let Some((name, data_type)) = objects.pop() else {
         return done(count);
     };

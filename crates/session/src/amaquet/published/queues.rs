@@ -1,23 +1,18 @@
 //! The operations of `reliable_queue`, `delayed_queue` and `pubsub`, once the store has resolved
 //! the name.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use tanda_engine::admin_call::InspectQueue;
-use tanda_engine::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
-use tanda_engine::typed::text::{format_nanos, format_time};
-use tanda_engine::typed::{Action, Arguments, Claim, DataType, Document, Object, Rights};
+use tanda_engine::typed::{Action, Arguments, Claim, DataType, Detail, Document, Object};
 use tanda_engine::{
     Content, DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, KvReply, MessageId,
-    Millis, QueueDetails, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Take, object,
+    Millis, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue, Settlement, Take,
 };
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
 use super::commands::bad_argument;
-use super::flow::{Command, Flow, Run, ask_admin, ask_keys, ask_queue, done, unexpected};
+use super::flow::{Command, Flow, Run, after_effect, ask_keys, ask_queue, done, unexpected};
 use super::messages::{self, AVAILABLE_AT, ID, ID_BYTES_MAX, Outgoing, SEQUENCE};
+use super::queue_reads::{delayed, due_order, length, reliable, stats};
 use super::refusal::Refusal;
 use crate::amaquet::message::{Address, append};
 use crate::amaquet::queue_replies::no_queue;
@@ -27,10 +22,6 @@ use crate::own_settlements::OwnSettlements;
 const LEASE_MS: u64 = 30_000;
 /// A queue delivers due messages in their order of arrival, so POP_READY compares this many.
 const DUE_WINDOW: u32 = 100;
-/// How many messages GET lists of a queue, and of its dead-letter queue.
-const LISTED_MAX: usize = 1_000;
-/// GET reads no further page of a queue beyond this size.
-const LISTED_BYTES_MAX: u64 = 8 << 20;
 
 /// An operation that may turn out to be on a queue or an exchange.
 pub(super) struct Operation {
@@ -102,14 +93,20 @@ impl Operation {
         if object.data_type == DataType::ReliableQueue {
             return message.publish(run, |_, _| done(true));
         }
+        let Detail::Sequence(sequence) = object.detail else {
+            return Err(unexpected());
+        };
         let due_ms = self.arguments.integer("available_at_ms")?;
         message.delay_ms = (run.link.now).until(Millis(u64::try_from(due_ms).unwrap_or(0)));
         message.headers.extend([
             (AVAILABLE_AT.into(), due_ms.to_string().into()),
-            (SEQUENCE.into(), object.sequence.to_string().into()),
+            (SEQUENCE.into(), sequence.to_string().into()),
         ]);
         let queue = self.key.clone();
-        message.publish(run, move |run, _| length(run, &queue))
+        message.publish(run, move |run, _| {
+            let text = "the message is enqueued, but the queue's length is unavailable; use LEN";
+            after_effect(length(run, &queue), move |_, _| Err(Refusal::error(text)))
+        })
     }
 
     fn claim(self, run: &Run<'_>) -> Flow {
@@ -125,33 +122,40 @@ impl Operation {
             };
             let (key, message) = (self.key, item.id.0);
             let action = Action::Claim(Claim { id, message, until });
-            ask_keys(Command::Key { key, action }, |_, _| done(result))
+            let record = ask_keys(Command::Key { key, action }, |_, _| done(result));
+            let unsent = SettleItem::unsent(&batch, item);
+            after_effect(record, move |run, refusal| {
+                run.link.settle_own(vec![unsent]);
+                Err(refusal)
+            })
         })
     }
 
     fn settle(self, run: &Run<'_>, object: &Object, settlement: Settlement) -> Flow {
-        let Some(id) = object.message.map(MessageId) else {
-            return match MessageId::parse(self.arguments.text("id")?) {
-                Some(id) => settle(run, &self.key, id, settlement, done),
-                None => done(false),
-            };
+        let claim = match &object.detail {
+            Detail::Claim(claim) => claim.clone(),
+            Detail::Unfinished => return self.repeat(run),
+            Detail::None | Detail::Marked | Detail::Sequence(_) => {
+                return match MessageId::parse(self.arguments.text("id")?) {
+                    Some(id) => settle(run, &self.key, id, settlement, done),
+                    None => done(false),
+                };
+            }
         };
-        let (queue, rights) = (self.key.clone(), run.caller()?.rights(&self.key));
-        settle(
-            run,
-            &queue,
-            id,
-            settlement,
-            move |was_leased| match was_leased {
-                true => done(true),
-                false => self.settle_next(rights),
-            },
-        )
+        let (queue, id) = (self.key.clone(), MessageId(claim.message));
+        settle(run, &queue, id, settlement, move |was_leased| {
+            let (key, action) = (self.key.clone(), Action::EndClaim(claim));
+            let end = Command::Key { key, action };
+            match was_leased {
+                true => after_effect(ask_keys(end, |_, _| done(true)), |_, _| done(true)),
+                // Another client has ended this lease, but a later claim may have the same ID.
+                false => ask_keys(end, |run, _| self.repeat(run)),
+            }
+        })
     }
 
-    /// Tries the next claim with the same ID, because another protocol has ended the first.
-    fn settle_next(self, rights: Rights) -> Flow {
-        let key = self.key.clone();
+    fn repeat(self, run: &Run<'_>) -> Flow {
+        let (key, rights) = (self.key.clone(), run.caller()?.rights(&self.key));
         let action = Action::Operate {
             operation: self.name.clone(),
             arguments: self.arguments.clone(),
@@ -165,59 +169,6 @@ impl Operation {
             self.run(run, &object)
         })
     }
-}
-
-/// Continues GET.
-pub(super) fn get(run: &Run<'_>, key: Box<str>, object: &Object) -> Flow {
-    let (data_type, name) = (object.data_type, key.to_string());
-    let whole = move |value: Document| {
-        done(object! { key: &*key, type: data_type.name(), value: value, version: Object::VERSION })
-    };
-    list(run, name.clone(), 0, Vec::new(), move |run, mut all| {
-        if data_type == DataType::DelayedQueue {
-            all.sort_by_cached_key(|it| due_order(peeked(it), it.id));
-            return whole(Document::array(
-                all.iter().map(|it| delayed(peeked(it), it.id)),
-            ));
-        }
-        let (pending, ready): (Vec<_>, Vec<_>) = all
-            .into_iter()
-            .partition(|it| it.state == MessageState::Leased);
-        let reply = move |dead: Vec<Peeked>| {
-            let named = |it: &Peeked| (messages::id_of(peeked(it), it.id), listed(it));
-            // IDs need not be unique, but the fields of an object must be.
-            let pending: BTreeMap<_, _> = pending.iter().map(named).collect();
-            whole(object! {
-                ready: Document::array(ready.iter().map(listed)),
-                pending: Document::object(pending),
-                dead: Document::array(dead.iter().map(listed)),
-            })
-        };
-        inspect(run, &name, |run, details| match details.dead_letter_queue {
-            // A grant on a queue does not cover its dead-letter queue.
-            Some(name) if run.caller()?.rights(&name).consume => {
-                list(run, name, 0, Vec::new(), move |_, dead| reply(dead))
-            }
-            _ => reply(Vec::new()),
-        })
-    })
-}
-
-fn length(run: &Run<'_>, queue: &str) -> Flow {
-    inspect(run, queue, |_, details| done(details.counts.depth))
-}
-
-fn stats(run: &Run<'_>, queue: &str) -> Flow {
-    inspect(run, queue, |run, details| {
-        let (ready, pending) = (details.counts.depth, details.counts.in_flight);
-        let reply = move |dead: u64| done(object! { ready: ready, pending: pending, dead: dead });
-        match details.dead_letter_queue {
-            Some(name) => inspect(run, &name, move |_, it| {
-                reply(it.counts.depth + it.counts.in_flight)
-            }),
-            None => reply(0),
-        }
-    })
 }
 
 /// Leases the due messages up to the earliest, removes that one, and returns the others.
@@ -341,95 +292,6 @@ fn settle(
     })
 }
 
-fn inspect(
-    run: &Run<'_>,
-    queue: &str,
-    then: impl FnOnce(&Run<'_>, QueueDetails) -> Flow + Send + Sync + 'static,
-) -> Flow {
-    let (vhost, name, missing) = (run.vhost, queue.to_owned(), no_queue(queue));
-    ask_admin(InspectQueue { vhost, name }, |run, found| {
-        then(run, found.ok().ok_or(missing)?)
-    })
-}
-
-/// Reads the first messages of a queue, from position `from` on, and appends them to `all`.
-fn list(
-    run: &Run<'_>,
-    queue: String,
-    from: u64,
-    mut all: Vec<Peeked>,
-    then: impl FnOnce(&Run<'_>, Vec<Peeked>) -> Flow + Send + Sync + 'static,
-) -> Flow {
-    let peek = Peek {
-        vhost: run.vhost,
-        name: queue.clone(),
-        from,
-        limit: LISTED_MAX - all.len(),
-        filter: Filter::default(),
-        payload_bytes_max: usize::MAX,
-    };
-    ask_admin(peek, |run, page| {
-        let page = page.map_err(|error| match error == BrowseError::NotFound {
-            true => no_queue(&queue).into(),
-            false => Refusal::error(format!("the queue {queue:?} cannot be read: {error:?}")),
-        })?;
-        all.extend(page.messages);
-        if all.iter().any(|it| it.content.is_none()) {
-            return Err(Refusal::error(format!(
-                "a message of {queue:?} cannot be read"
-            )));
-        }
-        let bytes: u64 = all.iter().map(|it| it.payload_bytes).sum();
-        match page
-            .next
-            .filter(|_| all.len() < LISTED_MAX && bytes < LISTED_BYTES_MAX)
-        {
-            Some(next) => list(run, queue, next, all, then),
-            None => then(run, all),
-        }
-    })
-}
-
 fn content_of<'a>(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Content<'a> {
     Content::new(item.form, batch.content(item))
-}
-
-fn peeked(message: &Peeked) -> Content<'_> {
-    Content::new(message.form, message.content.as_deref().unwrap_or_default())
-}
-
-fn listed(message: &Peeked) -> Document {
-    let attempts = message.failures + u32::from(message.state == MessageState::Leased);
-    let until = message.leased_until.unwrap_or(Millis(0));
-    reliable(peeked(message), message.id, attempts, until)
-}
-
-fn reliable(content: Content<'_>, id: MessageId, attempts: u32, until: Millis) -> Document {
-    object! {
-        id: messages::id_of(content, id),
-        value: &messages::value_of(content),
-        attempts: u64::from(attempts),
-        enqueued_at: format_time(id.enqueued_at()),
-        leased_until: format_time(until),
-    }
-}
-
-fn delayed(content: Content<'_>, id: MessageId) -> Document {
-    let (due_ms, sequence) = due_order(content, id);
-    object! {
-        id: messages::id_of(content, id),
-        value: &messages::value_of(content),
-        available_at: format_nanos(i128::from(due_ms) * 1_000_000),
-        sequence: sequence,
-    }
-}
-
-/// When a message is due, and its sequence number. One from another protocol is due on arrival.
-fn due_order(content: Content<'_>, id: MessageId) -> (i64, i64) {
-    let due_ms = messages::number_in(content, AVAILABLE_AT);
-    let sequence = messages::number_in(content, SEQUENCE).unwrap_or(0);
-    (
-        due_ms.unwrap_or_else(|| id.enqueued_at().0.cast_signed()),
-        sequence,
-    )
 }

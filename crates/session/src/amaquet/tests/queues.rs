@@ -26,7 +26,7 @@ fn failed(code: &str, message: &str) -> String {
 }
 
 /// A delivery batch of one message with this content.
-fn popped(form: Form, content: Vec<u8>) -> DeliveryBatch {
+pub(super) fn popped(form: Form, content: Vec<u8>) -> DeliveryBatch {
     let len = u32::try_from(content.len()).unwrap();
     let item = DeliveryItem {
         id: MESSAGE,
@@ -48,7 +48,7 @@ fn popped(form: Form, content: Vec<u8>) -> DeliveryBatch {
 }
 
 /// The stored content of an Amaquet message.
-fn content(payload: &Payload<'_>, headers: &[(&'static str, &'static str)]) -> Vec<u8> {
+pub(super) fn content(payload: &Payload<'_>, headers: &[(&'static str, &'static str)]) -> Vec<u8> {
     let headers = headers.iter().map(|(a, b)| ((*a).into(), (*b).into()));
     let mut data = Vec::new();
     let address = Address {

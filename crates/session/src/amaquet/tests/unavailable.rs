@@ -1,7 +1,11 @@
 //! Requests that the cluster could not answer.
 
-use tanda_engine::{AdminReply, Outcome, OwnState, Redriven};
-use tanda_wire::amaquet::Opcode;
+use tanda_engine::typed::{Claim, DataType, Detail, Object};
+use tanda_engine::{
+    AdminReply, Form, Got, KvReply, MessageId, Outcome, OwnState, PublishResult, QueueEvent,
+    Redriven, VhostId,
+};
+use tanda_wire::amaquet::{Opcode, Payload};
 
 use super::*;
 use crate::test_cluster::view;
@@ -55,6 +59,100 @@ fn only_a_command_without_effect_invites_a_retry() {
         "INTERNAL",
         "3 messages were",
     );
+}
+
+/// Starts a published command, and answers for the store.
+fn start(command: &str, args: &str, reply: KvReply) -> Peer {
+    let mut peer = Peer::with(AmaquetConfig {
+        dialect: Dialect::Published,
+        ..config()
+    });
+    peer.ask(7, &format!(r#"{{"command":"{command}","args":{args}}}"#));
+    let (token, vhost, result) = (token(&mut peer), VhostId::DEFAULT, Ok(reply));
+    peer.event(Event::Kv {
+        token,
+        vhost,
+        result,
+    });
+    peer
+}
+
+fn object(data_type: DataType, id: u64, detail: Detail) -> KvReply {
+    KvReply::Object(Box::new(Object {
+        data_type,
+        id,
+        detail,
+    }))
+}
+
+fn operate(operation: &str, data_type: DataType, detail: Detail) -> Peer {
+    let args = r#"{"id":"m","available_at_ms":1,"value":{"type":"integer","value":1}}"#;
+    let args = format!(r#"{{"key":"q","operation":"{operation}","args":{args}}}"#);
+    start("OP", &args, object(data_type, 1, detail))
+}
+
+#[test]
+fn an_interrupted_creation_or_deletion_reports_its_effect() {
+    for nx in [false, true] {
+        let args = format!(r#"{{"key":"q","type":"pubsub","nx":{nx}}}"#);
+        let mut peer = start("CREATE", &args, object(DataType::Pubsub, 0, Detail::Marked));
+        let (token, reply) = (
+            token(&mut peer),
+            Box::new(AdminReply::ExchangeDeclared(Ok(()))),
+        );
+        peer.event(Event::Admin { token, reply });
+        fail(&mut peer, Outcome::NotExecuted, "ERROR", "was created");
+    }
+    for (count, code, text) in [(0, "BUSY", "not executed"), (1, "ERROR", "after 1 of")] {
+        let objects = vec![("q".into(), DataType::ReliableQueue)];
+        let mut peer = start(
+            "DEL",
+            r#"{"keys":["a","q"]}"#,
+            KvReply::Deleted { count, objects },
+        );
+        fail(&mut peer, Outcome::NotExecuted, code, text);
+    }
+}
+
+#[test]
+fn a_claim_that_is_not_recorded_returns_its_message() {
+    let mut peer = operate("CLAIM", DataType::ReliableQueue, Detail::None);
+    let content = queues::content(&Payload::Text("a".into()), &[("x-amaquet-id", "m")]);
+    let got = Got {
+        batch: Some(queues::popped(Form::Amqp, content)),
+        remaining: 0,
+    };
+    let token = token(&mut peer);
+    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
+    fail(&mut peer, Outcome::NotExecuted, "BUSY", "not executed");
+    assert!(peer.requests().concat().contains("Unsent"));
+}
+
+#[test]
+fn a_published_operation_is_busy_only_before_its_effect() {
+    let claim = Detail::Claim(Claim {
+        id: "m".into(),
+        message: 1,
+        until: Millis::NEVER,
+    });
+    let settled = QueueEvent::Settled(vec![Ok(Millis(0))]);
+    let stored = QueueEvent::Published(vec![PublishResult::Stored(MessageId(1))]);
+    let settlement = (DataType::ReliableQueue, claim, settled);
+    let enqueue = (DataType::DelayedQueue, Detail::Sequence(1), stored);
+    for (operation, (data_type, detail, effect), code, text) in [
+        ("ACK", settlement.clone(), "ok", r#""result":true"#),
+        ("NACK", settlement, "ok", r#""result":true"#),
+        ("ENQUEUE", enqueue, "ERROR", "is enqueued"),
+    ] {
+        let mut peer = operate(operation, data_type, detail.clone());
+        fail(&mut peer, Outcome::NotExecuted, "BUSY", "not executed");
+        assert!(peer.requests().is_empty());
+
+        let mut peer = operate(operation, data_type, detail);
+        let token = token(&mut peer);
+        peer.event(Event::Queue(token, effect));
+        fail(&mut peer, Outcome::NotExecuted, code, text);
+    }
 }
 
 #[test]
