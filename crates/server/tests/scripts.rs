@@ -20,8 +20,8 @@ const BY_TENANT: &str = "function on_enqueue(msg)
     return { fairness_key = tenant, weight = tonumber(fila.get('weight.' .. tenant)) }
 end";
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
-/// Only an endless script reaches this limit, even on a loaded machine.
-const TIME_LIMIT: (&str, &str) = ("script.time_limit", "250ms");
+/// Above the default, because page faults on a loaded machine count as CPU time.
+const TIME_LIMIT: (&str, &str) = ("script.time_limit", "50ms");
 
 fn create(peer: &mut Peer, queue: &CreateQueue<'_>) -> ErrorCode {
     let answer = peer.ask(1, queue);

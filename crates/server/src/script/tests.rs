@@ -29,10 +29,10 @@ struct Bench {
 }
 
 impl Bench {
-    /// Starts with a time limit that only an endless script reaches, even on a loaded machine.
+    /// The time limit is above the default, because page faults count as CPU time.
     fn start() -> Self {
         Self::start_with(Limits {
-            time: Duration::from_millis(250),
+            time: Duration::from_millis(50),
             ..Limits::default()
         })
     }
