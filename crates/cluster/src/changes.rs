@@ -12,6 +12,7 @@ use tanda_engine::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 pub(crate) use self::steps::{Action, Cluster};
 use crate::MemberConfig;
 use crate::packet::{Applicant, Outbox};
+use crate::roster::Roster;
 
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;
@@ -77,6 +78,15 @@ impl Changes {
         // The decisions below read the nodes' versions and zones from the roster.
         if let Some(roster) = cluster.with_newest_info(config) {
             return Some(Action::Commit(roster));
+        }
+        if let Some(version) = config
+            .implied_version
+            .filter(|it| *it > cluster.roster.version)
+        {
+            return Some(Action::Commit(Roster {
+                version,
+                ..cluster.roster.clone()
+            }));
         }
         if let Some(roster) = cluster.with_next_plans(config, self.pinned_until <= cluster.now) {
             return Some(Action::Commit(roster));

@@ -1,11 +1,7 @@
 //! The settings of a member.
 
-use tanda_engine::NodeInfo;
-use tanda_engine::{GroupId, NodeId};
+use tanda_engine::{CLUSTER_VERSION, GroupId, NodeId, NodeInfo};
 use tanda_node::NodeConfig;
-
-/// The newest cluster version of this release (docs/formats/replication.md).
-pub const CLUSTER_VERSION: u16 = 1;
 
 /// The settings of one member of a cluster.
 #[derive(Clone, Debug)]
@@ -36,6 +32,9 @@ pub struct MemberConfig {
     pub stored_groups: Vec<GroupId>,
     /// How far the clock of a new group's engine is ahead of this node's.
     pub clock_offset_ms: i64,
+    /// The cluster version that the group starts with, or takes without an operator's command. A
+    /// data group has that of the meta group, and a node that cannot have peers its own.
+    pub implied_version: Option<u16>,
 }
 
 impl MemberConfig {
@@ -64,6 +63,7 @@ impl MemberConfig {
             backlog_bytes_max: 64 << 20,
             stored_groups: Vec::new(),
             clock_offset_ms: 0,
+            implied_version: None,
         }
     }
 

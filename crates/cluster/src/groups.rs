@@ -55,6 +55,7 @@ pub struct ReplicaSpec {
     founds: bool,
     join: Vec<String>,
     clock_offset_ms: i64,
+    version: u16,
 }
 
 impl ReplicaSpec {
@@ -67,6 +68,7 @@ impl ReplicaSpec {
         config.info.host = self.host;
         config.node.engine.group = self.group;
         config.clock_offset_ms = self.clock_offset_ms;
+        config.implied_version = Some(self.version);
         config
     }
 }
@@ -75,6 +77,8 @@ impl ReplicaSpec {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) cluster_id: u128,
+    /// The cluster version.
+    pub(crate) version: u16,
     /// The address of every node, since any may forward requests.
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
     /// `None` while this node's copy of the plan may be out of date.

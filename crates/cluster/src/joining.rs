@@ -56,7 +56,8 @@ impl Joining {
     ) -> Option<Joined> {
         let may_found = config.init && !config.has_belonged;
         if may_found && self.found.is_none() && self.awaited(config).next().is_none() {
-            let roster = Roster::of_founder(config.instance(), config.info.clone());
+            let mut roster = Roster::of_founder(config.instance(), config.info.clone());
+            roster.version = config.implied_version.unwrap_or(roster.version);
             return Some(Joined::Founded(roster));
         }
         if self.ask_at <= now {

@@ -35,7 +35,7 @@ mod view;
 
 pub use backup_packet::{BackupPacket, BackupStep};
 pub use changes::RETIRING;
-pub use config::{CLUSTER_VERSION, MemberConfig};
+pub use config::MemberConfig;
 pub use forced::{Survivor, force_recover, found_again};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
 pub use member::Member;
@@ -44,3 +44,4 @@ pub use opening::OpenError;
 pub use packet::{Lane, PROTOCOL_VERSION, Packet};
 pub use peers::PeerAlarms;
 pub use probe::Probe;
+pub use tanda_engine::CLUSTER_VERSION;

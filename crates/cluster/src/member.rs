@@ -109,6 +109,9 @@ impl<D: Disk> Member<D> {
         if let groups::Body::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
         }
+        if let groups::Body::Assign(it) = &handoff.body {
+            self.config.implied_version = Some(it.version);
+        }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding
             .on_handoff(self.now, own_id, leadership, handoff.body);

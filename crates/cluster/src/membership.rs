@@ -272,6 +272,9 @@ impl<D: Disk> Membership<D> {
             self.set_roster(cx.now, entries, cx.config)?;
             let members = self.roster.members();
             self.with_group(cx, |group| changed = group.on_members(&members));
+            if let Some(it) = cx.role.leadership_mut() {
+                it.node.set_cluster_version(self.roster.version);
+            }
         }
         self.replication.group.on_applied(applied);
         if is_stable {
@@ -371,7 +374,8 @@ impl<D: Disk> Membership<D> {
 
     fn promote(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
         let term = self.group().term();
-        if let Role::Follower(follower) = cx.role.take() {
+        if let Role::Follower(mut follower) = cx.role.take() {
+            follower.set_cluster_version(self.roster.version);
             let started = follower.promote(
                 cx.now,
                 term,

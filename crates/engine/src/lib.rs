@@ -51,8 +51,8 @@ pub use api::auth::user_table::{
 };
 pub use api::call::{Call, Return};
 pub use api::cluster::{
-    ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NodeId, NodeInfo,
-    NodeRole, NodeView, OwnState, ReplicaView,
+    CLUSTER_VERSION, ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NodeId,
+    NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
 };
 pub use api::config::{Defaults, EngineConfig, Limits};
 pub use api::content::{Content, ContentError, Form, Headers};

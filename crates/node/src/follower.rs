@@ -85,6 +85,11 @@ impl<D: Disk> Follower<D> {
         Self::new(store, Replica::new(config.clone()), config)
     }
 
+    /// Sets [`EngineConfig::cluster_version`].
+    pub const fn set_cluster_version(&mut self, version: u16) {
+        self.replica.set_cluster_version(version);
+    }
+
     /// Starts the engine, whose clock is `offset_ms` ahead of `now` unless the log has a later
     /// time. The whole log must be applied. `start_ms` is an upper estimate of the call's duration.
     ///

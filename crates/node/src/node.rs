@@ -102,6 +102,11 @@ impl<D: Disk> Node<D> {
         self.engine.is_rebalancing(self.store.engine_now())
     }
 
+    /// Sets [`tanda_engine::EngineConfig::cluster_version`].
+    pub const fn set_cluster_version(&mut self, version: u16) {
+        self.engine.set_cluster_version(version);
+    }
+
     /// See [`Engine::set_groups`].
     pub fn set_groups(&mut self, hints: Vec<tanda_engine::GroupHint>, may_balance: bool) {
         self.engine

@@ -80,7 +80,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         let status = node.ok("cluster status");
         status.contains("rebalancing is paused").then_some(())
     });
-    assert!(node.ok("cluster finalize").contains("version 1 already"));
+    assert!(node.ok("cluster finalize").contains("version 2 already"));
     assert!(
         node.ok("cluster status")
             .contains(env!("CARGO_PKG_VERSION"))

@@ -156,10 +156,12 @@ impl Hosting {
                     founds,
                     join: others.map(|it| it.to_string()).collect(),
                     clock_offset_ms,
+                    version: roster.version,
                 }));
             }
             let assignment = Assignment {
                 cluster_id: view.cluster_id,
+                version: roster.version,
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
             };

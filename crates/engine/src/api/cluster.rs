@@ -5,6 +5,9 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The newest cluster version of this release (docs/formats/replication.md).
+pub const CLUSTER_VERSION: u16 = 2;
+
 /// The number of a node. It starts at 1 and is never reused.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,

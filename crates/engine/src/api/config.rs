@@ -23,6 +23,9 @@ pub struct EngineConfig {
     pub has_groups: bool,
     /// The group whose engine this is.
     pub group: crate::GroupId,
+    /// The cluster version in force, which decides what the engine may store and send. A single
+    /// node always has [`CLUSTER_VERSION`](crate::CLUSTER_VERSION).
+    pub cluster_version: u16,
     /// How long [`crate::Engine::start`] may take. Inherited leases and graces are this much
     /// longer, because no client can act meanwhile.
     pub start_ms: u64,
@@ -63,6 +66,7 @@ impl Default for EngineConfig {
             is_replicated: false,
             has_groups: false,
             group: crate::GroupId::META,
+            cluster_version: crate::CLUSTER_VERSION,
             start_ms: 0,
             segment_shift: 26,
             page_messages: 512,

@@ -303,6 +303,11 @@ impl Engine {
         self.store.stored
     }
 
+    /// Sets [`EngineConfig::cluster_version`].
+    pub const fn set_cluster_version(&mut self, version: u16) {
+        self.config.cluster_version = version;
+    }
+
     /// While set, requests that need space are rejected with `Storage`; settlements still work.
     pub const fn set_storage_full(&mut self, full: bool) {
         self.space.is_full = full;

@@ -93,6 +93,11 @@ impl Replica {
         self.order = Some(order);
     }
 
+    /// Sets [`EngineConfig::cluster_version`].
+    pub const fn set_cluster_version(&mut self, version: u16) {
+        self.config.cluster_version = version;
+    }
+
     /// Sets [`EngineConfig::start_ms`].
     pub const fn set_start_ms(&mut self, start_ms: u64) {
         self.config.start_ms = start_ms;

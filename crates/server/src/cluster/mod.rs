@@ -207,6 +207,7 @@ fn member_config(
     MemberConfig {
         init: config.cluster_init || is_alone,
         has_belonged: belonging.is_some() && !is_alone,
+        implied_version: is_alone.then_some(CLUSTER_VERSION),
         join,
         seed,
         replace_after_ms: settings::ms(config.cluster_replace_after),
