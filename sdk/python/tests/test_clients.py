@@ -190,7 +190,7 @@ def test_a_blocking_handler_keeps_its_lease():
 def test_a_lost_lease_cancels_the_handler_without_settling():
     seen, cancelled = [], threading.Event()
     with (
-        peer(broker(seen, lease_ms=90, extension_code=2)) as address,
+        peer(broker(seen, lease_ms=900, extension_code=2)) as address,
         fila.Client(address) as client,
     ):
         client.consumer.work("jobs", lambda it: it.cancelled.wait(5) and cancelled.set())

@@ -15,6 +15,7 @@ from tanda.fila import _records as records
 from tanda.fila import _wire as wire
 from tanda.fila._batcher import Batcher
 from tanda.fila._delivery import Envelope, Leases
+from tanda.fila._lease import LeaseTable
 from tanda.fila._producer import encode_message
 from tanda.fila._session import FilaSession
 from tanda.fila._wire import Op, Reader
@@ -248,14 +249,16 @@ def test_deliveries(vector):
 def test_settlements(vector):
     sent = []
 
-    async def submit(item, future):
+    async def submit(item, future, _lease):
         sent.append(item[1])
-        future.set_result(None)
+        future.set_result(0)
 
     async def settle(queue, message_id, error=None, retry_after_ms=None, extend_by_ms=None):
         batcher = SimpleNamespace(submit=submit)
-        leases = SimpleNamespace(acks=batcher, nacks=batcher, extensions=batcher)
-        data = bytes.fromhex(message_id) + wire.string(queue) + bytes(44)
+        leases = SimpleNamespace(
+            acks=batcher, nacks=batcher, extensions=batcher, table=LeaseTable()
+        )
+        data = bytes.fromhex(message_id) + wire.string(queue) + bytes(36) + wire.millis(600)
         delivery = fila.AsyncDelivery(Reader(data), leases, lambda _: None)
         if extend_by_ms:
             await delivery.extend(seconds(extend_by_ms))

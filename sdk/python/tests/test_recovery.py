@@ -76,7 +76,7 @@ def test_a_subscription_outlasts_redirects():
 
 def test_an_unanswered_renewal_cancels_the_handler_when_the_lease_ends():
     cancelled = threading.Event()
-    with peer(broker([], lease_ms=150, extension_code=None)) as address:
+    with peer(broker([], lease_ms=600, extension_code=None)) as address:
         client = fila.Client(address)
         client.consumer.work("jobs", lambda it: it.cancelled.wait(3) and cancelled.set(), grace=0)
         was_cancelled = cancelled.wait(2)

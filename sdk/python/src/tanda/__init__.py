@@ -19,7 +19,7 @@ from ._errors import (
 from ._future import Future
 from ._options import Options, State
 
-__version__ = "0.1.0"
+__version__ = "0.1.2"
 
 __all__ = [
     "ClosedError",

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Protocol, cast
 
+from ._dial import dial
 from ._errors import ConnectionLostError, TandaError
 
 _TICKS_PER_TIMEOUT = 8
@@ -43,7 +44,10 @@ class Link(asyncio.Protocol):
         self._receiver = receiver
         try:
             async with asyncio.timeout(timeout):
-                await self._loop.create_connection(lambda: self, host, port, ssl=tls)
+                sock, name = await dial(host, port), host if tls else None
+                await self._loop.create_connection(
+                    lambda: self, sock=sock, ssl=tls, server_hostname=name
+                )
                 await self._upgrade()
                 yield
             if self.error:

@@ -1,19 +1,19 @@
 """Keeps a client connected, and reports its state."""
 
 import asyncio
-import logging
 import random
 from collections.abc import Awaitable, Callable, Iterable
 from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
+from ._log import Log
 from ._options import Settings, State
 from ._session import Session
 
 S = TypeVar("S", bound=Session[Any])
 
-log = logging.getLogger("tanda")
+_FAILURES_PER_REMINDER = 8
 
 
 async def cancel_all(tasks: Iterable[asyncio.Task[Any] | None]) -> None:
@@ -35,6 +35,7 @@ class Supervisor(Generic[S]):
         self.session: S | None = None
         self.error: TandaError | None = None
         """Why the client is closed for good."""
+        self.log = Log()
         self._dial = dial
         self._on_closed = on_closed
         self._settings = settings
@@ -88,15 +89,18 @@ class Supervisor(Generic[S]):
                 self._last_failure = session.link.error
                 if not self._settings.reconnect:
                     raise ClosedError(f"the client is closed: {session.link.error}")
-                log.warning("reconnecting: %s", session.link.error)
+                self.log.warning("reconnecting: %s", session.link.error)
                 self._announce(State.RECONNECTING)
                 self.session = session = await self._redial()
+                self.log.warning("reconnected to %s", session.link.address)
                 self._announce(State.CONNECTED)
         except TandaError as error:
+            self.log.error("the client has stopped: %s", error)
             self._give_up(error)
 
     async def _redial(self) -> S:
         delay, longest = self._settings.reconnect_delay
+        failures = 0
         while True:
             await asyncio.sleep(delay * random.uniform(0.5, 1))
             delay = min(2 * delay, longest)
@@ -105,7 +109,9 @@ class Supervisor(Generic[S]):
             except TandaError as error:
                 if isinstance(error, ServerError) and not error.retryable:
                     raise
-                log.debug("reconnecting failed: %s", error)
+                failures += 1
+                if failures % _FAILURES_PER_REMINDER == 0:
+                    self.log.warning("still reconnecting: %s", error)
                 self._last_failure = error
 
     def _give_up(self, error: TandaError) -> None:
@@ -120,5 +126,5 @@ class Supervisor(Generic[S]):
         if state != previous and self._settings.on_state:
             try:
                 self._settings.on_state(state)
-            except Exception:
-                log.exception("the on_state callback failed")
+            except Exception as error:  # noqa: BLE001
+                self.log.error("the on_state callback failed", cause=error)

@@ -95,7 +95,7 @@ async def worker_start(context, client, worker, queue, concurrency):
         while wait([job], timeout=0.01).not_done:
             if delivery.cancelled.is_set():
                 job.report_cancelled()
-                raise RuntimeError("cancelled")
+                return
         if error := job.result():
             raise RuntimeError(error)
 
@@ -105,7 +105,7 @@ async def worker_start(context, client, worker, queue, concurrency):
             error = await asyncio.wrap_future(job)
         except asyncio.CancelledError:
             job.report_cancelled()
-            raise
+            return
         if error:
             raise RuntimeError(error)
 

@@ -14,6 +14,7 @@ from .._future import AnyFuture, reject, resolve
 from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
+from ._lease import Lease, lease_lost
 from ._router import Retry, Router
 from ._session import FilaSession
 from ._wire import Op, Reader
@@ -37,6 +38,7 @@ class _Call(Generic[T]):
     idempotent: bool
     future: AnyFuture[T]
     deadline: float
+    lease: Lease | None
     retry: Retry | None = None
 
 
@@ -58,7 +60,7 @@ class Batcher(Generic[T]):
         self._task: asyncio.Task[None] | None = None
         self.window = Window(router.settings.max_in_flight)
 
-    async def submit(self, item: Item, future: AnyFuture[T]) -> None:
+    async def submit(self, item: Item, future: AnyFuture[T], lease: Lease | None = None) -> None:
         queue, data, idempotent = item
         if not self.window.try_acquire(len(data)):
             await self.window.acquire(len(data))
@@ -66,7 +68,9 @@ class Batcher(Generic[T]):
             self.window.release(len(data))
             raise error._copy()
         deadline = monotonic() + self._router.settings.reconnect_wait
-        self._waiting.append(_Call(next(self._numbers), queue, data, idempotent, future, deadline))
+        self._waiting.append(
+            _Call(next(self._numbers), queue, data, idempotent, future, deadline, lease)
+        )
         self._wake()
 
     async def close(self) -> None:
@@ -121,6 +125,8 @@ class Batcher(Generic[T]):
         for call in calls:
             if call.future.done():  # The caller was cancelled.
                 self.window.release(len(call.data))
+            elif call.lease and not call.lease.held:
+                self._fail(call, lease_lost())
             else:
                 groups[targets[call.queue]].append(call)
         for session, calls in groups.items():

@@ -1,10 +1,10 @@
 """The blocking client, a facade of the asyncio client."""
 
 import asyncio
+import atexit
 import inspect
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Self, Unpack
 
@@ -16,9 +16,11 @@ from ._admin import AsyncAdmin
 from ._client import DEFAULT_ADDRESS, AsyncClient
 from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope, describe
+from ._handler import check_handler, run_blocking
 from ._producer import AsyncProducer, Message, Receipt
 from ._records import Throttle
 from ._subscription import AsyncSubscription
+from ._threads import HandlerThreads
 from ._worker import AsyncWorker
 
 
@@ -55,8 +57,8 @@ class Client:
     def close(self, timeout: float = 10) -> None:
         """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
         self._portal.close(self.producer._pipeline.close(self._inner, timeout))
-        for pool in self.consumer._pools:
-            pool.shutdown()
+        atexit.unregister(self.consumer._stop_workers)
+        self.consumer._stop_workers()
 
     def __enter__(self) -> Self:
         return self
@@ -168,7 +170,9 @@ class Consumer(Facade[AsyncConsumer]):
 
     def __init__(self, portal: Portal, inner: AsyncConsumer) -> None:
         super().__init__(portal, inner)
-        self._pools: list[ThreadPoolExecutor] = []
+        self._workers: list[tuple[Worker, HandlerThreads]] = []
+        # The exit would otherwise end the daemon threads in the middle of their handlers.
+        atexit.register(self._stop_workers)
 
     def subscribe(
         self, queue: str, *, prefetch: int = 100, throttles: Sequence[Throttle] = ()
@@ -196,37 +200,48 @@ class Consumer(Facade[AsyncConsumer]):
         worker renews the lease, and sets `Delivery.cancelled` if the lease is lost. When the worker
         stops or the client closes, running handlers get `grace` seconds before it is set too.
         Python cannot interrupt a thread, so `Client.close` waits for a handler that ignores it.
+
+        The worker waits for a returned future. A returned coroutine or generator is a failure.
         """
         require_positive("concurrency", concurrency)
-        if inspect.iscoroutinefunction(handler):  # The worker would ack without running it.
-            raise InvalidArgumentError(f"{handler!r} is a coroutine function; use AsyncClient")
-        pool = ThreadPoolExecutor(concurrency, "tanda-worker")
+        check_handler(handler)
+        if any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__))):
+            raise InvalidArgumentError("the handler is a coroutine function; use AsyncClient")
+        threads = HandlerThreads(concurrency)
 
         async def handle(inner: AsyncDelivery) -> None:
             delivery = Delivery(self._portal, inner)
             try:
-                await asyncio.wrap_future(pool.submit(_call, handler, delivery))
+                await asyncio.wrap_future(threads.submit(lambda: run_blocking(handler, delivery)))
             except asyncio.CancelledError:
                 delivery.cancelled.set()
                 raise
 
-        async def start() -> AsyncWorker:
-            worker = await self._inner.work(
-                queue, handle, concurrency=concurrency, throttles=throttles, grace=grace
-            )
-            self._pools.append(pool)
-            worker._task.add_done_callback(lambda _: pool.shutdown(wait=False))
+        async def start() -> Worker:
+            try:
+                inner = await self._inner.work(
+                    queue, handle, concurrency=concurrency, throttles=throttles, grace=grace
+                )
+            except BaseException:
+                threads.stop()
+                raise
+            inner._task.add_done_callback(lambda _: threads.stop())
+            worker = Worker(self._portal, inner)
+            self._workers.append((worker, threads))
             return worker
 
-        return Worker(self._portal, self._portal.run(start()))
+        try:
+            return self._portal.run(start())
+        except Exception:  # `start` may not have run.
+            threads.stop()
+            threads.join()
+            raise
 
-
-def _call(handler: Callable[[Delivery], object], delivery: Delivery) -> None:
-    try:
-        handler(delivery)
-    except (StopIteration, SystemExit, KeyboardInterrupt) as error:
-        # An asyncio future refuses the first, and the others would stop the client's event loop.
-        raise RuntimeError(f"the handler raised {error!r}") from error
+    def _stop_workers(self) -> None:
+        for worker, _ in self._workers:
+            worker.stop()
+        for _, threads in self._workers:
+            threads.join()
 
 
 class Admin(Facade[AsyncAdmin]):

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from .._options import require_positive
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery, Leases
+from ._handler import check_handler
 from ._records import Throttle
 from ._router import Router
 from ._subscription import AsyncSubscription
@@ -48,8 +49,11 @@ class AsyncConsumer:
         Returning acks the message and raising nacks it, unless the handler has settled it. The
         worker renews the lease, and cancels the handler if the lease is lost. When the worker stops
         or the client closes, running handlers get `grace` seconds to finish.
+
+        The worker also awaits an awaitable result. A returned generator is a failure.
         """
         require_positive("concurrency", concurrency)
+        check_handler(handler)
         subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
         worker = AsyncWorker(subscription, handler, concurrency, grace)
         self._workers.add(worker)

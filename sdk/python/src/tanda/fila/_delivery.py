@@ -3,6 +3,7 @@
 import asyncio
 import json
 import struct
+import traceback
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime
@@ -10,9 +11,10 @@ from time import monotonic
 from typing import Any, TypeVar
 from uuid import UUID
 
-from .._errors import LeaseLostError
+from .._errors import LeaseLostError, TandaError
 from . import _wire as wire
 from ._batcher import Batcher
+from ._lease import Lease, LeaseTable, lease_lost
 from ._router import Router
 from ._wire import Op, Reader
 
@@ -23,12 +25,13 @@ _MAX_ERROR_LENGTH = 4096
 
 
 class Leases:
-    """The batchers that settle and extend a client's deliveries."""
+    """A client's leases, and the batchers that settle and extend them."""
 
     def __init__(self, router: Router) -> None:
+        self.table = LeaseTable()
         self.acks = Batcher(router, Op.ACK, "", lambda: None)
         self.nacks = Batcher(router, Op.NACK, "", lambda: None)
-        self.extensions = Batcher(router, Op.EXTEND_LEASE, "Q", wire.timestamp)
+        self.extensions = Batcher(router, Op.EXTEND_LEASE, "Q", int)
 
 
 class Envelope:
@@ -92,9 +95,9 @@ class AsyncDelivery(Envelope):
         self._leases = leases
         self._release = release
         self._settled = False
-        # The difference of two broker times does not depend on the client's clock.
-        self._duration = max(self._expires_ms - self._leased_ms, 1) / 1000
-        self._deadline = monotonic() + self._duration
+        self._key = wire.string(self.queue) + self.id.bytes
+        self._lease = Lease(self._leased_ms, self._expires_ms)
+        leases.table.add(self._key, self._lease)
 
     async def ack(self) -> None:
         """Remove the message from its queue."""
@@ -115,9 +118,9 @@ class AsyncDelivery(Envelope):
     async def extend(self, seconds: float) -> datetime:
         """Let the lease end `seconds` from now, and return that time by the broker's clock."""
         start = monotonic()
-        expires_at = await self._call(self._leases.extensions, wire.millis(seconds))
-        self._deadline = start + seconds
-        return expires_at
+        expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
+        self._lease.on_extended(start, seconds, expires_ms)
+        return wire.timestamp(expires_ms)
 
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
@@ -135,19 +138,30 @@ class AsyncDelivery(Envelope):
         self._settled = True
         try:
             await self._call(batcher, fields)
+            self._lease.ended = True
         finally:
             self._release(self)
 
     async def _call(self, batcher: Batcher[T], fields: bytes) -> T:
-        data = wire.string(self.queue) + self.id.bytes + fields
+        lease = self._lease
+        if lease.nacked or not lease.held:
+            self._release(self)
+            raise lease_lost()
+        lease.nacked = is_nack = batcher is self._leases.nacks
         future: asyncio.Future[T] = asyncio.Future()
-        await batcher.submit((self.queue, data, True), future)
         try:
+            await batcher.submit((self.queue, self._key + fields, True), future, lease)
             return await future
         except LeaseLostError:
+            lease.ended = True
             self._release(self)
+            raise
+        except TandaError as error:
+            if is_nack:
+                lease.nacked = error.outcome_unknown
             raise
 
 
 def describe(error: BaseException) -> str:
-    return str(error) or type(error).__name__
+    """Return the type and the text of an error, as in the last line of a traceback."""
+    return "".join(traceback.format_exception_only(error)).strip()

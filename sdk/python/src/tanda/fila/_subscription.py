@@ -1,7 +1,6 @@
 """A subscription that follows its queue's leader."""
 
 import asyncio
-import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from time import monotonic
@@ -16,8 +15,6 @@ from ._records import Throttle, encode_throttle
 from ._router import Retry, Router
 from ._session import FilaSession
 from ._wire import Op, Reader
-
-log = logging.getLogger("tanda")
 
 _EXPIRY_CHECK_INTERVAL = 1
 _CANCEL_TIMEOUT = 1
@@ -92,7 +89,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         check_at = 0.0
         while self._session and not self._interruption:
             if (now := monotonic()) >= check_at:
-                self._taken = {it for it in self._taken if it._deadline > now}
+                self._taken = {it for it in self._taken if it._lease.deadline > now}
                 check_at = now + _EXPIRY_CHECK_INTERVAL
             if (room := self._room()) > 0:
                 self._credit += room
@@ -111,6 +108,10 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         if isinstance(error, ServerError) and not error.retryable:
             raise error
         self._router.on_failure(session, error, self.queue)
+        # A nack that is being repeated would apply to a delivery of the new subscription.
+        while any(it._lease.nacked for it in self._taken):
+            self._changed.clear()
+            await self._changed.wait()
         self._taken.clear()
         self._credit = 0
         while self._room() <= 0:  # A credit of 0 would mean no limit.
@@ -124,7 +125,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             except TandaError as error:
                 if not error.retryable:
                     raise
-                log.warning("still resubscribing to %r: %s", self.queue, error)
+                self._router.supervisor.log.warning(
+                    "still resubscribing to %s: %s", self.queue, error
+                )
 
     async def _subscribe(self) -> None:
         retry = Retry(self._router.settings.reconnect_wait)

@@ -118,8 +118,10 @@ class Delivery:
                 # An interrupt or a cancellation says nothing about the message.
                 self.nack(requeue=requeue or not isinstance(error, Exception))
             raise
-        with suppress(StaleDeliveryError):
+        try:
             self.ack()
+        except StaleDeliveryError as error:
+            self._session.log.warning("cannot settle %s: %s", self, error)
 
     def __repr__(self) -> str:
         return f"<Delivery {self.exchange!r} {self.routing_key!r}, {len(self.body)} bytes>"

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import logging
 import threading
 from contextlib import suppress
 from typing import Protocol
@@ -11,14 +10,13 @@ from .. import __version__
 from .._errors import ProtocolError, StaleDeliveryError, TandaError
 from .._future import reject, resolve
 from .._link import Link
+from .._log import Log
 from .._options import Settings
 from .._session import Session
 from . import _wire as wire
 from ._endpoint import Endpoint
 from ._message import Delivery
 from ._wire import Header, Op
-
-log = logging.getLogger("tanda")
 
 _HELLO, _CLOSE = -1, -2  # These two requests have no ID on the wire.
 _DEFAULT_MAX_FRAME = 16 << 20
@@ -50,6 +48,7 @@ class FireSession(Session[tuple[Header, bytes]]):
         self.flowing.set()
         self.sinks: dict[int, Sink] = {}
         self.unsettled: dict[int, Sink | None] = {}
+        self.log = Log()
         self._confirms = confirms
         self._ids = itertools.count(1)
         self._thread = threading.get_ident()
@@ -169,6 +168,6 @@ class FireSession(Session[tuple[Header, bytes]]):
         if request := self._requests.get(header.get("rid", 0) if self.max_frame else _HELLO):
             reject(request, error)
         elif not header.get("fatal") and not header.get("rid"):
-            log.warning("the broker refused an unconfirmed publish or a settlement: %s", error)
+            self.log.warning("the broker refused an unconfirmed publish or a settlement: %s", error)
         if header.get("fatal"):
             self._on_fatal(error)

@@ -1,12 +1,8 @@
 """Remembers a client's declarations, to restore them after a reconnect."""
 
-import logging
-
 from .._errors import ServerError
 from ._session import FireSession
 from ._wire import Header, Op
-
-log = logging.getLogger("tanda")
 
 _RESOURCE_LOCKED = 405
 
@@ -63,7 +59,7 @@ class Topology:
             except ServerError as error:
                 if blocks_restore(error):
                     raise
-                log.warning("cannot repeat %s after a reconnect: %s", op.name, error)
+                session.log.warning("cannot repeat %s after a reconnect: %s", op.name, error)
                 if queue is not None:
                     failures.setdefault(queue, error)
                 return {}

@@ -1,0 +1,59 @@
+"""Runs a handler to its end. A call that returns may only have deferred the work."""
+
+import asyncio
+import concurrent.futures
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
+from typing import TypeVar
+
+from .._errors import InvalidArgumentError
+from .._future import Future
+
+D = TypeVar("D")
+
+
+def check_handler(handler: object) -> None:
+    """Refuse a handler that would fail every message."""
+    if not callable(handler):
+        raise InvalidArgumentError(f"the handler is a {type(handler).__name__}; pass a function")
+    if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+        raise InvalidArgumentError("the handler is a generator function; remove its `yield`")
+    try:
+        inspect.signature(handler, follow_wrapped=False).bind(None)
+    except ValueError:
+        pass  # Some built-in functions have no signature.
+    except TypeError as error:
+        raise InvalidArgumentError(f"the handler must take one delivery: {error}") from None
+
+
+def run_blocking(handler: Callable[[D], object], delivery: D) -> None:
+    result = handler(delivery)
+    while isinstance(result, concurrent.futures.Future | Future):
+        result = result.result()
+    if inspect.isawaitable(result):
+        if isinstance(result, Coroutine):
+            result.close()
+        raise TypeError(
+            f"the handler returned a {type(result).__name__}, which a blocking worker cannot "
+            "await; use AsyncClient"
+        )
+    _refuse_lazy(result)
+
+
+async def run_async(handler: Callable[[D], Awaitable[object]], delivery: D) -> None:
+    result = await handler(delivery)
+    while True:
+        if isinstance(result, concurrent.futures.Future):
+            result = asyncio.wrap_future(result)
+        if not inspect.isawaitable(result):
+            return _refuse_lazy(result)
+        result = await result
+
+
+def _refuse_lazy(result: object) -> None:
+    # Other iterators, such as database cursors, are the results of finished work.
+    if isinstance(result, Generator | AsyncGenerator | map | filter):
+        raise TypeError(
+            f"the handler returned an object of the type {type(result).__name__}, whose code has "
+            "not run; iterate over it in the handler"
+        )
