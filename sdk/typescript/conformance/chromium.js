@@ -38,6 +38,7 @@ export async function start(write) {
   await once(server, "listening");
   const browser = await launch();
   const page = await browser.newPage();
+  page.on("console", (message) => console.error(message.text()));
   page.on("pageerror", (error) => {
     console.error(error);
     process.exitCode = 1;

@@ -67,7 +67,7 @@ const workers = (driver) => ({
         const job = driver.register({ resolve, reject });
         signal.addEventListener("abort", () => {
           driver.emit({ event: "cancelled", worker, job });
-          reject(signal.reason);
+          resolve();
         });
         driver.emit({ event: "job", worker, job, message: present(delivery) });
       });

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
-import { Worker } from "../dist/esm/fila/worker.js";
+import { checkHandler, Worker } from "../dist/esm/fila/worker.js";
 import { turn } from "./support.js";
 
 /** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
@@ -50,7 +50,7 @@ test("a lease that cannot be renewed aborts the handler, and is not settled", as
         resolve([signal.reason.message, log]);
       },
       "a",
-      30,
+      300,
     );
   });
   assert.deepEqual(reason, ["the lease expired before it was renewed", []]);
@@ -74,11 +74,14 @@ test("a longer extension by the handler is neither shortened nor taken for expir
   const extensions = [];
   const handler = async (job) => {
     await job.extendLease(60_000);
-    await sleep(30);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+    await sleep(150);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
     await sleep(30);
   };
-  const { log, worker } = start(handler, "a", 60, async ({ byMs }) => extensions.push(byMs));
+  const { log, worker } = start(handler, "a", 300, async ({ byMs }) => {
+    extensions.push(byMs);
+    return { leaseExpiresAt: byMs };
+  });
   await turn();
   await worker.stop();
   assert.deepEqual([log, extensions], [["ack a"], [60_000]]);
@@ -99,4 +102,23 @@ test("a renewal that the handler's own ack overtakes does not abort the handler"
   await turn();
   await worker.stop();
   assert.equal(aborted, false);
+});
+
+test("a generator is refused as a handler, and nacked as a result", async () => {
+  assert.throws(() => checkHandler(undefined), TypeError);
+  for (const generator of [function* () {}, async function* () {}]) {
+    assert.throws(() => checkHandler(generator), TypeError);
+    const { log, worker } = start(async () => generator(), "a");
+    await turn();
+    await worker.stop();
+    assert.match(log.join(), /^nack a: the handler returned a generator/);
+  }
+});
+
+test("no handler starts for a lease that has expired", async () => {
+  let calls = 0;
+  const { log, worker } = start(() => calls++, "a", 0);
+  await turn();
+  await worker.stop();
+  assert.deepEqual([calls, log], [0, []]);
 });

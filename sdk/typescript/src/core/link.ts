@@ -8,10 +8,14 @@ import {
   messageOf,
   TandaError,
 } from "./errors.js";
+import { Log } from "./log.js";
 import type { ClientOptions, Status } from "./options.js";
+
+const FAILURES_PER_REMINDER = 8;
 
 /** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
 export class Link<C extends Connection> {
+  readonly log: Log;
   readonly waitMs: number;
   readonly connectTimeoutMs: number;
   readonly maxInFlight: number;
@@ -28,6 +32,7 @@ export class Link<C extends Connection> {
   constructor(open: () => Promise<C>, options: ClientOptions) {
     this.#open = open;
     this.#options = options;
+    this.log = new Log(options.log);
     this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
     this.maxInFlight = integer("maxInFlight", options.maxInFlight ?? 1024, 1);
@@ -98,6 +103,7 @@ export class Link<C extends Connection> {
   close(error?: TandaError): void {
     if (this.signal.aborted) return;
     this.failure = error;
+    if (error) this.log.write("the client has stopped", error);
     this.#stop.abort(new ClosedError(error && { cause: error }));
     this.#connection?.destroy();
     this.#connection = undefined;
@@ -110,17 +116,23 @@ export class Link<C extends Connection> {
     const { reconnect = {} } = this.#options;
     if (error instanceof ClosedError) return this.close();
     if (!reconnect) return this.close(error);
+    this.log.write("reconnecting", error);
     this.report({ state: "reconnecting", error });
     const { initialDelayMs = 100, maxDelayMs = 5000 } = reconnect;
     for (let attempt = 0; !this.signal.aborted; attempt++) {
       try {
         const delayMs = backoff(attempt, initialDelayMs, maxDelayMs);
         await sleep(delayMs * (1 - Math.random() / 2), this.signal);
-        return this.use(await this.#open());
+        const connection = await this.#open();
+        this.log.write("reconnected", connection.address);
+        return this.use(connection);
       } catch (cause) {
         if (cause instanceof BrokerError && !cause.retryable) return this.close(cause);
         this.#lastError =
           cause instanceof TandaError ? cause : new ConnectionError(messageOf(cause), { cause });
+        if ((attempt + 1) % FAILURES_PER_REMINDER === 0 && !this.signal.aborted) {
+          this.log.write("still reconnecting", this.#lastError);
+        }
       }
     }
   }

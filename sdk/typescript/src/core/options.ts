@@ -52,6 +52,11 @@ export interface ClientOptions extends Abortable {
   resend?: boolean;
   /** Receives each change of state. */
   onStatus?: (status: Status) => void;
+  /**
+   * Receives a line for each outage, and for each failure that no `onError` receives. `false`
+   * discards the lines. Default: `console.warn`.
+   */
+  log?: ((line: string) => void) | false;
 }
 
 /** The options of `close`. */

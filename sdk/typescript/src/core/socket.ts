@@ -6,10 +6,13 @@ import type { Dial } from "./connection.js";
 import { ConnectionError } from "./errors.js";
 import type { TlsOptions } from "./options.js";
 
+/** Tries each address of a name, even if the process has turned that default off. */
+export const EVERY_ADDRESS = { autoSelectFamily: true };
+
 /** Dials TCP, or TLS if `secure` is given, and sends `preamble` first. */
 export function dialSocket(host: string, port: number, secure?: TlsOptions, preamble = ""): Dial {
   return (receiver, onOpen) => {
-    const target = { host: host.replace(/^\[(.*)\]$/, "$1"), port };
+    const target = { host: host.replace(/^\[(.*)\]$/, "$1"), port, ...EVERY_ADDRESS };
     const servername = net.isIP(target.host) ? undefined : target.host;
     const socket = secure
       ? tls.connect({ servername, ...nodeTlsOptions(secure), ...target })

@@ -4,7 +4,8 @@ import { ClosedError, type TandaError, withUnknownOutcome } from "../core/errors
 import type { Cluster } from "./cluster.js";
 import { u32 } from "./codec.js";
 import type { FilaConnection } from "./connection.js";
-import { FilaError, invalidFrame } from "./errors.js";
+import { FilaError, invalidFrame, leaseLost } from "./errors.js";
+import type { Lease } from "./lease.js";
 import { type BatchCall, encode } from "./protocol.js";
 
 // Within the lowest `limits.max_body` that a broker can have.
@@ -16,6 +17,8 @@ interface Entry<Result> {
   bytes: Uint8Array;
   repeatable: boolean;
   signal: AbortSignal | undefined;
+  /** The item is sent only while this lease is held. */
+  lease: Lease | undefined;
   resolve(result: Result): void;
   reject(error: unknown): void;
 }
@@ -27,6 +30,7 @@ export class Batcher<Item extends { queue: string }, Result> {
   readonly #isRepeatable: (item: Item) => boolean;
   readonly #progress = new Condition();
   readonly #waiting: Entry<Result>[] = [];
+  readonly #requests = new Set<Promise<unknown>>();
   #pumping = false;
   #closing = false;
   #itemsInFlight = 0;
@@ -43,16 +47,21 @@ export class Batcher<Item extends { queue: string }, Result> {
     this.#isRepeatable = isRepeatable;
   }
 
-  add(item: Item, signal?: AbortSignal): Promise<Result> {
+  add(item: Item, signal?: AbortSignal, lease?: Lease): Promise<Result> {
     const result = new Promise<Result>((resolve, reject) => {
       if (this.#closing) throw new ClosedError();
       // Encoding now confines an invalid value to its own item, and copies the payload.
       const bytes = encode(this.#call.item, item);
       const repeatable = this.#isRepeatable(item);
-      this.#waiting.push({ queue: item.queue, bytes, repeatable, signal, resolve, reject });
+      this.#waiting.push({ queue: item.queue, bytes, repeatable, signal, lease, resolve, reject });
       if (!this.#pumping) void this.#pump();
     });
     return abortable(result, signal);
+  }
+
+  /** Waits for the requests that are in flight now, with their repetitions. */
+  async answered(): Promise<void> {
+    await Promise.allSettled(this.#requests);
   }
 
   /** Refuses new items, and waits for the results of the others. */
@@ -122,11 +131,18 @@ export class Batcher<Item extends { queue: string }, Result> {
       repeated = true;
       return entries.length > 0;
     };
-    try {
-      const results = await this.#cluster.run((node) => this.#request(node, entries), {
-        via,
-        repeat,
+    const attempt = async (node: FilaConnection) => {
+      entries = entries.filter((entry) => {
+        const isStale = entry.lease?.held === false;
+        if (isStale) fail(entry, leaseLost());
+        return !isStale;
       });
+      return entries.length > 0 ? this.#request(node, entries) : [];
+    };
+    const request = this.#cluster.run(attempt, { via, repeat });
+    this.#requests.add(request);
+    try {
+      const results = await request;
       results.forEach((result, index) => {
         const entry = entries[index] as Entry<Result>;
         if (result.errno === 0) entry.resolve(result);
@@ -135,6 +151,7 @@ export class Batcher<Item extends { queue: string }, Result> {
     } catch (error) {
       for (const entry of entries) fail(entry, error);
     }
+    this.#requests.delete(request);
     this.#itemsInFlight -= batch.length;
     this.#bytesInFlight -= bytes;
     this.#progress.notify();

@@ -6,7 +6,7 @@ import type { Delivery } from "./delivery.js";
 import { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
 import { Subscriber } from "./subscriber.js";
-import { type Handler, Worker } from "./worker.js";
+import { checkHandler, type Handler, Worker } from "./worker.js";
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
@@ -22,7 +22,10 @@ export interface SubscribeOptions {
 export interface WorkOptions extends Omit<SubscribeOptions, "prefetch"> {
   /** The limit on handlers that run at once. Default: 1. */
   concurrency?: number;
-  /** Receives the errors of handlers, leases and settlements, and the one that ends the worker. */
+  /**
+   * Receives the errors of handlers, leases and settlements, and the one that ends the worker.
+   * Without it, they go to the client's `log`.
+   */
   onError?: (error: unknown, delivery?: Delivery) => void;
 }
 
@@ -52,10 +55,16 @@ export class Consumer {
 
   /** Starts to run `handler` for each message of a queue, and renews the leases meanwhile. */
   async work(queue: string, handler: Handler, options: WorkOptions = {}): Promise<Worker> {
+    checkHandler(handler);
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1);
     const subscription = await this.subscribe(queue, { ...options, prefetch: concurrency });
-    const settings = { concurrency, onError: options.onError, closed: this.#cluster.link.signal };
-    const worker = new Worker(subscription, handler, settings);
+    const { log, signal: closed } = this.#cluster.link;
+    const report = (event: string, error: unknown, delivery?: Delivery) => {
+      if (options.onError) return options.onError(error, delivery);
+      const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
+      log.write(event, `queue "${queue}"${message}`, error);
+    };
+    const worker = new Worker(subscription, handler, { concurrency, report, closed });
     this.#workers.add(worker.done);
     void worker.done.catch(noop).then(() => this.#workers.delete(worker.done));
     return worker;

@@ -1,6 +1,7 @@
 import { toText } from "../core/bytes.js";
-import { integer, messageOf } from "../core/errors.js";
-import { hasCode } from "./errors.js";
+import { integer, messageOf, TandaError } from "../core/errors.js";
+import { hasCode, leaseLost } from "./errors.js";
+import { Lease } from "./lease.js";
 import type { Leases } from "./leases.js";
 import type { Leased } from "./protocol.js";
 
@@ -29,8 +30,8 @@ export class Delivery {
   readonly leasedAt: number;
   /** `extendLease` updates it. */
   leaseExpiresAt: number;
-  /** @internal The end of the lease on the clock of `performance.now()`. */
-  heldUntil: number;
+  /** @internal */
+  readonly lease: Lease;
   /** @internal Whether the lease ended before the application settled the delivery. */
   lost = false;
 
@@ -50,7 +51,7 @@ export class Delivery {
     this.enqueuedAt = message.enqueuedAt;
     this.leasedAt = message.leasedAt;
     this.leaseExpiresAt = message.leaseExpiresAt;
-    this.heldUntil = performance.now() + message.leaseExpiresAt - message.leasedAt;
+    this.lease = new Lease(message.leasedAt, message.leaseExpiresAt);
     this.#leases = leases;
     this.#release = release;
   }
@@ -73,7 +74,14 @@ export class Delivery {
   /** Removes the message from its queue. */
   async ack(): Promise<void> {
     this.release();
-    await this.#leases.ack.add(this);
+    this.#requireLease();
+    try {
+      await this.#leases.ack.add(this, undefined, this.lease);
+      this.lease.ended = true;
+    } catch (error) {
+      this.lease.ended ||= hasCode(error, "MessageNotFound");
+      throw error;
+    }
   }
 
   /**
@@ -87,7 +95,17 @@ export class Delivery {
     integer("retryAfterMs", retryAfterMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
     this.release();
     const error = messageOf(reason).slice(0, REASON_LENGTH_MAX);
-    await this.#leases.nack.add({ queue: this.queue, id: this.id, error, retryAfterMs });
+    const item = { queue: this.queue, id: this.id, error, retryAfterMs };
+    this.#requireLease();
+    this.lease.nacked = true;
+    try {
+      await this.#leases.nack.add(item, undefined, this.lease);
+      this.lease.ended = true;
+    } catch (failure) {
+      this.lease.ended ||= hasCode(failure, "MessageNotFound");
+      this.lease.nacked = failure instanceof TandaError && failure.outcomeUnknown;
+      throw failure;
+    }
   }
 
   /** Returns the message to its queue at once, without using an attempt. */
@@ -99,13 +117,16 @@ export class Delivery {
   async extendLease(byMs: number): Promise<number> {
     const sentAt = performance.now();
     try {
-      const result = await this.#leases.extend.add({ queue: this.queue, id: this.id, byMs });
+      this.#requireLease();
+      const item = { queue: this.queue, id: this.id, byMs };
+      const result = await this.#leases.extend.add(item, undefined, this.lease);
       this.leaseExpiresAt = result.leaseExpiresAt;
-      this.heldUntil = sentAt + byMs;
+      this.lease.onExtended(sentAt, byMs, result.leaseExpiresAt);
       return result.leaseExpiresAt;
     } catch (error) {
       if (hasCode(error, "MessageNotFound") && !this.settled) {
         this.lost = true;
+        this.lease.ended = true;
         this.release();
       }
       throw error;
@@ -116,5 +137,9 @@ export class Delivery {
   release(): void {
     this.#release?.();
     this.#release = undefined;
+  }
+
+  #requireLease(): void {
+    if (this.lease.nacked || !this.lease.held) throw leaseLost();
   }
 }

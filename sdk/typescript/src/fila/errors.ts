@@ -64,6 +64,12 @@ export function invalidFrame(message: string): FilaError {
   return new FilaError(NAMES.indexOf("InvalidFrame") + 1, message);
 }
 
+export function leaseLost(): FilaError {
+  const message =
+    "the lease of this delivery has ended; settle it once, and extend it before it expires";
+  return new FilaError(NAMES.indexOf("MessageNotFound") + 1, message);
+}
+
 export function hasCode(error: unknown, ...codes: FilaErrorCode[]): error is FilaError {
   return error instanceof FilaError && codes.includes(error.code);
 }

@@ -1,12 +1,14 @@
 import { Batcher } from "./batcher.js";
 import type { Cluster } from "./cluster.js";
+import { LeaseTable } from "./lease.js";
 import * as wire from "./protocol.js";
 
 // Leases outlive connections, so these requests are sent again after a reconnect.
 const always = () => true;
 
-/** The batched requests that act on leases. */
+/** A client's leases, and the batched requests that act on them. */
 export class Leases {
+  readonly table = new LeaseTable();
   readonly ack;
   readonly nack;
   readonly extend;

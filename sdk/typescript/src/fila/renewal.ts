@@ -1,6 +1,7 @@
 import { TIMER_MS_MAX } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import type { Delivery } from "./delivery.js";
+import { leaseLost } from "./errors.js";
 
 const LEASE_MS_MIN = 30;
 
@@ -13,8 +14,9 @@ export function renewLease(delivery: Delivery, onLost: (error: unknown) => void)
   let stopped = false;
 
   const timer = setInterval(() => {
-    const leftMs = delivery.heldUntil - performance.now();
-    if (delivery.settled) stop();
+    const leftMs = delivery.lease.deadline - performance.now();
+    if (delivery.settled && !delivery.lost) stop();
+    else if (delivery.lease.ended) lose(leaseLost());
     else if (leftMs <= 0) lose(new TandaError("the lease expired before it was renewed"));
     // A renewal would shorten a longer extension by the handler.
     else if (!renewing && leftMs <= leaseMs) void renew();

@@ -59,9 +59,15 @@ export class Subscriber {
       if (!isFailover(error) && !hasCode(error, "ChannelFull")) throw error;
       this.#stream = undefined;
       await sleep(RESUBSCRIBE_DELAY_MS, this.#cluster.link.signal);
+      // A nack that is being repeated would apply to a delivery of the new subscription.
+      await this.#leases.nack.answered();
       error = await this.#attach().then(
         (stream) => stream.ended,
-        (failure) => failure,
+        (failure) => {
+          if (isFailover(failure))
+            this.#cluster.link.log.write("still resubscribing", this.#queue, failure);
+          return failure;
+        },
       );
     }
   }
@@ -73,7 +79,9 @@ export class Subscriber {
       async (connection) => {
         const request = { queue, credit: inbox.open(), throttles: this.#throttles };
         const stream = await connection.consume(request, (message) => {
-          inbox.push(new Delivery(message, this.#leases, inbox.release));
+          const delivery = new Delivery(message, this.#leases, inbox.release);
+          this.#leases.table.add(delivery);
+          inbox.push(delivery);
         });
         this.#stream = stream;
         this.#cluster.setLeader(queue, connection);

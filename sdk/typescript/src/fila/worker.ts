@@ -2,17 +2,19 @@ import { abortable, Condition, noop, onAbort, settledWithin } from "../core/asyn
 import { TandaError } from "../core/errors.js";
 import type { Subscription } from "../core/subscription.js";
 import type { Delivery } from "./delivery.js";
+import { leaseLost } from "./errors.js";
 import { renewLease } from "./renewal.js";
 
 /**
  * Processes one message. Returning acks it and throwing nacks it, unless the handler has settled
  * it. `signal` is aborted when the lease is lost, or when a shutdown runs out of time.
+ * Returning a generator is a failure, because its code has not run.
  */
 export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
 
 interface Settings {
   concurrency: number;
-  onError: ((error: unknown, delivery?: Delivery) => void) | undefined;
+  report?: (event: string, error: unknown, delivery?: Delivery) => void;
   /** Aborted when the client has closed, after which no lease can be renewed. */
   closed: AbortSignal;
 }
@@ -39,7 +41,7 @@ export class Worker {
     this.#handler = handler;
     this.#settings = settings;
     this.done = this.#run();
-    this.done.catch((error) => this.#report(error));
+    this.done.catch((error) => this.#report("the worker has stopped", error));
   }
 
   /**
@@ -75,6 +77,7 @@ export class Worker {
     while (this.#running >= this.#settings.concurrency && !this.#stopping && !job.signal.aborted) {
       await abortable(this.#slotFreed.wait(), job.signal).catch(noop);
     }
+    if (!delivery.lease.held) job.abort(leaseLost());
     let settle = () => delivery.requeue();
     try {
       job.signal.throwIfAborted();
@@ -83,20 +86,26 @@ export class Worker {
         settle = () => delivery.ack();
       }
     } catch (error) {
-      this.#report(error, delivery);
+      const event = job.signal.aborted ? "the handler was cancelled" : "the handler failed";
+      this.#report(event, error, delivery);
       settle = () => delivery.nack(error);
     }
     stopRenewing();
     // After a lost lease, a settlement would apply to the next consumer's delivery.
     if (job.signal.aborted) delivery.release();
-    if (!delivery.settled) await settle().catch((error) => this.#report(error, delivery));
+    if (delivery.settled) return;
+    await settle().catch((error) => this.#report("cannot settle a message", error, delivery));
   }
 
   /** Holds a slot for as long as the handler runs, even if it ignores its signal. */
   async #handle(delivery: Delivery, signal: AbortSignal): Promise<void> {
     this.#running++;
     try {
-      await this.#handler(delivery, signal);
+      if (isGenerator(await this.#handler(delivery, signal))) {
+        throw new TypeError(
+          "the handler returned a generator, whose code has not run; iterate over it in the handler",
+        );
+      }
     } finally {
       this.#running--;
       this.#slotFreed.notify();
@@ -107,7 +116,23 @@ export class Worker {
     for (const job of this.#jobs.keys()) job.abort(reason);
   }
 
-  #report(error: unknown, delivery?: Delivery): void {
-    queueMicrotask(() => this.#settings.onError?.(error, delivery));
+  #report(event: string, error: unknown, delivery?: Delivery): void {
+    queueMicrotask(() => this.#settings.report?.(event, error, delivery));
   }
+}
+
+/** Refuses a handler that would fail every message. */
+export function checkHandler(handler: unknown): void {
+  if (typeof handler !== "function") {
+    throw new TypeError(`the handler has the type ${typeof handler}; pass a function`);
+  }
+  if (Object.prototype.toString.call(handler).endsWith("GeneratorFunction]")) {
+    throw new TypeError("the handler is a generator function; pass an ordinary or async function");
+  }
+}
+
+/** Checks the methods, because a transpiled generator is a plain object. */
+function isGenerator(value: unknown): boolean {
+  const object = value as Partial<Generator> | undefined;
+  return typeof object?.next === "function" && typeof object.throw === "function";
 }

@@ -67,7 +67,10 @@ export class FireClient {
     const link: Link<FireConnection> = new Link(() => {
       const { connectTimeoutMs, maxInFlight } = link;
       const onFlow = (paused: boolean) => link.report({ state: paused ? "paused" : "resumed" });
-      const onError = (error: FireError) => queueMicrotask(() => options.onError?.(error));
+      const onError = (error: FireError) =>
+        options.onError
+          ? queueMicrotask(() => options.onError?.(error))
+          : link.log.write("the broker refused a request", error);
       const settings = { hello, connectTimeoutMs, maxInFlight, onFlow, onError };
       return this.#open(new FireConnection(`${endpoint.host}:${endpoint.port}`, settings), dial);
     }, options);

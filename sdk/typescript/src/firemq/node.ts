@@ -6,7 +6,7 @@
 import NodeWebSocket from "ws";
 import { type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
 import type { TlsOptions } from "../core/options.js";
-import { dialSocket, nodeTlsOptions } from "../core/socket.js";
+import { dialSocket, EVERY_ADDRESS, nodeTlsOptions } from "../core/socket.js";
 import { FireClient, type FireOptions } from "./client.js";
 import { type Endpoint, parseUrl } from "./url.js";
 import { dialWebSocket, SUBPROTOCOL } from "./websocket.js";
@@ -35,6 +35,7 @@ function dial({ scheme, host, port, href }: Endpoint, tls: TlsOptions = {}): Dia
   if (scheme === "fires") return dialSocket(host, port, tls, "FMQ1");
   const options = {
     ...nodeTlsOptions(tls),
+    ...EVERY_ADDRESS,
     maxPayload: INBOUND_BYTES_MAX,
     perMessageDeflate: false,
   };

@@ -1,0 +1,52 @@
+// Tells the deliveries of one message apart. A settlement names only the message, so the broker
+// could apply a late one to a later delivery.
+
+const SWEEP_SIZE_MIN = 1024;
+
+/** What the client knows about the lease of one delivery. */
+export class Lease {
+  /** The end of the lease on the clock of `performance.now()`. */
+  deadline: number;
+  ended = false;
+  /** A nack may have reached the broker, so no further request may start. */
+  nacked = false;
+
+  readonly #offset: number;
+
+  constructor(leasedAt: number, expiresAt: number) {
+    this.#offset = performance.now() - leasedAt;
+    this.deadline = this.#offset + expiresAt;
+  }
+
+  get held(): boolean {
+    return !this.ended && performance.now() < this.deadline;
+  }
+
+  onExtended(startedAt: number, byMs: number, expiresAt: number): void {
+    // The broker applied the extension between `startedAt` and now, whatever its clock says.
+    const reported = Math.min(this.#offset + expiresAt, performance.now() + byMs);
+    this.deadline = Math.max(reported, startedAt + byMs);
+  }
+}
+
+/** The latest lease of each message that a client has received. */
+export class LeaseTable {
+  readonly #latest = new Map<string, Lease>();
+  #sweepSize = SWEEP_SIZE_MIN;
+
+  add({ id, queue, lease }: { id: string; queue: string; lease: Lease }): void {
+    const key = id + queue;
+    const previous = this.#latest.get(key);
+    if (previous) previous.ended = true;
+    this.#latest.set(key, lease);
+    if (this.#latest.size >= this.#sweepSize) this.#sweep();
+  }
+
+  #sweep(): void {
+    for (const [key, lease] of this.#latest) {
+      lease.ended = !lease.held;
+      if (lease.ended) this.#latest.delete(key);
+    }
+    this.#sweepSize = Math.max(2 * this.#latest.size, SWEEP_SIZE_MIN);
+  }
+}
