@@ -37,7 +37,8 @@ type Options struct {
 	// Resend repeats an enqueue whose outcome is unknown if the message has an idempotency key.
 	Resend    bool
 	Reconnect tanda.Reconnect
-	// Logger receives changes of state, and errors that no call can return. Nil discards them.
+	// Logger receives outages, failures of handlers, and errors that no call can return. Nil selects
+	// [slog.Default], and a logger with [slog.DiscardHandler] discards them.
 	Logger *slog.Logger
 }
 
@@ -47,6 +48,7 @@ type Client struct {
 	pool          *pool
 	requests      *dispatcher
 	subscriptions link.Group
+	leases        leaseTable
 }
 
 // Dial connects to the first address that accepts it. addrs is a "host:port", or a comma-separated

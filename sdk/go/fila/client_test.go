@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -76,6 +77,14 @@ func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
 			func(context.Context, *Delivery) error { panic("oops") },
 			filawire.Nack, []any{"panic: oops", false},
 		},
+		"Goexit": {
+			func(context.Context, *Delivery) error { runtime.Goexit(); return nil },
+			filawire.Nack, []any{"the handler ended its goroutine without returning", false},
+		},
+		"own settlement": {
+			func(ctx context.Context, d *Delivery) error { return d.Nack(ctx, "later") },
+			filawire.Nack, []any{"later", false},
+		},
 		"delay": {
 			func(context.Context, *Delivery) error { return RetryAfter(time.Second, errors.New("busy\xff")) },
 			filawire.Nack, []any{"busy?", true, time.Second},
@@ -97,6 +106,9 @@ func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
 				}
 				return true
 			}), nil)
+			if err := client.Consumer().Work(ctx, "q", nil, nil); !errors.Is(err, tanda.ErrInvalid) {
+				t.Fatalf("a nil handler gave %v", err)
+			}
 			if err := client.Consumer().Work(ctx, "q", nil, test.handler); err != nil {
 				t.Fatal(err)
 			}
@@ -114,7 +126,7 @@ func TestWorkerCancelsAHandlerWhoseRenewalHasNoAnswer(t *testing.T) {
 		switch f.Op {
 		case filawire.Consume:
 			reply(f.Op.Reply(), "consumer")
-			reply(filawire.Delivery, deliveries(1, 60*time.Millisecond))
+			reply(filawire.Delivery, deliveries(1, 600*time.Millisecond))
 		case filawire.Ack, filawire.Nack:
 			t.Error("the worker settled a lost lease")
 		}
@@ -163,7 +175,7 @@ func TestCloseRequeuesOnlyDeliveriesWhoseLeaseHolds(t *testing.T) {
 		switch f.Op {
 		case filawire.Consume:
 			reply(f.Op.Reply(), "consumer")
-			reply(filawire.Delivery, append(deliveries(2, time.Minute), deliveries(3, time.Millisecond)...))
+			reply(filawire.Delivery, append(deliveries(2, time.Minute), deliveries(5, time.Millisecond)[2:]...))
 		case filawire.Nack:
 			var count uint32
 			filawire.Decode(f.Body, &count)

@@ -3,11 +3,11 @@ package fila
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/link"
 )
 
 // Delivery is a leased message. The broker delivers it again unless it is acked before the lease
@@ -29,7 +29,8 @@ type Delivery struct {
 	EnqueuedAt, LeasedAt, LeaseExpiresAt time.Time
 
 	sub      *Subscription
-	received time.Time
+	lease    *leaseState
+	settled  atomic.Bool // A settlement has been submitted.
 	released atomic.Bool
 }
 
@@ -44,22 +45,25 @@ func (d *Delivery) AckAsync(ctx context.Context) (*PendingSettlement, error) {
 // Nack reports a failed attempt. The queue's retry policy or on_failure script, which receives the
 // first 4 KiB of reason, decides between a retry and the dead-letter queue.
 func (d *Delivery) Nack(ctx context.Context, reason string) error {
-	return d.settle(ctx, filawire.Nack, truncate(reason), (*time.Duration)(nil))
+	return d.settle(ctx, filawire.Nack, link.Truncate(reason), (*time.Duration)(nil))
 }
 
 // Retry is Nack with a delay that overrides the queue's backoff.
 func (d *Delivery) Retry(ctx context.Context, delay time.Duration, reason string) error {
 	delay = max(0, delay)
-	return d.settle(ctx, filawire.Nack, truncate(reason), &delay)
+	return d.settle(ctx, filawire.Nack, link.Truncate(reason), &delay)
 }
 
 // Extend sets the lease to end after by, counted from now, and returns the new end.
 func (d *Delivery) Extend(ctx context.Context, by time.Duration) (expires time.Time, err error) {
+	start := time.Now()
 	r, err := d.request(filawire.Extend, by)
 	if err == nil {
 		err = d.sub.client.requests.call(ctx, r, &expires)
 	}
-	if errors.Is(err, MessageNotFound) {
+	if err == nil {
+		d.lease.extended(start, by, expires.Sub(d.LeasedAt))
+	} else if errors.Is(err, MessageNotFound) {
 		d.release()
 	}
 	return expires, err
@@ -71,6 +75,10 @@ func (d *Delivery) requeue(ctx context.Context) (*PendingSettlement, error) {
 }
 
 func (d *Delivery) settle(ctx context.Context, op filawire.Op, fields ...any) error {
+	if op == filawire.Nack {
+		d.sub.nacks.Add(1)
+		defer d.sub.nacks.Add(-1)
+	}
 	p, err := d.submit(ctx, ctx.Done(), op, fields...)
 	if err != nil {
 		return err
@@ -85,14 +93,19 @@ func (d *Delivery) submit(ctx context.Context, abandoned <-chan struct{}, op fil
 		return nil, err
 	}
 	r.abandoned = abandoned
+	d.settled.Store(true)
 	if err := d.sub.client.requests.submit(ctx, r); err != nil {
+		d.settled.Store(false)
 		return nil, err
 	}
 	return (*PendingSettlement)(r), nil
 }
 
 func (d *Delivery) request(op filawire.Op, fields ...any) (*request, error) {
-	r := &request{op: op, queue: d.Queue, repeatable: true}
+	if d.lease.nacked.Load() || !d.lease.held() {
+		return nil, leaseEnded()
+	}
+	r := &request{op: op, queue: d.Queue, repeatable: true, lease: d.lease}
 	return r, r.add(append([]any{d.Queue, d.ID}, fields...)...)
 }
 
@@ -100,11 +113,6 @@ func (d *Delivery) release() {
 	if !d.released.Swap(true) {
 		d.sub.inbox.Release()
 	}
-}
-
-// truncate keeps a long or malformed error text from failing a nack.
-func truncate(reason string) string {
-	return strings.ToValidUTF8(reason[:min(len(reason), 4096)], "?")
 }
 
 // PendingSettlement is the future result of [Delivery.AckAsync].

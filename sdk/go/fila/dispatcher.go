@@ -60,6 +60,11 @@ func (d *dispatcher) submit(ctx context.Context, r *request) error {
 		return context.Cause(ctx)
 	}
 	r.done = make(chan struct{})
+	if r.op == filawire.Nack && r.lease.nacked.Swap(true) {
+		r.lease = nil // A concurrent nack owns the lease.
+		d.finish(r, leaseEnded())
+		return r.err
+	}
 	err := d.send(ctx, r)
 	if err != nil {
 		d.finish(r, err)
@@ -86,6 +91,9 @@ func (d *dispatcher) slots(r *request) chan struct{} {
 func (d *dispatcher) send(ctx context.Context, r *request) error {
 	for {
 		c, err := d.pool.route(ctx, r.queue)
+		if err == nil && r.lease != nil && !r.lease.held() {
+			err = leaseEnded()
+		}
 		if err == nil {
 			err = d.join(ctx, c, r)
 		}
@@ -133,6 +141,7 @@ func (d *dispatcher) leave(requests ...*request) {
 
 func (d *dispatcher) finish(r *request, err error) {
 	r.body, r.err = nil, r.failure(err)
+	r.updateLease()
 	close(r.done)
 	<-d.slots(r)
 	d.pending.Done()

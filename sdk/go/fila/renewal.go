@@ -14,9 +14,9 @@ func keepLease(d *Delivery, lost context.CancelCauseFunc) (stop func()) {
 	length := max(d.LeaseExpiresAt.Sub(d.LeasedAt), 10*time.Millisecond)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	timer := time.AfterFunc(time.Until(d.received.Add(length/3)), func() {
+	timer := time.AfterFunc(time.Until(d.lease.received.Add(length/3)), func() {
 		defer close(done)
-		for renewed := d.received; ; {
+		for renewed := d.lease.received; ; {
 			now := time.Now()
 			attempt, cancel := context.WithDeadline(ctx, renewed.Add(length))
 			_, err := d.Extend(attempt, length)
@@ -24,6 +24,8 @@ func keepLease(d *Delivery, lost context.CancelCauseFunc) (stop func()) {
 			cancel()
 			if err == nil {
 				renewed = now
+			} else if d.settled.Load() {
+				return
 			} else if expired || errors.Is(err, MessageNotFound) {
 				lost(ErrLeaseLost)
 				return

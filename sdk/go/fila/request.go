@@ -17,6 +17,7 @@ type request struct {
 	// repeatable allows another attempt after one whose outcome is unknown.
 	repeatable bool
 	stream     *stream         // Set for Consume.
+	lease      *leaseState     // Set for settlements and extensions, which are sent only while it is held.
 	abandoned  <-chan struct{} // Stops the retries when it is closed.
 
 	overloads, failovers int       // The failed attempts of each kind.
@@ -68,4 +69,19 @@ func (r *request) failure(err error) error {
 		return link.Unknown(err)
 	}
 	return err
+}
+
+// updateLease applies the result of a settlement or an extension to its lease.
+func (r *request) updateLease() {
+	if r.lease == nil {
+		return
+	}
+	if r.err == nil && len(r.reply) > 0 {
+		if code := Code(r.reply[0]); code == MessageNotFound || code == 0 && r.op != filawire.Extend {
+			r.lease.ended.Store(true)
+		}
+	}
+	if r.op == filawire.Nack {
+		r.lease.nacked.Store(r.uncertain)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync/atomic"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -32,6 +33,7 @@ type Subscription struct {
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	done      chan struct{}
+	nacks     atomic.Int32 // The nacks without a result.
 }
 
 // Subscribe returns once the queue's leader has accepted the subscription. ctx limits only this
@@ -111,9 +113,11 @@ func (s *Subscription) run(opened chan<- error) {
 			err = context.Cause(s.ctx)
 		}
 		for (isFailover(err) || errors.Is(err, ChannelFull)) && s.ctx.Err() == nil {
-			s.client.pool.Log.Debug("subscribing again", "queue", s.queue, "cause", err)
-			if link.Sleep(s.ctx, 25*time.Millisecond) == nil && !s.inbox.Overfull() {
-				st, err = s.open()
+			// A nack that is being repeated would apply to a delivery of the new subscription.
+			if link.Sleep(s.ctx, 25*time.Millisecond) == nil && !s.inbox.Overfull() && s.nacks.Load() == 0 {
+				if st, err = s.open(); isFailover(err) && s.ctx.Err() == nil {
+					s.client.pool.Log.Warn("still resubscribing", "queue", s.queue, "error", err)
+				}
 			}
 		}
 	}
@@ -147,8 +151,9 @@ func (s *Subscription) deliver(body []byte) error {
 	var count uint32
 	body, err := filawire.Decode(body, &count)
 	for now := time.Now(); err == nil && count > 0; count-- {
-		d := &Delivery{sub: s, received: now}
+		d := &Delivery{sub: s}
 		if body, err = filawire.Decode(body, d); err == nil {
+			d.lease = s.client.leases.add(d, now)
 			err = s.inbox.Push(d)
 		}
 	}
@@ -171,10 +176,6 @@ func (s *Subscription) requeue() {
 	defer cancel()
 	var pending []*PendingSettlement
 	for _, d := range s.inbox.Drain() {
-		// A nack names no lease, so after the expiry it could end that of another consumer.
-		if time.Since(d.received) >= d.LeaseExpiresAt.Sub(d.LeasedAt) {
-			continue
-		}
 		if p, err := d.requeue(ctx); err == nil {
 			pending = append(pending, p)
 		}

@@ -18,8 +18,8 @@ var (
 	ErrShutdown = link.ErrShutdown
 )
 
-// Handler processes a delivery. It must return soon after ctx ends, and must not settle the
-// delivery. Middleware is a function from Handler to Handler.
+// Handler processes a delivery. It must return soon after ctx ends; the worker then ignores its
+// result. Middleware is a function from Handler to Handler.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // WorkOptions configures a worker. The zero value is ready to use.
@@ -79,6 +79,9 @@ type Worker struct {
 
 // StartWorker returns once the worker has subscribed. ctx limits only this call, and opts may be nil.
 func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptions, handler Handler) (*Worker, error) {
+	if handler == nil {
+		return nil, link.ErrNilHandler
+	}
 	opts = cmp.Or(opts, &WorkOptions{})
 	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
 	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots), Throttles: opts.Throttles})
@@ -86,7 +89,7 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 		return nil, err
 	}
 	w := &Worker{handler: handler, slots: slots, log: c.client.pool.Log.With("queue", queue)}
-	w.loop = link.StartWorker(ctx, sub, w.process)
+	w.loop = link.StartWorker(ctx, w.log, sub, w.process)
 	return w, nil
 }
 
@@ -108,11 +111,12 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 	settling, done := link.Bounded(context.WithoutCancel(ctx))
 	defer done()
 	var retry *retryError
-	switch cause := context.Cause(ctx); {
-	case cause == ErrLeaseLost:
-		// A settlement names no lease, so it could end that of another consumer.
-		err = cause
-	case !started || err != nil && cause == ErrShutdown:
+	switch {
+	case d.settled.Load(), started && err == ErrLeaseLost && ctx.Err() != nil:
+		return // The handler has settled the message, or its cancellation is logged.
+	case context.Cause(ctx) == ErrLeaseLost:
+		err = ErrLeaseLost
+	case !started || err == ErrShutdown && ctx.Err() != nil:
 		var p *PendingSettlement
 		if p, err = d.requeue(settling); err == nil {
 			err = p.Wait(settling)
@@ -122,7 +126,7 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 	case errors.As(err, &retry):
 		err = d.Retry(settling, retry.delay, err.Error())
 	default:
-		err = d.Nack(settling, err.Error())
+		err = d.Nack(settling, link.ErrorText(err))
 	}
 	if err != nil {
 		w.log.Warn("cannot settle a message, so the broker may deliver it again", "id", d.ID, "error", err)
@@ -133,7 +137,10 @@ func (w *Worker) run(ctx context.Context, stopping <-chan struct{}, d *Delivery)
 	select {
 	case w.slots <- struct{}{}:
 		defer func() { <-w.slots }()
-		return true, link.Recover(w.log, func() error { return w.handler(ctx, d) })
+		if ctx.Err() == nil && d.lease.held() {
+			handle := func() error { return w.handler(ctx, d) }
+			return true, link.RunHandler(ctx, w.log, handle, "id", d.ID, "attempt", d.Attempt)
+		}
 	case <-stopping:
 	case <-ctx.Done():
 	}

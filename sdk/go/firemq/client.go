@@ -45,7 +45,8 @@ type Options struct {
 	// nested values of a message's headers must then stay unchanged until its confirm.
 	Resend    bool
 	Reconnect tanda.Reconnect
-	// Logger receives changes of state, and errors that no call can return. Nil discards them.
+	// Logger receives outages, failures of handlers, and errors that no call can return. Nil selects
+	// [slog.Default], and a logger with [slog.DiscardHandler] discards them.
 	Logger *slog.Logger
 }
 

@@ -34,9 +34,12 @@ type WorkOptions struct {
 // messages that can never succeed. opts may be nil.
 //
 // When ctx ends, Work takes no more messages, waits for the running handlers and returns nil. It
-// cancels the handlers that outlast the shutdown timeout. Work returns an error if the subscription
-// fails or ends.
+// cancels the handlers that outlast the shutdown timeout, and requeues their messages. Work returns
+// an error if the subscription fails or ends.
 func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, handler Handler) error {
+	if handler == nil {
+		return link.ErrNilHandler
+	}
 	opts = cmp.Or(opts, &WorkOptions{})
 	// The prefetch does not bound the handlers, which keep running across a reconnect.
 	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
@@ -51,7 +54,7 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 	process := func(ctx context.Context, _ <-chan struct{}, d *Delivery) {
 		defer func() { <-slots }()
 		settle := d.Ack
-		if err := link.Recover(log, func() error { return handler(ctx, d) }); errors.Is(err, ErrReject) {
+		if err := link.RunHandler(ctx, log, func() error { return handler(ctx, d) }); errors.Is(err, ErrReject) {
 			settle = d.Reject
 		} else if err != nil {
 			settle = d.Requeue
@@ -60,7 +63,7 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 			log.Warn("cannot settle a message", "error", err)
 		}
 	}
-	return link.StartWorker(ctx, limited{sub, slots}, process).Run(ctx, opts.ShutdownTimeout)
+	return link.StartWorker(ctx, log, limited{sub, slots}, process).Run(ctx, opts.ShutdownTimeout)
 }
 
 // limited is a subscription whose Next first takes a slot.

@@ -2,6 +2,8 @@ package link
 
 import (
 	"context"
+	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -67,5 +69,33 @@ func TestReadFrameRefusesOversizedAndTruncatedFrames(t *testing.T) {
 		if frame, err := ReadFrame(strings.NewReader(input), 2); err == nil {
 			t.Errorf("%q gave %q", input, frame)
 		}
+	}
+}
+
+func TestDialPassesSilentAndRefusingAddresses(t *testing.T) {
+	want, _ := net.Pipe()
+	got, err := dialFirst(t.Context(), []string{"silent", "refusing", "up"}, func(ctx context.Context, host string) (net.Conn, error) {
+		switch host {
+		case "up":
+			return want, nil
+		case "silent":
+			<-ctx.Done()
+		}
+		return nil, net.ErrClosed
+	})
+	if got != want || err != nil {
+		t.Fatalf("got %v, %v", got, err)
+	}
+}
+
+func TestLogCountsWhatItOmits(t *testing.T) {
+	var text strings.Builder
+	log := limited(slog.New(slog.NewTextHandler(&text, nil)))
+	for i := range 25 {
+		log.With("number", i).Warn("failed")
+	}
+	log.Handler().Handle(t.Context(), slog.NewRecord(time.Now().Add(logWindow), slog.LevelWarn, "failed", 0))
+	if got := text.String(); strings.Count(got, "\n") != 11 || !strings.HasSuffix(got, "omitted=15\n") {
+		t.Fatal(got)
 	}
 }

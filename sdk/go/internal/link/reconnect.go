@@ -10,6 +10,8 @@ import (
 	"tanda.invalid/tanda"
 )
 
+const failuresPerReminder = 8
+
 // Reconnector applies a client's reconnection settings.
 type Reconnector struct {
 	tanda.Reconnect
@@ -21,7 +23,7 @@ func NewReconnector(r tanda.Reconnect, log *slog.Logger) Reconnector {
 	r.MinDelay = Default(r.MinDelay, 100*time.Millisecond)
 	r.MaxDelay = Default(r.MaxDelay, 5*time.Second)
 	r.Wait = Default(r.Wait, 10*time.Second)
-	return Reconnector{r, cmp.Or(log, slog.New(slog.DiscardHandler))}
+	return Reconnector{r, limited(cmp.Or(log, slog.Default()))}
 }
 
 // Redial calls dial after a connection has failed with cause, until dial succeeds, an error is
@@ -46,13 +48,22 @@ func (r Reconnector) Redial(ctx context.Context, cause error, dial func() error,
 		if fatal(err) {
 			return Closed(err)
 		}
-		r.Log.Debug("reconnecting failed", "attempt", attempt+1, "error", err)
+		if (attempt+1)%failuresPerReminder == 0 && ctx.Err() == nil {
+			r.Log.Warn("still reconnecting", "attempt", attempt+1, "error", err)
+		}
 	}
 }
 
 // Report announces a change of state.
 func (r Reconnector) Report(state tanda.State, cause error) {
-	r.Log.Info("connection state changed", "state", state, "cause", cause)
+	switch {
+	case state == tanda.Reconnecting:
+		r.Log.Warn("reconnecting", "error", cause)
+	case state == tanda.Connected:
+		r.Log.Info("reconnected")
+	case cause != tanda.ErrClosed: // Close is no failure.
+		r.Log.Error("the client has stopped", "error", cause)
+	}
 	if r.OnChange != nil {
 		r.OnChange(state, cause)
 	}

@@ -24,7 +24,7 @@ type Socket struct {
 // Dial connects to addr, with TLS unless config is nil, and runs handshake. It closes the socket
 // if the handshake fails or ctx ends first.
 func Dial(ctx context.Context, addr string, config *tls.Config, handshake func(*Socket) error) error {
-	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	tcp, err := dialHost(ctx, addr)
 	if err != nil {
 		return Disconnected(err)
 	}

@@ -6,11 +6,17 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"time"
+
+	"tanda.invalid/tanda"
 )
 
 // ErrShutdown is the cause with which a worker cancels handlers that outlast its shutdown timeout.
 var ErrShutdown = errors.New("the worker's shutdown timeout has passed")
+
+// ErrNilHandler refuses a handler that would fail every message.
+var ErrNilHandler = Invalid(errors.New("the handler is nil; pass a function"))
 
 // Worker runs a goroutine for each delivery of a subscription.
 type Worker struct {
@@ -28,7 +34,7 @@ type Subscription[T any] interface {
 
 // StartWorker gives the handlers the values of ctx, but not its cancellation. Their channel is
 // closed when the worker takes no more deliveries.
-func StartWorker[T any](ctx context.Context, sub Subscription[T], handle func(context.Context, <-chan struct{}, T)) *Worker {
+func StartWorker[T any](ctx context.Context, log *slog.Logger, sub Subscription[T], handle func(context.Context, <-chan struct{}, T)) *Worker {
 	handlers, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	receiving, stop := context.WithCancel(handlers)
 	w := &Worker{stop: stop, abort: abort, done: make(chan struct{})}
@@ -41,6 +47,9 @@ func StartWorker[T any](ctx context.Context, sub Subscription[T], handle func(co
 				running.Go(func() { handle(handlers, receiving.Done(), item) })
 			} else if receiving.Err() == nil {
 				w.err = err
+				if err != tanda.ErrClosed {
+					log.Error("the worker has stopped", "error", err)
+				}
 			}
 		}
 		stop()
@@ -71,13 +80,39 @@ func (w *Worker) Run(ctx context.Context, timeout time.Duration) error {
 	return w.Shutdown(ctx)
 }
 
-// Recover calls handler and turns its panic into an error.
-func Recover(log *slog.Logger, handler func() error) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			log.Error("handler panicked", "panic", v, "stack", string(debug.Stack()))
-			err = fmt.Errorf("panic: %v", v)
-		}
+// RunHandler calls handler, and logs its failure with attrs. A panic and [runtime.Goexit] are
+// failures. So is any result after ctx has ended, because a cancelled handler may return nil
+// although its work is unfinished; the error is then the cause of ctx.
+func RunHandler(ctx context.Context, log *slog.Logger, handler func() error, attrs ...any) error {
+	err := errGoexit
+	done := make(chan struct{})
+	go func() { // Goexit cannot be recovered, so the handler needs its own goroutine.
+		defer close(done)
+		defer func() {
+			if v := recover(); v != nil {
+				err = fmt.Errorf("panic: %v", v)
+				attrs = append(attrs, "stack", string(debug.Stack()))
+			}
+		}()
+		err = handler()
 	}()
-	return handler()
+	<-done
+	if cause := context.Cause(ctx); cause != nil {
+		log.With("error", cause).Warn("the handler was cancelled", attrs...)
+		return cause
+	}
+	if err != nil {
+		log.With("error", Truncate(ErrorText(err))).Error("the handler failed", attrs...)
+	}
+	return err
+}
+
+var errGoexit = errors.New("the handler ended its goroutine without returning")
+
+// ErrorText is err.Error(), but survives a nil pointer inside err.
+func ErrorText(err error) string { return fmt.Sprint(err) }
+
+// Truncate keeps a long or malformed error text from failing a nack or filling a log.
+func Truncate(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), 4096)], "?")
 }

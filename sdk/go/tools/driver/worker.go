@@ -38,7 +38,7 @@ func handler(process context.Context, worker any) fila.Handler {
 			return err
 		case <-ctx.Done():
 			emit(object{"event": "cancelled", "worker": worker, "job": job})
-			return context.Cause(ctx)
+			return nil
 		case <-process.Done():
 			return process.Err()
 		}

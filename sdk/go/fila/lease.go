@@ -1,0 +1,69 @@
+package fila
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const minSweepSize = 1024
+
+// leaseState is what the client knows about the lease of one delivery. A settlement names only the
+// message, so the broker could apply a late one to a later delivery.
+type leaseState struct {
+	received time.Time
+	length   atomic.Int64 // The time from received to the end of the lease.
+	ended    atomic.Bool
+	nacked   atomic.Bool // A nack may have reached the broker, so no further request may start.
+}
+
+func (l *leaseState) held() bool {
+	return !l.ended.Load() && int64(time.Since(l.received)) < l.length.Load()
+}
+
+// extended records an extension that the broker applied between start and now. reported is the
+// whole length of the lease on the broker's clock, which may have been adjusted.
+func (l *leaseState) extended(start time.Time, by, reported time.Duration) {
+	earliest, latest := start.Add(by).Sub(l.received), time.Now().Add(by).Sub(l.received)
+	l.length.Store(int64(min(max(reported, earliest), latest)))
+}
+
+func leaseEnded() error {
+	return &Error{Code: MessageNotFound, Message: "settle a delivery once, and extend its lease before it expires"}
+}
+
+// leaseTable has the latest lease of each message that a client has received.
+type leaseTable struct {
+	mu        sync.Mutex
+	latest    map[messageKey]*leaseState
+	sweepSize int
+}
+
+type messageKey struct {
+	queue string
+	id    ID
+}
+
+// add returns the lease of d, and ends that of the message's previous delivery.
+func (t *leaseTable) add(d *Delivery, now time.Time) *leaseState {
+	l, key := &leaseState{received: now}, messageKey{d.Queue, d.ID}
+	l.length.Store(int64(d.LeaseExpiresAt.Sub(d.LeasedAt)))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if previous := t.latest[key]; previous != nil {
+		previous.ended.Store(true)
+	} else if t.latest == nil {
+		t.latest = map[messageKey]*leaseState{}
+	}
+	if t.latest[key] = l; len(t.latest) >= t.sweepSize {
+		maps.DeleteFunc(t.latest, func(_ messageKey, l *leaseState) bool {
+			if !l.held() {
+				l.ended.Store(true)
+			}
+			return l.ended.Load()
+		})
+		t.sweepSize = max(2*len(t.latest), minSweepSize)
+	}
+	return l
+}

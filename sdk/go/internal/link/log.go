@@ -1,0 +1,59 @@
+package link
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+const (
+	logBurst  = 10
+	logWindow = time.Minute
+)
+
+// limitedHandler passes on each message at most logBurst times in logWindow, and the excess at the
+// debug level. Messages must be constants.
+type limitedHandler struct {
+	slog.Handler
+	mu      *sync.Mutex
+	windows map[string]window
+}
+
+type window struct {
+	ends  time.Time
+	count int
+}
+
+func limited(log *slog.Logger) *slog.Logger {
+	return slog.New(limitedHandler{log.Handler(), new(sync.Mutex), map[string]window{}})
+}
+
+func (h limitedHandler) Handle(ctx context.Context, r slog.Record) error {
+	r = r.Clone()
+	h.mu.Lock()
+	w := h.windows[r.Message]
+	if !r.Time.Before(w.ends) {
+		if w.count > logBurst {
+			r.Add("omitted", w.count-logBurst)
+		}
+		w = window{ends: r.Time.Add(logWindow)}
+	}
+	w.count++
+	h.windows[r.Message] = w
+	h.mu.Unlock()
+	if w.count == logBurst {
+		r.Add("note", "similar lines are omitted for up to a minute")
+	} else if w.count > logBurst {
+		r.Level = slog.LevelDebug
+	}
+	if !h.Enabled(ctx, r.Level) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h limitedHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.Handler = h.Handler.WithAttrs(attrs)
+	return h
+}
