@@ -4,8 +4,8 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Engine time: Unix milliseconds, anchored to the wall clock at start and advanced by the
-/// monotonic clock, so it never runs backwards while the process lives (ADR-0002).
+/// Engine time: milliseconds that begin as Unix time and then advance with the time that passes,
+/// whatever the wall clock does (ADR 2). [`WallOffset`](crate::WallOffset) converts to wall time.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -9,6 +9,8 @@ pub mod encode;
 pub mod glob;
 mod ids;
 mod reader;
+mod wall_offset;
 
 pub use ids::{ConnId, Lsn, Millis, ReplyTo, VhostId};
 pub use reader::{Reader, ReplayError};
+pub use wall_offset::WallOffset;

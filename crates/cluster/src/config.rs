@@ -1,6 +1,6 @@
 //! The settings of a member.
 
-use tanda_engine::{CLUSTER_VERSION, GroupId, NodeId, NodeInfo};
+use tanda_engine::{CLUSTER_VERSION, GroupId, NodeId, NodeInfo, WallOffset};
 use tanda_node::NodeConfig;
 
 /// The settings of one member of a cluster.
@@ -30,8 +30,11 @@ pub struct MemberConfig {
     pub backlog_bytes_max: usize,
     /// The data groups that have a directory on this node.
     pub stored_groups: Vec<GroupId>,
-    /// How far the clock of a new group's engine is ahead of this node's.
-    pub clock_offset_ms: i64,
+    /// In a data group, how far the meta group's engine is ahead of this node's clock, once the
+    /// node knows that. The group starts from that time if no member knows its own.
+    pub meta_offset_ms: Option<i64>,
+    /// See [`Member::set_wall_offset`](crate::Member::set_wall_offset).
+    pub wall_offset: WallOffset,
     /// The cluster version that the group starts with, or takes without an operator's command. A
     /// data group has that of the meta group, and a node that cannot have peers its own.
     pub implied_version: Option<u16>,
@@ -62,7 +65,8 @@ impl MemberConfig {
             transfer_bytes_per_second: 64 << 20,
             backlog_bytes_max: 64 << 20,
             stored_groups: Vec::new(),
-            clock_offset_ms: 0,
+            meta_offset_ms: None,
+            wall_offset: WallOffset::ZERO,
             implied_version: None,
         }
     }

@@ -54,7 +54,6 @@ pub struct ReplicaSpec {
     host: NodeId,
     founds: bool,
     join: Vec<String>,
-    clock_offset_ms: i64,
     version: u16,
 }
 
@@ -67,7 +66,6 @@ impl ReplicaSpec {
         config.join.clone_from(&self.join);
         config.info.host = self.host;
         config.node.engine.group = self.group;
-        config.clock_offset_ms = self.clock_offset_ms;
         config.implied_version = Some(self.version);
         config
     }
@@ -79,6 +77,8 @@ pub(crate) struct Assignment {
     pub(crate) cluster_id: u128,
     /// The cluster version.
     pub(crate) version: u16,
+    /// See [`MemberConfig::meta_offset_ms`].
+    pub(crate) meta_offset_ms: Option<i64>,
     /// The address of every node, since any may forward requests.
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
     /// `None` while this node's copy of the plan may be out of date.

@@ -12,6 +12,7 @@ mod backup;
 mod backup_packet;
 mod changes;
 mod config;
+mod engine_clock;
 mod forced;
 mod forwarding;
 mod groups;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_engine::{
     ApiKeyTable, ClusterView, ConnId, Event, GroupId, Millis, QuotaTable, ReplyTo, Request,
-    ScriptJob, UserTable, VhostId,
+    ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Node, NodeStats,
@@ -96,6 +96,21 @@ impl<D: Disk> Member<D> {
         (cx, &mut self.stage, receipt)
     }
 
+    /// Reports how far the wall clock is ahead of the caller's clock. Call it before each round,
+    /// because a new engine does not inherit it.
+    pub fn set_wall_offset(&mut self, offset: WallOffset) {
+        self.config.wall_offset = offset;
+        if let Some(it) = self.role.leadership_mut() {
+            it.node.set_wall_offset(offset);
+        }
+    }
+
+    /// How far the group's engine is ahead of the caller's clock, once the member knows that.
+    #[must_use]
+    pub fn engine_offset_ms(&self) -> Option<i64> {
+        self.stage.membership()?.engine_clock.offset_ms()
+    }
+
     /// Handles a packet from another node. An invalid one is ignored.
     pub fn on_packet(&mut self, now: Millis, bytes: Bytes) {
         let (mut cx, stage, receipt) = self.parts(now);
@@ -111,6 +126,7 @@ impl<D: Disk> Member<D> {
         }
         if let groups::Body::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);
+            self.config.meta_offset_ms = it.meta_offset_ms;
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding

@@ -13,10 +13,11 @@ use tanda_wal::Disk;
 
 pub(crate) use self::context::Cx;
 use self::report::Reporter;
+use crate::engine_clock::{EngineClock, agreed_offset_ms};
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
 use crate::packet::{Body, Transfer};
-use crate::peers::{EngineClock, Peers, Status};
+use crate::peers::{Peers, Status};
 use crate::replication::Replication;
 use crate::role::Role;
 use crate::roster::{Roster, check_version};
@@ -73,10 +74,6 @@ impl<D: Disk> Membership<D> {
         let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
         let mut peers = Peers::default();
         peers.on_roster(now, &roster, id);
-        let mut engine_clock = EngineClock::default();
-        if config.clock_offset_ms != 0 {
-            engine_clock.set(0, config.clock_offset_ms);
-        }
         Ok(Self {
             id,
             replication: Replication::new(id, config.seed, &roster, entries)?,
@@ -85,7 +82,7 @@ impl<D: Disk> Membership<D> {
             peers,
             lease: Lease::new(config.seed ^ (id.0 << 56), config.group()),
             reporter: Reporter::default(),
-            engine_clock,
+            engine_clock: EngineClock::default(),
             has_new_leaders: false,
             catch_up: CatchUp::new(id, config.seed),
             sender: Sender::new(config.transfer_bytes_per_second),
@@ -362,26 +359,31 @@ impl<D: Disk> Membership<D> {
         if !group.can_propose() || applied < group.last().index {
             return Ok(false);
         }
+        let offset_ms =
+            self.engine_clock
+                .offset_ms()
+                .or_else(|| match cx.config.group().is_meta() {
+                    true => agreed_offset_ms(&self.peers, self.roster.voters().count()),
+                    false => cx.config.meta_offset_ms,
+                });
+        let Some(offset_ms) = offset_ms else {
+            return Ok(false);
+        };
         // The status must leave before the start, which blocks this thread.
         if !self
             .reporter
             .announce_start(group.term(), &follower.stats())
         {
-            self.promote(cx)?;
+            self.promote(cx, offset_ms)?;
         }
         Ok(true)
     }
 
-    fn promote(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+    fn promote(&mut self, cx: &mut Cx<'_, D>, offset_ms: i64) -> Result<(), String> {
         let term = self.group().term();
         if let Role::Follower(mut follower) = cx.role.take() {
             follower.set_cluster_version(self.roster.version);
-            let started = follower.promote(
-                cx.now,
-                term,
-                self.engine_clock.offset_ms(),
-                self.reporter.start_ms(),
-            );
+            let started = follower.promote(cx.now, term, offset_ms, self.reporter.start_ms());
             let node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
             self.engine_clock.set(term, node.store().engine_offset_ms());
@@ -431,7 +433,7 @@ impl<D: Disk> Membership<D> {
             ..view::status(cx.now, self, cx.role, cx.config, cx.published)
         };
         let has_all = (self.peers.ids()).all(|id| self.peers.live_status(cx.now, id).is_some());
-        if !(self.reporter.is_repetition(&status) && has_all) {
+        if !(self.reporter.is_repetition(cx.now, &status) && has_all) {
             cx.send_status(&self.peers, &status);
         }
     }

@@ -47,8 +47,9 @@ pub(crate) struct Status {
     pub(crate) term: u32,
     pub(crate) commit: u64,
     pub(crate) applied: u64,
+    /// The wall clock.
     pub(crate) clock: Millis,
-    /// The newest term whose engine's time the node knows, and that time.
+    /// The newest term whose engine's time the node knows, or 0 for its estimate, and that time.
     pub(crate) engine_clock: Option<(u32, Millis)>,
     /// The leader is starting its engine, and may be silent for this long.
     pub(crate) busy_ms: u32,
@@ -69,6 +70,8 @@ pub(crate) struct Peer {
     pub(crate) heard_at: Option<Millis>,
     pub(crate) status: Option<Status>,
     pub(crate) clock_skew_ms: i64,
+    /// How far the engine's time in the last status was ahead of this node's clock.
+    pub(crate) engine_offset_ms: Option<i64>,
     /// When the node last asked this one for a lease.
     pub(crate) asked_at: Option<Millis>,
 }
@@ -125,6 +128,8 @@ impl Peers {
             .0
             .checked_signed_diff(now.0)
             .unwrap_or(i64::MAX);
+        let engine_time = status.engine_clock.map_or(status.clock, |it| it.1);
+        peer.engine_offset_ms = engine_time.0.checked_signed_diff(now.0);
         (peer.heard_at, peer.status) = (Some(now), Some(status));
         true
     }
@@ -218,45 +223,8 @@ impl Peer {
             heard_at: None,
             status: None,
             clock_skew_ms: 0,
+            engine_offset_ms: None,
             asked_at: None,
         }
-    }
-}
-
-/// The engine's time relative to this node's clock. A new leader continues the time of the last
-/// one, so that leases, delays and throttles do not depend on the clocks agreeing.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct EngineClock(Option<(u32, i64)>);
-
-impl EngineClock {
-    pub(crate) const fn set(&mut self, term: u32, offset_ms: i64) {
-        self.0 = Some((term, offset_ms));
-    }
-
-    pub(crate) fn on_status(&mut self, now: Millis, status: &Status) {
-        let Some((term, time)) = status.engine_clock else {
-            return;
-        };
-        let Some(sample) = time.0.checked_signed_diff(now.0) else {
-            return;
-        };
-        match self.0 {
-            // A delayed status underestimates the time, so the highest sample is the best. It
-            // decays, because clocks drift.
-            Some((known, offset_ms)) if known == term && status.role == NodeRole::Leader => {
-                self.set(term, sample.max(offset_ms.saturating_sub(1)));
-            }
-            Some((known, _)) if known >= term => {}
-            Some(_) | None => self.set(term, sample),
-        }
-    }
-
-    pub(crate) fn offset_ms(self) -> i64 {
-        self.0.map_or(0, |(_, offset_ms)| offset_ms)
-    }
-
-    pub(crate) fn at(self, now: Millis) -> Option<(u32, Millis)> {
-        self.0
-            .map(|(term, offset_ms)| (term, Millis(now.0.saturating_add_signed(offset_ms))))
     }
 }

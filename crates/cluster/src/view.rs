@@ -63,8 +63,8 @@ pub(crate) fn status<D: Disk>(
         applied: role
             .entries()
             .map_or_else(|| it.group().applied(), Entries::applied),
-        clock: now,
-        engine_clock: it.engine_clock.at(now),
+        clock: config.wall_offset.to_wall(now),
+        engine_clock: Some(it.engine_clock.at(now)),
         busy_ms: it.reporter.busy_ms(it.group(), role.leadership().is_some()),
         is_disk_full: role
             .store()
@@ -121,7 +121,13 @@ pub(crate) fn describe<D: Disk>(
                 }
                 Some(_) | None => 0,
             },
-            clock_skew_ms: it.peers.get(*id).map_or(0, |peer| peer.clock_skew_ms),
+            clock_skew_ms: it
+                .peers
+                .get(*id)
+                .filter(|peer| peer.status.is_some())
+                .map_or(0, |peer| {
+                    peer.clock_skew_ms.saturating_sub(config.wall_offset.0)
+                }),
         }
     });
     ClusterView {

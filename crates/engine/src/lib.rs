@@ -19,7 +19,7 @@ mod state;
 mod storage;
 mod throttle;
 
-pub use tanda_base::ReplayError;
+pub use tanda_base::{ReplayError, WallOffset};
 pub use tanda_kv::{
     AddedPart, Condition, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, KvWrite,
     ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum, object, typed,

@@ -1,7 +1,7 @@
 //! One virtual host's keys and waits, and the helpers shared by all commands.
 
 use ahash::RandomState;
-use tanda_base::{Lsn, Millis, ReplyTo, VhostId};
+use tanda_base::{Lsn, Millis, ReplyTo, VhostId, WallOffset};
 
 use crate::body::{Body, Key, Map, NEVER, Set};
 use crate::change::{Change, Counters};
@@ -31,6 +31,7 @@ pub(crate) struct Keyspace {
 /// The record and the replies that one request or timer pass produces.
 pub(crate) struct Step<'a> {
     pub(crate) now: Millis,
+    pub(crate) wall_offset: WallOffset,
     pub(crate) vhost: VhostId,
     pub(crate) objects: &'a dyn Objects,
     /// Changes are appended here.
@@ -60,11 +61,17 @@ impl<'a> Step<'a> {
             append: cx.append,
             has_changes: false,
             may_add: cx.may_add,
+            wall_offset: cx.wall_offset,
             keys_max: cx.keys_max,
             touched: Vec::new(),
             frees_names: false,
             replies: Vec::new(),
         }
+    }
+
+    /// The time for timestamps.
+    pub(crate) const fn wall_now(&self) -> Millis {
+        self.wall_offset.to_wall(self.now)
     }
 
     /// When a key with this TTL expires. A huge TTL still counts as a TTL, not as `NEVER`.

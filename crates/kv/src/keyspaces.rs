@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use tanda_base::encode::begin_record;
-use tanda_base::{ConnId, Lsn, Millis, Reader, ReplayError, ReplyTo, VhostId};
+use tanda_base::{ConnId, Lsn, Millis, Reader, ReplayError, ReplyTo, VhostId, WallOffset};
 
 use crate::change::Change;
 use crate::commands::ReplyBudget;
@@ -35,6 +35,8 @@ pub struct Keyspaces {
 pub struct Context<'a> {
     /// The current time.
     pub now: Millis,
+    /// Converts the times that clients send and see.
+    pub wall_offset: WallOffset,
     /// False while disk or memory is full; commands that need space then fail.
     pub may_add: bool,
     /// Maximum keys per virtual host.

@@ -45,6 +45,7 @@ pub(crate) fn resolve(
         queue_id: batch.queue_id,
         queue: batch.queue.clone(),
         leased_at: batch.leased_at,
+        wall_offset: batch.wall_offset,
         lease_expires_at: batch.lease_expires_at,
         throttled: batch.throttled,
         counts_returns: batch.counts_returns,

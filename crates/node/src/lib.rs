@@ -19,6 +19,7 @@ mod background;
 mod backup;
 mod buffers;
 mod capacity;
+mod clock_anchor;
 mod config;
 mod copying;
 mod delivery;
@@ -52,6 +53,7 @@ mod upkeep;
 
 pub use background::{BackgroundJob, BackgroundOutcome, Exported};
 pub use backup::{BackupError, BackupRefused, BackupSource, SnapshotPart};
+pub use clock_anchor::{Boot, ClockAnchor, MachineTime};
 pub use config::{NodeConfig, ReclaimThresholds};
 pub use entries::{Base, Entries, Entry};
 pub use follower::Follower;

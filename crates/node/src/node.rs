@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_engine::{
     ConnId, ConnRequest, DeliveryBatch, Engine, Event, Journal, Lsn, Millis, Output, PublishBatch,
-    QueueEvent, ReplayError, Replica, Request, SubId, SubRequest,
+    QueueEvent, ReplayError, Replica, Request, SubId, SubRequest, WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -105,6 +105,12 @@ impl<D: Disk> Node<D> {
     /// Sets [`tanda_engine::EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
         self.engine.set_cluster_version(version);
+    }
+
+    /// Reports how far the wall clock is ahead of the caller's clock.
+    pub const fn set_wall_offset(&mut self, offset: WallOffset) {
+        let offset_ms = offset.0.saturating_sub(self.store.engine_offset_ms);
+        self.engine.set_wall_offset(WallOffset(offset_ms));
     }
 
     /// See [`Engine::set_groups`].

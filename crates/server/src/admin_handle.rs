@@ -16,6 +16,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use crate::clock::Clock;
 use crate::shard::{Mailbox, Shard};
 
 /// Maximum number of requests in flight.
@@ -82,13 +83,14 @@ impl AdminHandle {
     }
 
     /// Routes replies to their callers. Never returns.
-    pub(crate) async fn serve(self, mailbox: Arc<Mailbox>) {
+    pub(crate) async fn serve(self, mailbox: Arc<Mailbox>, clock: Clock) {
         let mut events = Vec::new();
         loop {
             mailbox.arrived().await;
             mailbox.take(&mut events);
             let mut pending = self.pending();
-            for event in events.drain(..) {
+            for mut event in events.drain(..) {
+                event.convert_to_wall_time(clock.engine_wall_offset());
                 self.notify_connections(&event);
                 let answer = token_of(&event).and_then(|token| pending.answers.remove(&token));
                 if let Some(answer) = answer {

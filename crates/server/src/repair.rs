@@ -21,19 +21,20 @@ use tanda_wal::{
 };
 
 use crate::{
-    clock::wall_now,
+    clock::{anchor_file, wall_now},
     cluster::group_dirs,
     data_dir::{DataDir, DataDirError, lock_for_reading, read_identity, shard_path},
     disk::DirLock,
     force_recover::{ForceRefused, force_group, force_meta},
     read_only_disk::ReadOnlyDisk,
-    restore::{RestoreFailure, check_free, partial_path, publish},
+    restore::{RestoreFailure, check_free, continue_clock, partial_path, publish},
 };
 
 /// A locked, read-only data directory.
 #[derive(Debug)]
 pub struct Inspection {
     shard: PathBuf,
+    path: PathBuf,
     disk: Arc<ReadOnlyDisk>,
     identity: Result<u128, String>,
     /// The directories of the data groups.
@@ -122,6 +123,7 @@ impl Inspection {
             groups: groups.collect::<Result<_, RepairError>>()?,
             identity: read_identity(path),
             shard,
+            path: path.to_owned(),
             _locks: locks,
         })
     }
@@ -200,6 +202,7 @@ impl Inspection {
     }
 
     fn try_to_open(&self, config: NodeConfig) -> Result<(), String> {
+        anchor_file::read(&self.path).map_err(|error| error.to_string())?;
         let (disk, now) = (self.overlay()?, wall_now());
         let opened = match Node::open(Arc::clone(&disk), config.clone(), now) {
             Err(OpenError::Clustered) => Follower::open(disk, config, now, &mut |_| ()).map(drop),
@@ -261,6 +264,7 @@ impl Inspection {
 
     fn fill(&self, partial: &Path) -> Result<Salvaged, RepairError> {
         let failed = |error: DataDirError| RepairError::New(RestoreFailure::DataDir(error));
+        let anchor = anchor_file::read(&self.path).map_err(failed)?;
         let dir = DataDir::open(partial).map_err(failed)?;
         let disk = Arc::new(dir.shard().map_err(failed)?);
         let config = dir.node_config().map_err(failed)?;
@@ -268,7 +272,8 @@ impl Inspection {
         let mut log = Restore::begin(Arc::clone(&disk), config.log.clone()).map_err(unwritten)?;
         let salvaged = self.read_all(config.engine.clone(), &mut |it| log.push(it), &mut |_| ())?;
         log.finish().map_err(unwritten)?;
-        let opened = Node::open(disk, config, wall_now());
+        let now = continue_clock(partial, anchor).map_err(RepairError::New)?;
+        let opened = Node::open(disk, config, now);
         opened.map_err(|error| RepairError::Open(error.to_string()))?;
         Ok(salvaged)
     }

@@ -11,10 +11,13 @@ use std::{
     sync::Arc,
 };
 
-use tanda_node::{Node, OpenError, Restore, StreamError, StreamHeader, StreamKind, StreamReader};
+use tanda_engine::Millis;
+use tanda_node::{
+    ClockAnchor, Node, OpenError, Restore, StreamError, StreamHeader, StreamKind, StreamReader,
+};
 
 use crate::{
-    clock::wall_now,
+    clock::{anchor_file, wall_now},
     data_dir::{DataDir, DataDirError},
 };
 
@@ -151,15 +154,33 @@ fn fill<R: Read>(archive: &mut StreamReader<R>, partial: &Path) -> Result<u64, R
     let config = dir.node_config().map_err(RestoreFailure::DataDir)?;
     let mut log =
         Restore::begin(Arc::clone(&disk), config.log.clone()).map_err(RestoreFailure::Write)?;
-    let mut bytes = 0;
+    let (mut bytes, mut anchor) = (0, None);
     while let Some(record) = archive.next_record().map_err(RestoreFailure::Archive)? {
-        log.push(record).map_err(RestoreFailure::Write)?;
+        match ClockAnchor::from_record(record) {
+            Some(found) => anchor = Some(found),
+            None => log.push(record).map_err(RestoreFailure::Write)?,
+        }
         bytes += record.len() as u64;
     }
     log.finish().map_err(RestoreFailure::Write)?;
-    let opened = Node::open(disk, config, wall_now());
+    let opened = Node::open(disk, config, continue_clock(partial, anchor)?);
     opened.map_err(|error| RestoreFailure::Open(Box::new(error)))?;
     Ok(bytes)
+}
+
+/// Gives a new directory the anchor of its source. Returns the time at which to open it.
+pub(crate) fn continue_clock(
+    dir: &Path,
+    anchor: Option<ClockAnchor>,
+) -> Result<Millis, RestoreFailure> {
+    let Some(anchor) = anchor else {
+        return Ok(wall_now());
+    };
+    anchor_file::write(dir, &anchor).map_err(|source| RestoreFailure::Io {
+        action: format!("write to {}", dir.display()),
+        source,
+    })?;
+    Ok(anchor.engine)
 }
 
 /// Durably renames the complete directory.

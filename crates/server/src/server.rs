@@ -21,7 +21,7 @@ use crate::{
     RunError,
     admin_handle::AdminHandle,
     alarms,
-    clock::{Clock, wall_now},
+    clock::{Clock, ClockWatcher, anchor_file},
     cluster::{self, Belonging, Cluster, rebuild},
     config::{Config, ConfiguredSecret},
     data_dir::{DataDir, DataDirError},
@@ -60,6 +60,7 @@ pub struct Server {
     helpers: JoinSet<()>,
     /// In a cluster, the task that writes what the configuration specifies.
     setup: JoinSet<Result<(), StartError>>,
+    clock_watcher: Arc<ClockWatcher>,
     certificates: Option<Arc<Certificates>>,
     addresses: Vec<(&'static str, SocketAddr)>,
     /// Released after everything that uses it.
@@ -141,13 +142,15 @@ impl Server {
             segment_bytes: host.layout.segment_bytes,
             notifier,
         };
+        let anchor = anchor_file::read(&config.data_dir).map_err(StartError::DataDir)?;
+        let clock = Clock::start(ClockWatcher::resume(&config, anchor));
         let listener = sockets.cluster.take().zip(cluster_secret);
         let (running, cluster) = if listener.is_some() || config.shards > 1 {
             let (running, cluster) =
-                Cluster::start(&recovery, listener, &addresses, belonging.as_ref())?;
+                Cluster::start(&recovery, clock, listener, &addresses, belonging.as_ref())?;
             (running, Some(cluster))
         } else {
-            (start_single_node(&recovery)?, None)
+            (start_single_node(&recovery, &clock)?, None)
         };
         let server = Self {
             shard: running.shard,
@@ -157,6 +160,7 @@ impl Server {
             accept_loops: JoinSet::new(),
             helpers: JoinSet::new(),
             setup: JoinSet::new(),
+            clock_watcher: Arc::new(ClockWatcher::start(running.clock.clone(), &config, anchor)),
             certificates,
             addresses,
             data_dir,
@@ -180,14 +184,16 @@ impl Server {
         self.spawn_helpers(&config, startup.belonging);
         let disk = self.watch_disk(&config)?;
         let (admin, mailbox) = AdminHandle::connect(&self.shard);
-        self.helpers.spawn(admin.clone().serve(mailbox));
+        self.helpers
+            .spawn(admin.clone().serve(mailbox, clock.clone()));
         let (rehash, hashes) = mpsc::channel(users::REHASHES_MAX);
         self.helpers
             .spawn(users::write_hashes(hashes, admin.clone()));
         let (principals, rules) = (self.shard.principals(), Rules::of(&config));
         let deps = ListenerDeps {
             config,
-            clock,
+            clock: clock.clone(),
+            clock_watcher: Arc::clone(&self.clock_watcher),
             shard: self.shard.clone(),
             admin,
             authenticator: Arc::new(Authenticator::new(principals, clock, rules, rehash)),
@@ -218,6 +224,8 @@ impl Server {
         self.helpers.spawn(calling);
         self.helpers.spawn(self.shard.clone().gather());
         self.helpers.spawn(freed_memory::release_periodically());
+        self.helpers
+            .spawn(Arc::clone(&self.clock_watcher).run(self.shard.cluster()));
         if let Some(view) = self.shard.cluster() {
             self.helpers.spawn(cluster::log_changes(view.clone()));
             self.helpers
@@ -294,8 +302,11 @@ impl Server {
         while self.accept_loops.join_next().await.is_some() {}
         self.helpers.shutdown().await;
         self.shard.stop();
-        let threads = self.threads;
-        let joined = tokio::task::spawn_blocking(move || threads.join());
+        let (threads, clock_watcher) = (self.threads, self.clock_watcher);
+        let joined = tokio::task::spawn_blocking(move || {
+            threads.join();
+            clock_watcher.stop();
+        });
         let finished = timeout(SYNC_GRACE, joined).await.is_ok();
         if let Some(cluster) = self.cluster {
             cluster.close().await;
@@ -313,18 +324,21 @@ pub(crate) struct RunningShard {
     pub(crate) clock: Clock,
 }
 
-fn start_single_node(recovery: &Recovery<'_>) -> Result<RunningShard, StartError> {
+fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningShard, StartError> {
     let mut node = recovery.run(|disk, settings, progress| {
         Ok(Node::open_with_progress(
-            disk, settings, wall_now, progress,
+            disk,
+            settings,
+            || clock.now(),
+            progress,
         )?)
     })?;
-    let clock = Clock::start(node.clock_floor());
+    let clock = clock.restarted(node.clock_floor());
     node.on_preparing();
     let config = recovery.config;
     let started = Shard::start(
         node,
-        clock,
+        clock.clone(),
         settings::inbox(config),
         settings::scripts(config),
     );

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
@@ -118,6 +118,9 @@ pub trait Session {
 
     /// Makes the connection count against the quotas. Call it before the first input.
     fn use_quotas(&mut self, ledger: &Arc<Ledger>);
+
+    /// Reports how far the wall clock is ahead of `now`. The driver converts the times in events.
+    fn set_wall_offset(&mut self, _offset: WallOffset) {}
 
     /// Updates the API key table. Protocols without API keys ignore it.
     fn on_keys(&mut self, _now: Millis, _keys: &Arc<ApiKeyTable>) {}

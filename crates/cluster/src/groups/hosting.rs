@@ -115,7 +115,7 @@ impl Hosting {
     pub(crate) fn reconcile(
         &mut self,
         (view, roster): (&ClusterView, &Roster),
-        clock_offset_ms: i64,
+        meta_offset_ms: Option<i64>,
         out: &mut Vec<Handoff>,
     ) -> Result<(), String> {
         let (own_id, is_current) = (
@@ -155,11 +155,13 @@ impl Hosting {
                     host: own_id,
                     founds,
                     join: others.map(|it| it.to_string()).collect(),
-                    clock_offset_ms,
                     version: roster.version,
                 }));
             }
+            // Every status changes the offset a little, which is not worth a new assignment.
+            let assigned_ms = it.assignment.as_ref().and_then(|it| it.meta_offset_ms);
             let assignment = Assignment {
+                meta_offset_ms: assigned_ms.or(meta_offset_ms),
                 cluster_id: view.cluster_id,
                 version: roster.version,
                 addresses: addresses.clone(),

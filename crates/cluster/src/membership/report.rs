@@ -71,7 +71,7 @@ impl Reporter {
 
     /// Whether the peers can do without this status. The first repetition is sent, in case they
     /// have missed the change.
-    pub(super) fn is_repetition(&mut self, status: &Status) -> bool {
+    pub(super) fn is_repetition(&mut self, now: Millis, status: &Status) -> bool {
         let content = Status {
             sequence: 0,
             clock: Millis(0),
@@ -80,12 +80,12 @@ impl Reporter {
         };
         let repeat_at = match &self.last {
             Some((last, at)) if *last == content && !status.wants_reply => {
-                if status.clock < *at {
+                if now < *at {
                     return true;
                 }
-                Millis((status.clock.0 + 1).next_multiple_of(REPEAT_MS))
+                Millis((now.0 + 1).next_multiple_of(REPEAT_MS))
             }
-            Some(_) | None => status.clock,
+            Some(_) | None => now,
         };
         self.last = Some((content, repeat_at));
         false

@@ -26,6 +26,8 @@ pub struct EngineConfig {
     /// The cluster version in force, which decides what the engine may store and send. A single
     /// node always has [`CLUSTER_VERSION`](crate::CLUSTER_VERSION).
     pub cluster_version: u16,
+    /// Converts engine time for the timestamps that the engine stores.
+    pub wall_offset: crate::WallOffset,
     /// How long [`crate::Engine::start`] may take. Inherited leases and graces are this much
     /// longer, because no client can act meanwhile.
     pub start_ms: u64,
@@ -67,6 +69,7 @@ impl Default for EngineConfig {
             has_groups: false,
             group: crate::GroupId::META,
             cluster_version: crate::CLUSTER_VERSION,
+            wall_offset: crate::WallOffset::ZERO,
             start_ms: 0,
             segment_shift: 26,
             page_messages: 512,

@@ -37,4 +37,5 @@ pub(crate) mod throttle_args;
 pub(crate) mod throttle_limit;
 pub(crate) mod throttle_stats;
 pub(crate) mod topology;
+mod wall_time;
 pub(crate) mod watch;

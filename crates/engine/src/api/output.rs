@@ -162,6 +162,9 @@ pub struct DeliveryBatch {
     pub leased_at: Millis,
     /// When the leases end; `Millis(u64::MAX)` if they last as long as the connection.
     pub lease_expires_at: Millis,
+    /// Converts the batch's times for the client. The client's node sets it.
+    #[serde(skip)]
+    pub wall_offset: crate::WallOffset,
     /// The messages, in delivery order.
     pub items: Vec<DeliveryItem>,
     /// The items' fairness keys, concatenated.
@@ -176,6 +179,13 @@ pub struct DeliveryBatch {
 }
 
 impl DeliveryBatch {
+    /// When a message was enqueued, in wall time.
+    #[must_use]
+    #[inline]
+    pub const fn enqueued_at(&self, item: &DeliveryItem) -> Millis {
+        self.wall_offset.to_wall(item.id.enqueued_at())
+    }
+
     /// The consumer id to use when settling these messages.
     #[must_use]
     pub fn holder(&self) -> u32 {

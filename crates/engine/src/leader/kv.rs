@@ -119,6 +119,7 @@ impl Engine {
     ) {
         let mut context = Context {
             now: cx.now,
+            wall_offset: self.config.wall_offset,
             may_add: !self.space.is_full,
             keys_max: self.config.limits.keys_max,
             objects: &Catalog {

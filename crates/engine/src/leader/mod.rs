@@ -308,6 +308,11 @@ impl Engine {
         self.config.cluster_version = version;
     }
 
+    /// Sets [`EngineConfig::wall_offset`] from a measurement.
+    pub const fn set_wall_offset(&mut self, measured: crate::WallOffset) {
+        self.config.wall_offset = self.config.wall_offset.updated(measured);
+    }
+
     /// While set, requests that need space are rejected with `Storage`; settlements still work.
     pub const fn set_storage_full(&mut self, full: bool) {
         self.space.is_full = full;

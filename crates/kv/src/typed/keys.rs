@@ -282,7 +282,7 @@ impl<'s> Keys<'_, 's> {
         match expiry {
             Expiry::Never => NEVER,
             Expiry::After(ttl_ms) => self.step.expiry_after(Some(ttl_ms)),
-            Expiry::At(at) => at.0,
+            Expiry::At(at) => self.step.wall_offset.to_own(at).0,
         }
     }
 
@@ -377,6 +377,7 @@ fn inspect(target: &mut Target<'_, '_>, inspection: Inspection) -> Done {
         Inspection::Get => match found.data_type.get()(target)? {
             Some(KvReply::Document(value)) => {
                 let whole = object! { key: key, type: type_name, value: value, version: version };
+                let expires_at = expires_at.map(|at| target.step.wall_offset.to_wall(at));
                 done(whole.with("expires_at", expires_at.map(format_time)))
             }
             object => Ok(object),

@@ -138,7 +138,10 @@ impl Uploads<'_, '_> {
                 "the upload is incomplete: {received} of {total} bytes have arrived"
             ));
         }
-        let expiry = upload.expires_at.map_or(Expiry::Never, Expiry::At);
+        let expires_at = upload
+            .expires_at
+            .map(|at| self.keys.step.wall_offset.to_wall(at));
+        let expiry = expires_at.map_or(Expiry::Never, Expiry::At);
         let (key, precondition) = (upload.key.clone(), upload.precondition);
         let rights = self.caller.rights(&key);
         // A client can repeat a refused commit at no cost, so it must not copy the blob.

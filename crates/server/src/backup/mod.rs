@@ -8,13 +8,13 @@ mod transfers;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{GroupId, Merge};
-use tanda_node::{BackupSource, StreamHeader};
+use tanda_engine::{GroupId, Merge, WallOffset};
+use tanda_node::{BackupSource, ClockAnchor, StreamHeader};
 use tokio::runtime::Handle;
 
 use self::remote::RemoteBackup;
 pub(crate) use self::{capture::capture, transfers::Transfers};
-use crate::disk::RealDisk;
+use crate::{clock::Clock, disk::RealDisk};
 
 /// The backup of one group.
 #[derive(Debug)]
@@ -31,6 +31,8 @@ pub(crate) struct Backup {
     /// `None` after the last group.
     merge: Option<Merge>,
     last: VecDeque<Vec<u8>>,
+    /// The first record, until it is read.
+    anchor: Option<ClockAnchor>,
 }
 
 impl Backup {
@@ -39,7 +41,14 @@ impl Backup {
             sources,
             merge: Some(Merge::for_backup()),
             last: VecDeque::new(),
+            anchor: None,
         }
+    }
+
+    /// Lets a restored broker continue an engine time that differs from the wall clock.
+    pub(crate) fn add_clock(&mut self, clock: &Clock) {
+        let anchor = clock.compare();
+        self.anchor = (clock.engine_wall_offset() != WallOffset::ZERO).then_some(anchor);
     }
 
     /// The header of the meta group's backup. Call it before the first record is read.
@@ -47,10 +56,17 @@ impl Backup {
         let Some(Source::Local(source)) = self.sources.get_mut(&GroupId::META) else {
             return Err("bug: the backup lacks this node's meta group".to_owned());
         };
-        source.header().map_err(|error| error.to_string())
+        let mut header = source.header().map_err(|error| error.to_string())?;
+        header.taken_at_ms = self
+            .anchor
+            .map_or(header.taken_at_ms, |it| it.machine.wall.0);
+        Ok(header)
     }
 
     pub(crate) fn next_record(&mut self, runtime: &Handle) -> Result<Option<Vec<u8>>, String> {
+        if let Some(anchor) = self.anchor.take() {
+            return Ok(Some(anchor.to_record()));
+        }
         while let Some((mut entry, merge)) = self.sources.first_entry().zip(self.merge.as_mut()) {
             let group = *entry.key();
             let next = match entry.get_mut() {

@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
-use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeInfo, OwnState};
+use tanda_engine::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tokio::{sync::watch, time::timeout};
 
@@ -56,13 +56,13 @@ impl Cluster {
     /// Recovers the member and starts its shard. `addresses` are those of all listeners.
     pub(crate) fn start(
         recovery: &Recovery<'_>,
+        clock: Clock,
         listener: Option<(Socket, ConfiguredSecret)>,
         addresses: &[(&'static str, SocketAddr)],
         belonging: Option<&Belonging>,
     ) -> Result<(RunningShard, Self), StartError> {
         let config = recovery.config;
         let info = node_info(config, listener.as_ref().map(|it| it.0.addr), addresses);
-        let clock = Clock::start(Millis(0));
         group_dirs::sweep(&config.data_dir).map_err(StartError::DataDir)?;
         let stored_groups = group_dirs::stored(&config.data_dir).map_err(StartError::DataDir)?;
         let (member, groups) = recovery.run(|disk, node, progress| {
@@ -81,7 +81,7 @@ impl Cluster {
             None => Arc::new(drop),
         };
         let (limits, scripts) = (settings::inbox(config), settings::scripts(config));
-        let started = Shard::start_member(member, groups, send, clock, limits, scripts);
+        let started = Shard::start_member(member, groups, send, clock.clone(), limits, scripts);
         let (shard, threads) = started.map_err(StartError::Thread)?;
         if let Some((links, socket)) = links.as_ref().zip(socket) {
             let listening = links.listen(socket.listener, shard.clone());

@@ -392,6 +392,9 @@ options! {
     /// Free space below which AMQP and FireMQ publishers are blocked, before any message has to be
     /// rejected. 0B: 256MiB above `disk.reserve`, less on a small volume.
     disk_alarm: ByteSize = "disk.alarm", "0B", "0B" ..= "1024TiB";
+    /// After a reboot, take the length of the downtime from the system clock. If false, delays and
+    /// TTLs pause for that time, so a clock that is ahead at boot cannot end them early.
+    clock_trust_after_reboot: bool = "clock.trust_after_reboot", "true";
 }
 
 impl Config {

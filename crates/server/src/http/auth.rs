@@ -155,7 +155,10 @@ async fn verify(
     };
     let secret = secret.as_bytes();
     let keys = Arc::clone(&state.principals.borrow().keys);
-    let error = match keys.authenticate(Some(secret), state.clock.now()).cloned() {
+    let error = match keys
+        .authenticate(Some(secret), state.clock.wall_now())
+        .cloned()
+    {
         Ok(key) => {
             return Ok(Principal::Caller(
                 Caller::Key(key),

@@ -25,7 +25,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{ApiState, auth::AuthContext, problem::Problem};
+use super::{ApiState, auth::AuthContext, cluster, problem::Problem};
 use crate::backup::{Backup, capture};
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
@@ -41,7 +41,7 @@ pub(super) async fn backup(
     // The task continues if the client disconnects.
     let capturing = tokio::spawn(capture(state.shard.clone(), state.admin.clone()));
     let answer = capturing.await.ok().ok_or_else(Problem::stopped)?;
-    let source = answer.map_err(|refused| {
+    let mut source = answer.map_err(|refused| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "backup_refused",
@@ -49,6 +49,10 @@ pub(super) async fn backup(
             "try again once that is resolved",
         )
     })?;
+    // Until an upgrade is finalized, the earlier release must be able to restore the backup.
+    if cluster::view(&state).is_none_or(|it| it.version >= 2) {
+        source.add_clock(&state.clock);
+    }
     auth.audit_success("backup", "");
     let (pieces, receiver) = channel(AHEAD);
     let runtime = Handle::current();

@@ -23,13 +23,13 @@ impl Viewer<'_> {
         queue: &QueueExplanation,
         message: Option<MessageId>,
     ) -> Explanation {
-        let now = self.state.clock.now();
+        let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: *self.state.shard.alarms().borrow(),
-            reached_rate: self.reached_rate(now),
+            reached_rate: self.reached_rate(self.state.clock.now()),
             redrives: &self.state.browsing.running_redrives(self.vhost_id, now),
             now,
             visibility: self,

@@ -72,7 +72,10 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
     ));
     Health {
         status,
-        warnings: warning.into_iter().collect(),
+        warnings: warning
+            .into_iter()
+            .chain(state.clock_watcher.warnings(view.as_deref()))
+            .collect(),
         ready: snapshot.failed.is_none() && outage.is_none(),
         alerts,
         alarms: snapshot

@@ -229,7 +229,7 @@ async fn certificate_expiration(
     };
     let deadline = state
         .clock
-        .now()
+        .wall_now()
         .after_ms(u64::from(within) * days * DAY_MS);
     let expires_at = state.certificates.as_ref().map(|it| it.expires_at());
     let Some(expires_at) = expires_at.filter(|at| *at < deadline) else {

@@ -34,7 +34,11 @@ async fn show(
     auth: AuthContext,
 ) -> Result<Json<overview::History>, Problem> {
     auth.require_monitoring("history")?;
-    let samples = state.history.samples().iter().map(|it| it.0).collect();
+    let in_wall_time = |(it, _): &(Sample, _)| Sample {
+        at_ms: state.clock.wall_offset().to_wall(Millis(it.at_ms)).0,
+        ..*it
+    };
+    let samples = state.history.samples().iter().map(in_wall_time).collect();
     Ok(Json(overview::History {
         interval_ms: INTERVAL_MS,
         samples,
@@ -49,7 +53,7 @@ impl History {
     /// Takes a sample at every interval. Never returns.
     pub(crate) fn record(state: &ApiState) -> impl Future<Output = ()> + use<> {
         let (admin, registry) = (state.admin.clone(), Arc::clone(&state.registry));
-        Arc::clone(&state.history).run(admin, registry, state.clock)
+        Arc::clone(&state.history).run(admin, registry, state.clock.clone())
     }
 
     async fn run(self: Arc<Self>, admin: AdminHandle, registry: Arc<Registry>, clock: Clock) {

@@ -7,6 +7,7 @@ use tanda_engine::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, KeyStats, MissingOrderingKey,
     MissingThrottleKey, Ordering, Overflow, QueueConfig, QueueCounts, QueueDetails,
     QueueExplanation, QueueStats, QueueSummary, ScriptFailure, ThrottleLimit, ThrottleSummary,
+    WallOffset,
 };
 use tanda_node::NodeStats;
 
@@ -49,7 +50,7 @@ pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
             alarm: snapshot.alarms.memory,
             full: node.memory_full,
         },
-        snapshot: snapshot_of(node),
+        snapshot: snapshot_of(node, state.clock.wall_offset()),
         pages: node::Pages {
             count: node.pages,
             file_bytes: node.page_file_bytes,
@@ -83,11 +84,11 @@ pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
     }
 }
 
-fn snapshot_of(node: &NodeStats) -> node::Snapshots {
+fn snapshot_of(node: &NodeStats, offset: WallOffset) -> node::Snapshots {
     let newest = node.snapshot.map(|it| node::Snapshot {
         sequence: it.sequence,
         at: it.at.0,
-        taken_at_ms: it.taken_at.0,
+        taken_at_ms: offset.to_wall(it.taken_at).0,
         bytes: it.bytes,
         took_ms: it.took_ms,
     });

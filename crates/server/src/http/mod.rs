@@ -69,7 +69,7 @@ use tokio::sync::watch;
 use crate::{
     admin_handle::AdminHandle,
     audit::Audit,
-    clock::Clock,
+    clock::{Clock, ClockWatcher},
     config::Config,
     connection_limit::ConnectionLimit,
     disk::RealDisk,
@@ -87,6 +87,7 @@ pub(crate) struct ApiState {
     pub(crate) admin: AdminHandle,
     pub(crate) browsing: Browsing,
     pub(crate) clock: Clock,
+    pub(crate) clock_watcher: Arc<ClockWatcher>,
     pub(crate) config: Arc<Config>,
     /// The current API keys and users.
     pub(crate) principals: watch::Receiver<Principals>,

@@ -147,7 +147,7 @@ impl Principal {
             Self::Caller(Caller::Anyone, _) => self.clone(),
             Self::Caller(Caller::Key(key), vhost) => {
                 let key = newest.keys.find(key.id);
-                let key = key.filter(|key| !key.is_expired(state.clock.now()))?;
+                let key = key.filter(|key| !key.is_expired(state.clock.wall_now()))?;
                 Self::Caller(Caller::Key(Arc::clone(key)), Arc::clone(vhost))
             }
             Self::User { user: old, .. } => {

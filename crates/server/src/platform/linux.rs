@@ -8,16 +8,32 @@ use std::{
         unix::{fs::OpenOptionsExt, net::SocketAddr},
     },
     path::Path,
+    sync::LazyLock,
+    time::Duration,
 };
 
 use rustix::{
     fs::{FallocateFlags, OFlags, fallocate},
     io::Errno,
     thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled},
+    time::{ClockId, clock_gettime},
 };
+use tanda_node::Boot;
 
 use super::cgroup;
 pub(crate) use super::program_pages::unmap_program_pages;
+
+/// The ID of this boot, and the time since; `None` without `/proc`.
+pub(crate) fn boot() -> Option<Boot> {
+    static ID: LazyLock<Option<u128>> = LazyLock::new(|| {
+        let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        u128::from_str_radix(&text.trim().replace('-', ""), 16).ok()
+    });
+    let id = (*ID)?;
+    let uptime = Duration::try_from(clock_gettime(ClockId::Boottime)).ok()?;
+    let uptime_ms = uptime.as_millis().try_into().ok()?;
+    Some(Boot { id, uptime_ms })
+}
 
 /// Opens a file for writes that bypass the page cache; `None` if the file system cannot.
 pub(crate) fn open_direct(path: &Path) -> Option<File> {

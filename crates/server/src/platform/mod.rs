@@ -17,7 +17,7 @@ use linux as system;
 #[cfg(not(target_os = "linux"))]
 use portable as system;
 pub(crate) use system::{
-    abstract_address, allocate, allow_huge_pages, allows_huge_pages, anonymous_bytes,
+    abstract_address, allocate, allow_huge_pages, allows_huge_pages, anonymous_bytes, boot,
     file_system_name, memory_bytes, open_direct, open_files_ceiling, resident_bytes,
     unmap_program_pages,
 };

@@ -29,6 +29,10 @@ pub(crate) fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
     hard_limit.or(Some(OPEN_MAX))
 }
 
+pub(crate) const fn boot() -> Option<tanda_node::Boot> {
+    None
+}
+
 pub(crate) const fn resident_bytes() -> Option<u64> {
     None
 }
@@ -56,6 +60,7 @@ mod tests {
     #[test]
     fn what_the_system_lacks_is_unknown_or_refused() {
         assert_eq!((resident_bytes(), memory_bytes()), (None, None));
+        assert_eq!(boot(), None);
         allow_huge_pages(true);
         unmap_program_pages();
         assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));

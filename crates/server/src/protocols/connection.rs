@@ -113,6 +113,7 @@ impl<P: Protocol> Connection<P> {
         let keys = Arc::clone(&broadcasts.principals.borrow_and_update().keys);
         let authentication = service.authenticator.authentication();
         let mut session = service.protocol.session(conn, now, &stream);
+        session.set_wall_offset(service.clock.wall_offset());
         session.use_quotas(service.shard.quotas());
         session.on_keys(now, &keys);
         if let Some(reason) = broadcasts.alarms.borrow_and_update().reason() {
@@ -193,6 +194,8 @@ impl<P: Protocol> Connection<P> {
         self.woke_at = Instant::now();
         let now = self.service.clock.at(self.woke_at.into_std());
         self.now = now;
+        self.session
+            .set_wall_offset(self.service.clock.wall_offset());
         if woken.mail {
             self.on_mail(now);
         }
@@ -249,7 +252,8 @@ impl<P: Protocol> Connection<P> {
     fn on_mail(&mut self, now: Millis) {
         self.check_broadcasts(now);
         self.mailbox.take(&mut self.events);
-        for event in self.events.drain(..) {
+        for mut event in self.events.drain(..) {
+            event.convert_to_wall_time(self.service.clock.engine_wall_offset());
             let session = &mut self.session;
             if is_long(&event) {
                 // Let another thread serve other connections meanwhile.

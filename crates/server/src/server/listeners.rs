@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     admin_handle::AdminHandle,
-    clock::Clock,
+    clock::{Clock, ClockWatcher},
     config::Config,
     connection_limit::ConnectionLimit,
     disk::RealDisk,
@@ -33,6 +33,7 @@ const GRACE: Duration = Duration::from_secs(6);
 pub(super) struct ListenerDeps {
     pub(super) config: Arc<Config>,
     pub(super) clock: Clock,
+    pub(super) clock_watcher: Arc<ClockWatcher>,
     pub(super) shard: Shard,
     pub(super) admin: AdminHandle,
     pub(super) authenticator: Arc<Authenticator>,
@@ -105,7 +106,7 @@ impl Listeners<'_> {
     /// Both dialects count against the same limits.
     fn open_amaquet(&mut self, own: SocketPair, native: SocketPair, messaging: &Messaging) {
         let deps = self.deps;
-        let facts = Arc::new(protocols::Facts::new(deps.clock, &messaging.limit));
+        let facts = Arc::new(protocols::Facts::new(deps.clock.clone(), &messaging.limit));
         let shared = Arc::default();
         let mut patient = messaging.clone();
         patient.commons.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
@@ -190,7 +191,7 @@ impl ListenerDeps {
     fn shared_context(&self) -> SharedContext {
         SharedContext {
             shard: self.shard.clone(),
-            clock: self.clock,
+            clock: self.clock.clone(),
             frame_timeout: self.config.limits_frame_timeout,
             memory: protocols::ConnectionMemory::new(
                 settings::usize_of(self.config.limits_connections_memory),
@@ -211,13 +212,14 @@ impl ListenerDeps {
         let listeners = self.addresses.iter().filter(|it| it.0 != sockets::CLUSTER);
         let listeners = listeners.map(|&(name, addr)| http::Listener { name, addr });
         http::ApiState {
+            clock_watcher: Arc::clone(&self.clock_watcher),
             browsing: http::Browsing::default(),
             principals: self.shard.principals(),
             authenticator: Arc::clone(&self.authenticator),
             sessions: http::Sessions::default(),
             shard: self.shard.clone(),
             admin: self.admin.clone(),
-            clock: self.clock,
+            clock: self.clock.clone(),
             config: Arc::clone(&self.config),
             audit: Arc::clone(&messaging.commons.audit),
             registry: Arc::clone(&messaging.commons.registry),

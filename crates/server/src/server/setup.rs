@@ -152,7 +152,7 @@ impl Setup {
             ..
         } = &self.deps;
         let (authentication, newest) = (authenticator.authentication(), authenticator.newest());
-        keys::advise(config, authentication, &newest.keys, clock.now());
+        keys::advise(config, authentication, &newest.keys, clock.wall_now());
         let names = self.deps.addresses.iter().map(|(name, _)| *name);
         let warning = users::open_listeners_warning(config, authentication, &newest.users, names);
         if let Some(warning) = warning {

@@ -101,6 +101,7 @@ impl<D: Disk> Driver<D> {
             self.collect();
             let began = Instant::now();
             let now = self.clock.at(began);
+            self.node.set_wall_offset(self.clock.wall_offset());
             self.take_finished(now);
             if !self.is_stalled() {
                 self.work(now, began);

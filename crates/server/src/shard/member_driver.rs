@@ -165,6 +165,7 @@ impl MemberDriver {
             self.collect();
             let began = Instant::now();
             let now = self.node.clock.at(began);
+            self.exchange_clock_offsets();
             self.take_finished(now);
             self.route_requests(now);
             self.work(now, began);
@@ -175,6 +176,15 @@ impl MemberDriver {
         }
         if let Part::Meta(it) = self.part {
             it.replicas.stop();
+        }
+    }
+
+    fn exchange_clock_offsets(&mut self) {
+        self.member.set_wall_offset(self.node.clock.wall_offset());
+        if self.group().is_meta()
+            && let Some(offset_ms) = self.member.engine_offset_ms()
+        {
+            self.node.clock.on_engine_offset(offset_ms);
         }
     }
 

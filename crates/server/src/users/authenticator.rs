@@ -130,7 +130,9 @@ impl Authenticator {
 
     fn by_key(&self, secret: &[u8]) -> Option<Authenticated> {
         let newest = self.newest();
-        let found = newest.keys.authenticate(Some(secret), self.clock.now());
+        let found = newest
+            .keys
+            .authenticate(Some(secret), self.clock.wall_now());
         found.ok().map(|key| Authenticated::by_key(key, self))
     }
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject};
+use tanda_engine::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject, WallOffset};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
@@ -49,9 +49,9 @@ impl Authority {
     }
 
     /// When the key expires.
-    pub(super) fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self, offset: WallOffset) -> Option<Millis> {
         let key = self.caller.as_ref().and_then(Caller::key);
-        key.and_then(|key| key.expires_at)
+        key.and_then(|key| Some(offset.to_own(key.expires_at?)))
     }
 
     fn note(&mut self, event: AuditEvent) {
@@ -101,10 +101,8 @@ impl Link {
         if self.authority.is_stale {
             return Err(self.overloaded(STALE_NODE));
         }
-        let authority = &mut self.authority;
-        let found = authority
-            .keys
-            .authenticate(Some(secret.as_bytes()), self.now);
+        let (now, authority) = (self.wall_now(), &mut self.authority);
+        let found = authority.keys.authenticate(Some(secret.as_bytes()), now);
         let key = match found {
             Ok(key) => Arc::clone(key),
             Err(error) => {
@@ -147,7 +145,7 @@ impl Link {
             return;
         };
         let newest = self.authority.keys.find(key.id);
-        let Some(newest) = newest.filter(|newest| !newest.is_expired(self.now)) else {
+        let Some(newest) = newest.filter(|newest| !newest.is_expired(self.wall_now())) else {
             self.authority.caller = None;
             self.stop_all(Stop::KeyLost);
             self.end_forbidden_subscriptions();

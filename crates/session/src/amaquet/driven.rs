@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, OwnState, Request, VhostId};
+use tanda_engine::{
+    ApiKeyTable, ClusterView, Event, Millis, OwnState, Request, VhostId, WallOffset,
+};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{ErrorCode, Split};
@@ -87,7 +89,7 @@ impl Session for AmaquetSession {
         let state = match self.state {
             State::Open => {
                 let frame = self.frame_deadline();
-                let key = self.link.authority.deadline();
+                let key = self.link.authority.deadline(self.link.wall_offset);
                 crate::earlier(frame, key)
             }
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
@@ -190,6 +192,10 @@ impl Session for AmaquetSession {
 
     fn on_overload(&mut self, now: Millis) {
         self.begin_shutdown(now);
+    }
+
+    fn set_wall_offset(&mut self, offset: WallOffset) {
+        self.link.wall_offset = offset;
     }
 
     fn use_quotas(&mut self, ledger: &Arc<Ledger>) {

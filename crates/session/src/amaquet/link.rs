@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, Outcome, PublishItem,
-    ReplyTo, Request, Subject, VhostId,
+    ReplyTo, Request, Subject, VhostId, WallOffset,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
@@ -36,6 +36,7 @@ pub(super) struct Link {
     pub(super) config: Arc<AmaquetConfig>,
     /// The latest time passed to the session.
     pub(super) now: Millis,
+    pub(super) wall_offset: WallOffset,
     /// The active resource alarm.
     pub(super) alarm: Option<String>,
     pub(super) active: Active,
@@ -74,6 +75,11 @@ pub(super) enum Vhost {
 }
 
 impl Link {
+    /// The time for credentials and timestamps.
+    pub(super) const fn wall_now(&self) -> Millis {
+        self.wall_offset.to_wall(self.now)
+    }
+
     /// Whether another frame may be read.
     pub(super) fn has_capacity(&self) -> bool {
         self.vhost != Vhost::Asked

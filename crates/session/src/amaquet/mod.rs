@@ -76,7 +76,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_engine::{ConnId, Millis, WallOffset};
 use tanda_wire::amaquet::envelope::Failure;
 
 use active::{Active, Stop};
@@ -129,6 +129,7 @@ impl AmaquetSession {
             conn,
             config,
             now,
+            wall_offset: WallOffset::ZERO,
             alarm: None,
             active: Active::default(),
             requests: Requests::new(conn),
@@ -157,7 +158,7 @@ impl AmaquetSession {
 
     fn set_now(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
-        let deadline = self.link.authority.deadline();
+        let deadline = self.link.authority.deadline(self.link.wall_offset);
         if deadline.is_some_and(|at| at <= self.link.now) {
             self.link.check_key();
         }

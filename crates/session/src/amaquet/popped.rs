@@ -199,8 +199,9 @@ fn write_message(
             "" => out_key.null(),
             key => out_key.str(key),
         }
-        out.key("enqueued_at").u64(item.id.enqueued_at().0);
-        let expires_at = (!is_peek(batch)).then_some(batch.lease_expires_at.0);
+        out.key("enqueued_at").u64(batch.enqueued_at(item).0);
+        let expires_at =
+            (!is_peek(batch)).then_some(batch.wall_offset.to_wall(batch.lease_expires_at).0);
         out.key("lease_expires_at").u64_or_null(expires_at);
     });
 }

@@ -271,9 +271,8 @@ impl Link {
     ) {
         let asked = Asked::command(entry.request_id);
         let batch = found.ok().and_then(|got| got.batch);
-        let oldest = batch.and_then(|batch| batch.items.first().map(|item| item.id));
-        let now = self.now;
-        let age_ms = oldest.map(|id| now.0.saturating_sub(id.enqueued_at().0));
+        let oldest = batch.and_then(|batch| Some(batch.enqueued_at(batch.items.first()?)));
+        let age_ms = oldest.map(|at| at.until(self.wall_now()));
         self.reply_object(asked, |out| {
             out.key("depth").u64(counts.depth);
             out.key("in_flight").u64(counts.in_flight);

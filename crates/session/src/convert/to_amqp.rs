@@ -127,7 +127,7 @@ fn of_fila<'a>(
     names.extend_from_slice(key.as_bytes());
     let message = FilaMessage {
         message_id: item.id.to_bytes(),
-        enqueued_at_ms: item.id.enqueued_at().0,
+        enqueued_at_ms: batch.enqueued_at(item).0,
         headers: Headers::decode(bytes).unwrap_or_default(),
     };
     message.write_amqp_properties(properties, properties_max)?;

@@ -118,7 +118,7 @@ fn of_fila<'a>(
     let body = Content::new(item.form, bytes).payload().unwrap_or_default();
     let message = FilaMessage {
         message_id: item.id.to_bytes(),
-        enqueued_at_ms: item.id.enqueued_at().0,
+        enqueued_at_ms: batch.enqueued_at(item).0,
         headers: Headers::decode(bytes).unwrap_or_default(),
     };
     message.write_fire_props(props);

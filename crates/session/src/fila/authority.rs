@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tanda_engine::{
     ApiKeyTable, Caller, CredentialError, Millis, Permission, PublishError, PublishItem,
-    PublishTarget, SettleError, SettleItem, SettleQueue, Settlement,
+    PublishTarget, SettleError, SettleItem, SettleQueue, Settlement, WallOffset,
 };
 use tanda_wire::fila::ErrorCode;
 
@@ -62,10 +62,13 @@ impl Authority {
     }
 
     /// When the key expires or the connection closes.
-    pub(super) fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self, offset: WallOffset) -> Option<Millis> {
         match self.lost {
             Some(lost) => Some(lost.close_at),
-            None => self.caller.key().and_then(|key| key.expires_at),
+            None => self
+                .caller
+                .key()
+                .and_then(|key| Some(offset.to_own(key.expires_at?))),
         }
     }
 
@@ -94,9 +97,9 @@ impl Link {
         if self.refuses(0, Cluster::key_refusal) {
             return false;
         }
-        let authority = &mut self.authority;
+        let (now, authority) = (self.wall_now(), &mut self.authority);
         let secret = secret.map(str::as_bytes);
-        match authority.keys.authenticate(secret, self.now) {
+        match authority.keys.authenticate(secret, now) {
             Ok(key) => {
                 authority.caller = Caller::Key(Arc::clone(key));
                 true
@@ -132,7 +135,9 @@ impl Link {
         let newest = self.authority.keys.find(id);
         let error = match newest {
             None => CredentialError::Revoked { key: id },
-            Some(newest) if newest.is_expired(self.now) => CredentialError::Expired { key: id },
+            Some(newest) if newest.is_expired(self.wall_now()) => {
+                CredentialError::Expired { key: id }
+            }
             Some(newest) if Arc::ptr_eq(newest, key) => return,
             Some(newest) => {
                 self.authority.caller = Caller::Key(Arc::clone(newest));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, WallOffset};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
@@ -135,7 +135,7 @@ impl Session for FilaSession {
             State::AwaitHandshake(waiting) => Some(waiting.deadline),
             State::Open(open) => {
                 let keepalive = open.keepalive.deadline(&self.link.config);
-                let key = self.link.authority.deadline();
+                let key = self.link.authority.deadline(self.link.wall_offset);
                 keepalive.into_iter().chain(key).min()
             }
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
@@ -280,6 +280,10 @@ impl Session for FilaSession {
             let conn = self.link.conn;
             self.link.requests.on_gone(conn);
         }
+    }
+
+    fn set_wall_offset(&mut self, offset: WallOffset) {
+        self.link.wall_offset = offset;
     }
 
     fn use_quotas(&mut self, ledger: &Arc<Ledger>) {

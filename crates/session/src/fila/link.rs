@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{AdminRequest, ConnId, Held, Millis, ReplyTo, Request, SubId, SubRequest};
+use tanda_engine::{
+    AdminRequest, ConnId, Held, Millis, ReplyTo, Request, SubId, SubRequest, WallOffset,
+};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::{Body, ErrorCode, Opcode};
@@ -32,6 +34,7 @@ pub(super) struct Link {
     pub(super) config: Arc<SessionConfig>,
     /// The latest time passed to the session.
     pub(super) now: Millis,
+    pub(super) wall_offset: WallOffset,
     pub(super) slots: Slots,
     pub(super) requests: Requests,
     pub(super) outbound: Outbound,
@@ -45,6 +48,11 @@ pub(super) struct Link {
 }
 
 impl Link {
+    /// The time for credentials and timestamps.
+    pub(super) const fn wall_now(&self) -> Millis {
+        self.wall_offset.to_wall(self.now)
+    }
+
     /// Whether another frame may be decoded.
     pub(super) fn has_capacity(&self) -> bool {
         self.slots.waiting() < self.config.requests_in_flight_max

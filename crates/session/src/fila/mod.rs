@@ -54,7 +54,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tanda_engine::{ConnId, ConnRequest, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Millis, Request, WallOffset};
 use tanda_wire::fila::frame::{FrameError, FrameHeader, LENGTH_BYTES, split_frame};
 
 use crate::Session;
@@ -122,6 +122,7 @@ impl FilaSession {
             conn,
             config,
             now,
+            wall_offset: WallOffset::ZERO,
             slots: Slots::default(),
             requests: Requests::default(),
             outbound,
@@ -152,7 +153,7 @@ impl FilaSession {
 
     fn set_now(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
-        let deadline = self.link.authority.deadline();
+        let deadline = self.link.authority.deadline(self.link.wall_offset);
         if deadline.is_some_and(|at| at <= self.link.now) {
             self.check_key();
         }

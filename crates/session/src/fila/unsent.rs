@@ -41,7 +41,7 @@ impl Lot {
             queue: Arc::clone(&batch.queue),
             queue_id: batch.queue_id,
             consumer: batch.consumer,
-            lease_expires_at: batch.lease_expires_at,
+            lease_expires_at: batch.wall_offset.to_wall(batch.lease_expires_at),
             items: items.collect(),
         }
     }
@@ -50,7 +50,7 @@ impl Lot {
 impl Link {
     /// Requeues messages whose subscription or permission has ended.
     pub(super) fn requeue_lot(&mut self, lot: &Lot) {
-        if self.now.after_ms(REQUEUE_MARGIN_MS) >= lot.lease_expires_at {
+        if self.wall_now().after_ms(REQUEUE_MARGIN_MS) >= lot.lease_expires_at {
             return;
         }
         let items = lot.items.iter().map(|item| SettleItem {

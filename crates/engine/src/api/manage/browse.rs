@@ -136,6 +136,9 @@ pub struct Peeked {
     pub due_at: Option<Millis>,
     /// When the lease of a leased message ends, unless it lasts as long as a connection.
     pub leased_until: Option<Millis>,
+    /// Converts the message's times for the client. The client's node sets it.
+    #[serde(skip)]
+    pub wall_offset: crate::WallOffset,
     /// Whether the message is only in memory.
     pub is_transient: bool,
     /// The layout of `content`.
@@ -227,6 +230,12 @@ impl Load {
 }
 
 impl Peeked {
+    /// When the message was enqueued, in wall time.
+    #[must_use]
+    pub const fn enqueued_at(&self) -> Millis {
+        self.wall_offset.to_wall(self.id.enqueued_at())
+    }
+
     pub(crate) fn weight_bytes(&self) -> usize {
         size_of::<Self>() + self.fairness_key.len() + self.content.as_ref().map_or(0, Bytes::len)
     }

@@ -107,10 +107,18 @@ impl Engine {
                 AdminReply::ClusterChanged(Err(crate::ClusterChangeError::NodeNotFound))
             }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
-                self.try_execute(cx, self.api_key_admin().create(cx.now, &new)),
+                self.try_execute(
+                    cx,
+                    self.api_key_admin()
+                        .create(self.config.wall_offset.to_wall(cx.now), &new),
+                ),
             ),
             AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
-                self.try_execute(cx, self.api_key_admin().bootstrap(cx.now, hash)),
+                self.try_execute(
+                    cx,
+                    self.api_key_admin()
+                        .bootstrap(self.config.wall_offset.to_wall(cx.now), hash),
+                ),
             ),
             AdminRequest::RevokeApiKey { id } => {
                 AdminReply::ApiKeyRevoked(self.try_execute(cx, self.api_key_admin().revoke(&id)))

@@ -111,6 +111,7 @@ impl Peeking {
         Some(Peeked {
             position: message.position,
             id: message.id,
+            wall_offset: crate::WallOffset::ZERO,
             state,
             fairness_key: key.name.to_string(),
             weight: message.weight,

@@ -170,6 +170,7 @@ impl Engine {
         let death = Death {
             reason,
             at: cx.now,
+            wall_offset: self.config.wall_offset,
             queue: source,
             exchange,
             routing_key: routing_key.as_deref(),
@@ -235,6 +236,7 @@ impl Engine {
         let death = Death {
             reason: source.reason,
             at: cx.now,
+            wall_offset: self.config.wall_offset,
             queue: &queue.identity().name,
             exchange: rules.as_ref().map_or("", |rules| &rules.exchange),
             routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),

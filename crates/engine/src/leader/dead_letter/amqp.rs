@@ -189,6 +189,7 @@ fn write_death(items: &mut ArrayWriter<'_>, death: &Death) {
 pub(super) fn of_fila<'a>(
     headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     id: MessageId,
+    Millis(enqueued_ms): Millis,
 ) -> Vec<u8> {
     let mut entries = Vec::new();
     let mut writer = TableWriter::new(&mut entries);
@@ -199,7 +200,6 @@ pub(super) fn of_fila<'a>(
         }
     }
     let text = id.to_string();
-    let Millis(enqueued_ms) = id.enqueued_at();
     let set = [
         Property::Headers(Table::new(&entries).unwrap_or_default()),
         Property::DeliveryMode(2),

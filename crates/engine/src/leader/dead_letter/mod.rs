@@ -30,7 +30,7 @@ use death::History;
 
 use self::death::Reason;
 use crate::record::put_long;
-use crate::{Content, DeadLetterCause, Form, MessageId, Millis};
+use crate::{Content, DeadLetterCause, Form, MessageId, Millis, WallOffset};
 
 /// The header with a message's fairness key.
 const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
@@ -40,6 +40,7 @@ const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
 pub(crate) struct Death<'a> {
     pub(crate) reason: Reason,
     pub(crate) at: Millis,
+    pub(crate) wall_offset: WallOffset,
     /// The source queue.
     pub(crate) queue: &'a str,
     /// `x-dead-letter-exchange`.
@@ -109,12 +110,14 @@ impl DeadLetter {
             Form::Fila => {
                 let headers = content.headers().collect::<Vec<_>>();
                 let headers = headers.iter().map(|(name, value)| (&**name, &**value));
-                (Form::Amqp, "", death.queue, amqp::of_fila(headers, id))
+                let enqueued_at = death.wall_offset.to_wall(id.enqueued_at());
+                let properties = amqp::of_fila(headers, id, enqueued_at);
+                (Form::Amqp, "", death.queue, properties)
             }
         };
         let burial = DeathContext {
             reason: death.reason,
-            at: death.at,
+            at: death.wall_offset.to_wall(death.at),
             queue: death.queue,
             exchange,
             routing_key: death.routing_key,

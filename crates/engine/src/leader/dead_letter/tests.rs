@@ -9,6 +9,7 @@ use super::*;
 
 fn death<'a>(queue: &'a str, reason: Reason, routing_key: Option<&'a str>) -> Death<'a> {
     Death {
+        wall_offset: WallOffset::ZERO,
         reason,
         at: Millis(1_700_000_123_456),
         queue,

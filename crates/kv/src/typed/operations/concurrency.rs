@@ -49,7 +49,8 @@ pub(crate) fn new_lease(_options: &Arguments) -> Initial {
 
 pub(crate) fn get_lease(target: &mut Target<'_, '_>) -> Done {
     let lease = lease(target)?;
-    done(object! { owner: &*lease.owner, expires_at: format_time(lease.until) })
+    let until = target.step.wall_offset.to_wall(lease.until);
+    done(object! { owner: &*lease.owner, expires_at: format_time(until) })
 }
 
 pub(crate) fn is_held(target: &mut Target<'_, '_>) -> Done {

@@ -234,7 +234,8 @@ fn read(
 
 /// The time of a new item, in Unix nanoseconds.
 fn timestamp(target: &Target<'_, '_>) -> Datum {
-    let now = i64::try_from(target.step.now.0).map_or(i64::MAX, |it| it.saturating_mul(1_000_000));
+    let now =
+        i64::try_from(target.step.wall_now().0).map_or(i64::MAX, |it| it.saturating_mul(1_000_000));
     let given = target.arguments.optional_integer("timestamp_unix_nano");
     Datum::of_integer(given.filter(|it| *it != 0).unwrap_or(now))
 }

@@ -33,7 +33,7 @@ pub(crate) fn add(target: &mut Target<'_, '_>) -> Done {
         return arguments.refuse("fields", "an object of nested values");
     };
     let id = match arguments.optional_text("id")? {
-        "" | "*" if last.0 < target.step.now.0 => Some((target.step.now.0, 0)),
+        "" | "*" if last.0 < target.step.wall_now().0 => Some((target.step.wall_now().0, 0)),
         "" | "*" => last.1.checked_add(1).map(|sequence| (last.0, sequence)),
         given => parse_id(given),
     };
@@ -91,7 +91,7 @@ pub(crate) fn read_group(target: &mut Target<'_, '_>) -> Done {
     let read = target.collect(read, |it| {
         it.1.json_bytes().max(group.len() + consumer.len())
     })?;
-    let now = Datum::of_integer(target.step.now.0.cast_signed());
+    let now = Datum::of_integer(target.step.wall_now().0.cast_signed());
     let delivery = pack([&Datum::of_text(consumer), &now]);
     for (id, _) in &read {
         target.add_field(&format!("p{}{id}", delimited(group)), delivery.clone())?;

@@ -118,6 +118,7 @@ impl Row for ChannelRow {
             status,
             node,
             now,
+            ..
         } = &self.connection;
         let (channel, meters) = self.status();
         Channel {

@@ -120,10 +120,10 @@ async fn with_connections(
         None => Vec::new(),
     };
     let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect();
-    let (node, now) = (Arc::from(cluster::own_name(state)), state.clock.now());
+    let (node, now) = (Arc::from(cluster::own_name(state)), state.clock.wall_now());
     let rows = consumers.into_iter().filter_map(|info| {
         Some(match state.registry.find(info.conn) {
-            Some(entry) => ConsumerRow::new(ConnectionRow::new(entry, &node, now), info),
+            Some(entry) => ConsumerRow::new(ConnectionRow::new(entry, &node, &state.clock), info),
             None => ConsumerRow {
                 connection: None,
                 vhost: vhosts.get(&info.vhost)?.clone(),
@@ -147,7 +147,7 @@ impl ConsumerRow {
     pub(super) fn new(connection: ConnectionRow, info: ConsumerInfo) -> Self {
         Self {
             vhost: connection.status.session.vhost.clone(),
-            now: connection.now,
+            now: connection.wall_offset.to_wall(connection.now),
             connection: Some(connection),
             info,
         }

@@ -144,10 +144,10 @@ fn reason(headers: &HeaderMap, query: &RawQuery) -> Result<String, Problem> {
 /// The connections that the principal may see, the oldest first.
 fn visible(state: &ApiState, auth: &AuthContext) -> Result<Vec<ConnectionRow>, Problem> {
     auth.check(auth.principal.can_manage(), "connections", "")?;
-    let now = state.clock.now();
+    let clock = state.clock.clone();
     let entries = state.registry.entries().into_iter();
     let node = Arc::from(super::cluster::own_name(state));
-    let rows = entries.map(move |entry| ConnectionRow::new(entry, &node, now));
+    let rows = entries.map(move |entry| ConnectionRow::new(entry, &node, &clock));
     Ok(rows
         .filter(|it| it.is_visible_to(&auth.principal))
         .collect())

@@ -7,10 +7,11 @@ use tanda_api::{
     connection::{Connection, ConnectionState},
     rates::Rate,
 };
-use tanda_engine::Millis;
+use tanda_engine::{Millis, WallOffset};
 use tokio_rustls::rustls::ProtocolVersion;
 
 use crate::{
+    clock::Clock,
     definitions::arguments_json,
     http::{
         pagination::{Row, SortKey},
@@ -27,16 +28,18 @@ pub(super) struct ConnectionRow {
     pub(super) node: Arc<str>,
     /// The time of the request.
     pub(super) now: Millis,
+    pub(super) wall_offset: WallOffset,
 }
 
 impl ConnectionRow {
-    pub(super) fn new(entry: Arc<Entry>, node: &Arc<str>, now: Millis) -> Self {
+    pub(super) fn new(entry: Arc<Entry>, node: &Arc<str>, clock: &Clock) -> Self {
         let status = entry.status();
         Self {
             entry,
             status,
             node: Arc::clone(node),
-            now,
+            now: clock.now(),
+            wall_offset: clock.wall_offset(),
         }
     }
 
@@ -103,7 +106,7 @@ impl Row for ConnectionRow {
             ssl: transport.tls.is_some(),
             ssl_protocol: transport.tls.map(|it| tls_version(it.version).to_owned()),
             ssl_cipher: transport.tls.map(|it| format!("{:?}", it.cipher)),
-            connected_at: self.entry.connected_at.0,
+            connected_at: self.wall_offset.to_wall(self.entry.connected_at).0,
             timeout: session.heartbeat_ms / 1000,
             frame_max: session.frame_max,
             channel_max: session.channel_max,

@@ -21,7 +21,7 @@ use tanda_api::{
 };
 use tanda_engine::{
     Content, GetError, GetSpec, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Take,
+    Settlement, Take, WallOffset,
 };
 
 use super::{QueuePath, Source, connection::Connection, view};
@@ -64,7 +64,9 @@ pub(super) async fn get(
         connection: Connection::open(&state.shard)?,
         items: Vec::new(),
     };
-    let messages = held.fetch(&queue, &options).await?;
+    let messages = held
+        .fetch(&queue, &options, state.clock.engine_wall_offset())
+        .await?;
     if options.settlement == Settlement::Requeue {
         held.settle().await?;
         auth.audit_success("get", &queue.audit_name());
@@ -123,7 +125,12 @@ fn number(field: &Field<Value>, key: &str) -> Result<Option<usize>, Problem> {
 }
 
 impl Held {
-    async fn fetch(&mut self, queue: &Source, options: &Options) -> Result<Vec<Got>, Problem> {
+    async fn fetch(
+        &mut self,
+        queue: &Source,
+        options: &Options,
+        offset: WallOffset,
+    ) -> Result<Vec<Got>, Problem> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
         while messages.len() < options.count && bytes < CONTENT_BYTES_MAX {
             let request = QueueRequest::Get(GetSpec {
@@ -164,7 +171,7 @@ impl Held {
                 exchange: content.exchange().to_owned(),
                 routing_key: view::routing_key(content, &queue.name),
                 message_count: got.remaining,
-                properties: view::properties(content, item.id),
+                properties: view::properties(content, item.id, offset),
                 payload,
                 payload_encoding,
             });

@@ -142,8 +142,8 @@ fn message(it: Peeked, encoding: &Encoding) -> Message {
         attempts: it.failures,
         redelivered: it.deliveries > u32::from(it.state == MessageState::Leased),
         redrives: it.redrives,
-        enqueued_at_ms: it.id.enqueued_at().0,
-        due_at_ms: it.due_at.map(|at| at.0),
+        enqueued_at_ms: it.wall_offset.to_wall(it.id.enqueued_at()).0,
+        due_at_ms: it.due_at.map(|at| it.wall_offset.to_wall(at).0),
         persistent: !it.is_transient,
         exchange: content.exchange().to_owned(),
         routing_key: content.routing_key().to_owned(),
@@ -172,7 +172,7 @@ fn properties_and_headers(
         let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
         return (Map::new(), headers.collect());
     }
-    let mut properties = view::properties(content, it.id);
+    let mut properties = view::properties(content, it.id, it.wall_offset);
     match properties.remove("headers") {
         Some(Value::Object(headers)) => (properties, headers),
         Some(_) | None => (properties, Map::new()),

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use tanda_api::message::Encoding;
-use tanda_engine::{Content, Form, MessageId};
+use tanda_engine::{Content, Form, MessageId, WallOffset};
 use tanda_wire::{
     amqp::Properties,
     fila::Headers,
@@ -51,8 +51,12 @@ pub(super) fn routing_key(content: Content<'_>, queue: &str) -> String {
 }
 
 /// The properties that an AMQP consumer sees, with `headers`.
-pub(super) fn properties(content: Content<'_>, id: MessageId) -> Map<String, Value> {
-    let encoded = amqp_properties(content, id).unwrap_or_default();
+pub(super) fn properties(
+    content: Content<'_>,
+    id: MessageId,
+    offset: WallOffset,
+) -> Map<String, Value> {
+    let encoded = amqp_properties(content, id, offset).unwrap_or_default();
     let it = Properties::decode(&encoded).unwrap_or_default().values();
     let texts = [
         ("content_type", it.content_type),
@@ -84,7 +88,7 @@ pub(super) fn properties(content: Content<'_>, id: MessageId) -> Map<String, Val
         .collect()
 }
 
-fn amqp_properties(content: Content<'_>, id: MessageId) -> Option<Vec<u8>> {
+fn amqp_properties(content: Content<'_>, id: MessageId, offset: WallOffset) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     match content.form() {
         Form::Amqp => out.extend_from_slice(content.properties()),
@@ -95,7 +99,7 @@ fn amqp_properties(content: Content<'_>, id: MessageId) -> Option<Vec<u8>> {
         Form::Fila => {
             let message = FilaMessage {
                 message_id: id.to_bytes(),
-                enqueued_at_ms: id.enqueued_at().0,
+                enqueued_at_ms: offset.to_wall(id.enqueued_at()).0,
                 headers: Headers::decode(content.without_attributes()).ok()?,
             };
             (message.write_amqp_properties(&mut out, PROPERTIES_BYTES_MAX)).ok()?;

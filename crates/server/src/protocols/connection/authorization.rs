@@ -86,7 +86,8 @@ impl<P: Protocol> Connection<P> {
 
     /// When the credentials expire.
     pub(super) fn credentials_expiry(&self) -> Option<Millis> {
-        self.admitted.as_ref().and_then(Authenticated::expires_at)
+        let expires_at = self.admitted.as_ref().and_then(Authenticated::expires_at)?;
+        Some(self.service.clock.wall_offset().to_own(expires_at))
     }
 
     /// Closes the connection if its virtual host was deleted.

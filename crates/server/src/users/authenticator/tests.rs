@@ -47,7 +47,7 @@ fn fixture(default_password: bool, users: Vec<User>) -> Fixture {
         grants_vhost: "/".into(),
         requires_credentials: When::Never,
     };
-    let clock = Clock::start(Millis(0));
+    let clock = Clock::start(Millis(1));
     let authenticator = Authenticator::new(principals, clock, rules, rehash);
     authenticator.init_guest_rules(|| GuestRules {
         refuses_default_password: if default_password {

@@ -6,7 +6,7 @@ use tanda_engine::admin_call::InspectQueue;
 use tanda_engine::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
 use tanda_engine::typed::text::{format_nanos, format_time};
 use tanda_engine::typed::{DataType, Document, Object};
-use tanda_engine::{Content, MessageId, Millis, QueueDetails, object};
+use tanda_engine::{Content, MessageId, Millis, QueueDetails, WallOffset, object};
 
 use super::flow::{Flow, Run, ask_admin, done};
 use super::messages::{self, AVAILABLE_AT, SEQUENCE};
@@ -26,9 +26,10 @@ pub(super) fn get(run: &Run<'_>, key: Box<str>, object: &Object) -> Flow {
     };
     list(run, name.clone(), 0, Vec::new(), move |run, mut all| {
         if data_type == DataType::DelayedQueue {
-            all.sort_by_cached_key(|it| due_order(peeked(it), it.id));
+            all.sort_by_cached_key(|it| due_order(peeked(it), it.enqueued_at()));
             return whole(Document::array(
-                all.iter().map(|it| delayed(peeked(it), it.id)),
+                all.iter()
+                    .map(|it| delayed(peeked(it), it.id, it.enqueued_at())),
             ));
         }
         let (pending, ready): (Vec<_>, Vec<_>) = all
@@ -127,7 +128,13 @@ fn peeked(message: &Peeked) -> Content<'_> {
 fn listed(message: &Peeked) -> Document {
     let attempts = message.failures + u32::from(message.state == MessageState::Leased);
     let until = message.leased_until.unwrap_or(Millis(0));
-    reliable(peeked(message), message.id, attempts, until)
+    reliable(
+        peeked(message),
+        message.id,
+        attempts,
+        until,
+        message.wall_offset,
+    )
 }
 
 pub(super) fn reliable(
@@ -135,18 +142,19 @@ pub(super) fn reliable(
     id: MessageId,
     attempts: u32,
     until: Millis,
+    offset: WallOffset,
 ) -> Document {
     object! {
         id: messages::id_of(content, id),
         value: &messages::value_of(content),
         attempts: u64::from(attempts),
-        enqueued_at: format_time(id.enqueued_at()),
-        leased_until: format_time(until),
+        enqueued_at: format_time(offset.to_wall(id.enqueued_at())),
+        leased_until: format_time(offset.to_wall(until)),
     }
 }
 
-pub(super) fn delayed(content: Content<'_>, id: MessageId) -> Document {
-    let (due_ms, sequence) = due_order(content, id);
+pub(super) fn delayed(content: Content<'_>, id: MessageId, enqueued_at: Millis) -> Document {
+    let (due_ms, sequence) = due_order(content, enqueued_at);
     object! {
         id: messages::id_of(content, id),
         value: &messages::value_of(content),
@@ -156,11 +164,11 @@ pub(super) fn delayed(content: Content<'_>, id: MessageId) -> Document {
 }
 
 /// When a message is due, and its sequence number. One from another protocol is due on arrival.
-pub(super) fn due_order(content: Content<'_>, id: MessageId) -> (i64, i64) {
+pub(super) fn due_order(content: Content<'_>, enqueued_at: Millis) -> (i64, i64) {
     let due_ms = messages::number_in(content, AVAILABLE_AT);
     let sequence = messages::number_in(content, SEQUENCE).unwrap_or(0);
     (
-        due_ms.unwrap_or_else(|| id.enqueued_at().0.cast_signed()),
+        due_ms.unwrap_or_else(|| enqueued_at.0.cast_signed()),
         sequence,
     )
 }

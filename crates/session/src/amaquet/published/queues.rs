@@ -97,7 +97,10 @@ impl Operation {
             return Err(unexpected());
         };
         let due_ms = self.arguments.integer("available_at_ms")?;
-        message.delay_ms = (run.link.now).until(Millis(u64::try_from(due_ms).unwrap_or(0)));
+        message.delay_ms = run
+            .link
+            .wall_now()
+            .until(Millis(u64::try_from(due_ms).unwrap_or(0)));
         message.headers.extend([
             (AVAILABLE_AT.into(), due_ms.to_string().into()),
             (SEQUENCE.into(), sequence.to_string().into()),
@@ -115,7 +118,7 @@ impl Operation {
         fetch(run, self.key.clone(), take, |run, batch| {
             let item = batch.items.first().ok_or_else(unexpected)?;
             let (content, until) = (content_of(&batch, item), batch.lease_expires_at);
-            let result = reliable(content, item.id, item.attempts, until);
+            let result = reliable(content, item.id, item.attempts, until, batch.wall_offset);
             check_size(run, &result, &batch, item)?;
             let Some(id) = messages::chosen_id(content).map(Into::into) else {
                 return done(result);
@@ -175,7 +178,8 @@ impl Operation {
 fn pop_ready(run: &Run<'_>, queue: Box<str>) -> Flow {
     let earliest = |batch: &DeliveryBatch| {
         let items = (0..).zip(&batch.items);
-        let first = items.min_by_key(|(_, it)| due_order(content_of(batch, it), it.id));
+        let first =
+            items.min_by_key(|(_, it)| due_order(content_of(batch, it), batch.enqueued_at(it)));
         first.map(|(at, item)| (at, *item)).ok_or_else(unexpected)
     };
     let max = DUE_WINDOW;
@@ -192,7 +196,7 @@ fn pop_ready(run: &Run<'_>, queue: Box<str>) -> Flow {
                 if !others.is_empty() {
                     run.link.settle_own(others);
                 }
-                let result = delayed(content_of(&batch, &item), item.id);
+                let result = delayed(content_of(&batch, &item), item.id, batch.enqueued_at(&item));
                 check_size(run, &result, &batch, &item)?;
                 settle(run, &queue, item.id, Settlement::Ack, |is_taken| {
                     done(is_taken.then_some(result))

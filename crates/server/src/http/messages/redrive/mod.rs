@@ -58,7 +58,7 @@ pub(super) async fn start(
         state: redrive::State::Running,
         dry_run: start.dry_run,
         total: source.messages,
-        started_at_ms: state.clock.now().0,
+        started_at_ms: state.clock.wall_now().0,
         ..Job::default()
     };
     let entry = state.browsing.redrives.add(queue.vhost, job)?;
@@ -119,7 +119,7 @@ pub(super) async fn list(
     path: QueuePath,
 ) -> Result<Json<List>, Problem> {
     let queue = Source::open(&state, &auth, path, "redrives").await?;
-    let entries = state.browsing.redrives.of(&queue, state.clock.now());
+    let entries = state.browsing.redrives.of(&queue, state.clock.wall_now());
     let redrives = entries.iter().map(|it| it.job()).collect();
     Ok(Json(List { redrives }))
 }
@@ -149,7 +149,7 @@ pub(super) async fn cancel(
 }
 
 fn find(state: &ApiState, queue: &Source, id: &str) -> Result<Arc<Entry>, Problem> {
-    let entries = state.browsing.redrives.of(queue, state.clock.now());
+    let entries = state.browsing.redrives.of(queue, state.clock.wall_now());
     let found = entries.into_iter().find(|it| it.job().id == id);
     found.ok_or_else(|| {
         Problem::new(

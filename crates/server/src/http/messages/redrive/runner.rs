@@ -39,7 +39,7 @@ impl Runner {
     pub(super) async fn run(mut self) {
         let outcome = self.run_steps().await;
         self.entry.status.send_modify(|job| {
-            job.ended_at_ms = Some(self.state.clock.now().0);
+            job.ended_at_ms = Some(self.state.clock.wall_now().0);
             (job.state, job.error) = match outcome {
                 Ok(state) => (state, None),
                 Err(error) => (State::Failed, Some(error)),

@@ -1,0 +1,55 @@
+//! The engine's time relative to this node's clock. A new leader continues the time of the last
+//! one, so that leases, delays and throttles do not depend on the clocks agreeing.
+
+use tanda_engine::{Millis, NodeRole};
+
+use crate::peers::{Peers, Status};
+
+/// The newest term whose engine's time the node knows, and how far that time is ahead.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EngineClock(Option<(u32, i64)>);
+
+impl EngineClock {
+    pub(crate) const fn set(&mut self, term: u32, offset_ms: i64) {
+        self.0 = Some((term, offset_ms));
+    }
+
+    pub(crate) fn on_status(&mut self, now: Millis, status: &Status) {
+        let Some((term @ 1.., time)) = status.engine_clock else {
+            return;
+        };
+        let Some(sample) = time.0.checked_signed_diff(now.0) else {
+            return;
+        };
+        match self.0 {
+            // A delayed status underestimates the time, so the highest sample is the best. It
+            // decays, because clocks drift.
+            Some((known, offset_ms)) if known == term && status.role == NodeRole::Leader => {
+                self.set(term, sample.max(offset_ms.saturating_sub(1)));
+            }
+            Some((known, _)) if known >= term => {}
+            Some(_) | None => self.set(term, sample),
+        }
+    }
+
+    /// `None` until the node has learned the time of a leader.
+    pub(crate) fn offset_ms(self) -> Option<i64> {
+        self.0.map(|(_, offset_ms)| offset_ms)
+    }
+
+    /// The term and the time for a status. Term 0 marks the node's own estimate.
+    pub(crate) fn at(self, now: Millis) -> (u32, Millis) {
+        let (term, offset_ms) = self.0.unwrap_or_default();
+        (term, Millis(now.0.saturating_add_signed(offset_ms)))
+    }
+}
+
+/// The offset after all nodes have restarted: the lower median of their estimates, which one wrong
+/// clock cannot advance. `None` until a majority of the `voters` could have reported.
+pub(crate) fn agreed_offset_ms(peers: &Peers, voters: usize) -> Option<i64> {
+    let others = peers.ids().filter_map(|id| peers.get(id)?.engine_offset_ms);
+    let mut offsets: Vec<_> = others.chain([0]).collect();
+    offsets.sort_unstable();
+    let median = offsets.get((offsets.len() - 1) / 2).copied();
+    median.filter(|_| 2 * offsets.len() > voters)
+}
