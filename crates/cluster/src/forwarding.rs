@@ -47,6 +47,7 @@ impl Forwarding {
         if self.replica.is_some() {
             return;
         }
+        self.multiplexer.set_cluster_version(published.view.version);
         if let Some(leader) = meta {
             self.multiplexer.set_leader(now, GroupId::META, leader);
         }

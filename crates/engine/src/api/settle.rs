@@ -112,7 +112,7 @@ pub enum Settlement {
         /// Overrides the retry delay; 0 = immediately.
         retry_after_ms: Option<u64>,
     },
-    /// Requeue at the original position without counting a failure.
+    /// Requeue at the original position. Only delayed retry treats this as a failure.
     Requeue,
     /// Like `Requeue`, but the delivery does not count towards a declared queue's delivery limit.
     Release,
@@ -153,6 +153,9 @@ pub enum Settlement {
     },
     /// Already rejected by the session; kept so that results stay in request order.
     Refused(SettleError),
+    /// AMQP's `basic.reject` with requeue: a `Nack` that delayed retry treats as a failure. Needs
+    /// cluster version 2.
+    RejectAndRequeue,
 }
 
 /// The result for one item: the new lease end for `Extend`, otherwise zero.
@@ -197,6 +200,7 @@ impl Settlement {
             | Self::Requeue
             | Self::Release
             | Self::Reject
+            | Self::RejectAndRequeue
             | Self::Nack { .. }
             | Self::Extend { .. }
             | Self::Refused(_) => None,
@@ -216,32 +220,6 @@ impl SettleItem {
                 deliveries: item.deliveries,
                 redrives: item.redrives,
             },
-        }
-    }
-
-    /// Converts a nack for a `declared` (AMQP or FireMQ) queue or a Fila queue.
-    pub(crate) fn on_queue_of(&self, declared: bool) -> Self {
-        let settlement = match self.settlement {
-            Settlement::Nack { requeue: true } if declared => Settlement::Requeue,
-            Settlement::Nack { requeue: true } => Settlement::Fail {
-                error: Span::default(),
-                retry_after_ms: Some(0),
-            },
-            Settlement::Nack { requeue: false } => Settlement::Reject,
-            Settlement::Release if !declared => Settlement::Requeue,
-            other @ (Settlement::Ack
-            | Settlement::Fail { .. }
-            | Settlement::Requeue
-            | Settlement::Release
-            | Settlement::Unsent { .. }
-            | Settlement::Oversized { .. }
-            | Settlement::Reject
-            | Settlement::Extend { .. }
-            | Settlement::Refused(_)) => other,
-        };
-        Self {
-            settlement,
-            ..*self
         }
     }
 }

@@ -94,6 +94,8 @@ pub(crate) enum Kind {
     MixedPages = 31,
     /// The weights of a queue's fairness keys: in snapshots and backups.
     Weights = 32,
+    /// Like `Requeued`, with a not-before time for each message.
+    Postponed = 36,
 }
 
 impl Kind {
@@ -131,6 +133,7 @@ impl Kind {
             30 => Self::PageWritten,
             31 => Self::MixedPages,
             32 => Self::Weights,
+            36 => Self::Postponed,
             _ => return None,
         })
     }

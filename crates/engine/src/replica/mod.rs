@@ -231,7 +231,7 @@ impl Replica {
         record: &[u8],
         store: &mut dyn PageStore,
     ) -> Result<(), ReplayError> {
-        use LeaseChange::{Extended, Failed, Leased, Requeued, Returned};
+        use LeaseChange::{Extended, Failed, Leased, Postponed, Requeued, Returned};
 
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
@@ -266,12 +266,9 @@ impl Replica {
                 let end = reader.millis()?;
                 self.messages().leases(queue, reader, |_| Ok(Leased(end)))
             }
-            Kind::Extended => self
-                .messages()
-                .leases(queue, reader, |it| it.millis().map(Extended)),
-            Kind::Failed => self
-                .messages()
-                .leases(queue, reader, |it| it.millis().map(Failed)),
+            Kind::Extended => self.messages().leases(queue, reader, timed(Extended)),
+            Kind::Failed => self.messages().leases(queue, reader, timed(Failed)),
+            Kind::Postponed => self.messages().leases(queue, reader, timed(Postponed)),
             Kind::Requeued => self.messages().leases(queue, reader, |_| Ok(Requeued)),
             Kind::Returned => self.messages().leases(queue, reader, |_| Ok(Returned)),
             Kind::Removed => self.replay_removed(header, reader),
@@ -385,4 +382,11 @@ impl Replica {
         }
         self.state.end_replay(end)
     }
+}
+
+/// Reads a change that has a time for each message.
+fn timed(
+    change: fn(Millis) -> LeaseChange,
+) -> impl Fn(&mut Reader<'_>) -> Result<LeaseChange, ReplayError> {
+    move |reader| reader.millis().map(change)
 }

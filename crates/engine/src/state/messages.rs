@@ -72,6 +72,8 @@ pub(crate) enum LeaseChange {
     Failed(Millis),
     /// The delivery counts, but not as a failure.
     Requeued,
+    /// Like `Requeued`, but the message is due again at this time.
+    Postponed(Millis),
     /// The delivery was never sent, and does not count.
     Returned,
 }

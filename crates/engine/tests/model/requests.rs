@@ -246,7 +246,9 @@ impl Model {
                 }
                 return Ok(end);
             }
-            Settlement::Nack { .. } | Settlement::Release => panic!("the model nacks nothing"),
+            Settlement::Nack { .. } | Settlement::RejectAndRequeue | Settlement::Release => {
+                panic!("the model nacks nothing")
+            }
             Settlement::Oversized { .. } => panic!("the model passes nothing over"),
             Settlement::Refused(error) => return Err(error),
         }

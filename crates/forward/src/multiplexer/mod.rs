@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
     AdminReply, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest, Millis,
-    NodeId, Request, Return,
+    NodeId, QueueRequest, Request, Return, Settlement,
 };
 
 use self::connection::Connection;
@@ -36,6 +36,7 @@ pub struct Multiplexer {
     links: Links,
     /// Without data groups, every request goes straight to the meta group.
     has_groups: bool,
+    cluster_version: u16,
     connections: BTreeMap<ConnId, Connection>,
     /// The connections that wait for the meta group to locate a queue, and will give up.
     retries: BTreeSet<(Millis, ConnId)>,
@@ -62,12 +63,18 @@ impl Multiplexer {
         Self {
             links: Links::new(incarnation),
             has_groups,
+            cluster_version: 1,
             connections: BTreeMap::new(),
             retries: BTreeSet::new(),
             events: Vec::new(),
             returns: Vec::new(),
             received: Vec::new(),
         }
+    }
+
+    /// Sets the cluster version, which limits the requests that leaders can decode.
+    pub const fn set_cluster_version(&mut self, version: u16) {
+        self.cluster_version = version;
     }
 
     /// Names a group's leader; `None` if there is none, or if this node may not forward.
@@ -78,7 +85,10 @@ impl Multiplexer {
     }
 
     /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
-    pub fn on_request(&mut self, now: Millis, request: Request) {
+    pub fn on_request(&mut self, now: Millis, mut request: Request) {
+        if self.cluster_version < 2 {
+            downgrade(&mut request);
+        }
         let Some(conn) = request.conn().filter(|_| self.has_groups) else {
             return self.links.send(now, GroupId::META, request);
         };
@@ -229,5 +239,18 @@ impl Multiplexer {
     /// Whether no request is unsent or unacknowledged.
     pub fn is_idle(&self) -> bool {
         self.links.is_idle() && self.connections.values().all(Connection::is_idle)
+    }
+}
+
+/// Replaces the settlements that cluster version 1 lacks.
+fn downgrade(request: &mut Request) {
+    if let Request::Queue(_, QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch)) =
+        request
+    {
+        for item in &mut batch.items {
+            if item.settlement == Settlement::RejectAndRequeue {
+                item.settlement = Settlement::Nack { requeue: true };
+            }
+        }
     }
 }

@@ -59,8 +59,11 @@ impl Open {
             tag: reject.delivery_tag,
             multiple: false,
         };
-        let requeue = reject.requeue;
-        self.settle(link, number, tags, Settlement::Nack { requeue })
+        let settlement = match reject.requeue {
+            true => Settlement::RejectAndRequeue,
+            false => Settlement::Nack { requeue: false },
+        };
+        self.settle(link, number, tags, settlement)
     }
 
     /// Requeues all of the channel's unacked messages.

@@ -5,6 +5,7 @@ use tanda_wire::amqp::table::Entry;
 use tanda_wire::amqp::{Table, Value};
 
 use crate::api::args::{self, display_value};
+use crate::api::policy::delayed_retry::DelayedRetry;
 use crate::api::throttle::check_declarations;
 use crate::api::throttle_args::{check_throttle_fields, parse_throttles};
 use crate::{AmqpOverflow, Backoff, Limits, PolicyKind, SubscribeError, ThrottleSpec};
@@ -19,11 +20,12 @@ pub(crate) enum Effect {
     Queues,
     /// Queues declared over AMQP or FireMQ.
     DeclaredQueues,
+    QuorumQueues,
     Exchanges,
     None,
 }
 
-const KEYS: [(Effect, &[&str]); 4] = [
+const KEYS: [(Effect, &[&str]); 5] = [
     (
         Effect::Queues,
         &[
@@ -52,6 +54,7 @@ const KEYS: [(Effect, &[&str]); 4] = [
             "ordering-key",
         ],
     ),
+    (Effect::QuorumQueues, &DelayedRetry::KEYS),
     (Effect::Exchanges, &["alternate-exchange"]),
     (
         Effect::None,
@@ -71,9 +74,6 @@ const KEYS: [(Effect, &[&str]); 4] = [
             "initial-cluster-size",
             "target-group-size",
             "consumer-disconnected-timeout",
-            "delayed-retry-type",
-            "delayed-retry-min",
-            "delayed-retry-max",
             "max-age",
             "stream-max-segment-size-bytes",
             "stream-filter-size-bytes",
@@ -85,7 +85,7 @@ const KEYS: [(Effect, &[&str]); 4] = [
 ];
 
 /// The keys that an operator policy may have, besides those without effect.
-const OPERATOR_KEYS: [&str; 7] = [
+const OPERATOR_KEYS: [&str; 10] = [
     "message-ttl",
     "expires",
     "max-length",
@@ -93,6 +93,9 @@ const OPERATOR_KEYS: [&str; 7] = [
     "max-length-per-key",
     "overflow",
     "delivery-limit",
+    "delayed-retry-type",
+    "delayed-retry-min",
+    "delayed-retry-max",
 ];
 
 /// A validated definition.
@@ -121,6 +124,7 @@ pub(crate) struct Definition {
     pub(crate) backoff: Option<Backoff>,
     pub(crate) retry_initial_ms: Option<u64>,
     pub(crate) retry_max_ms: Option<u64>,
+    pub(crate) delayed_retry: DelayedRetry,
 }
 
 impl Definition {
@@ -146,10 +150,9 @@ impl Definition {
                 return Err(format!("the key '{key}' appears twice"));
             }
             definition.keys.push((key, effect));
-            definition.set(key, &entry.value).map_err(|problem| {
-                let value = quoted(&entry.value);
-                format!("{value} is not a valid '{key}': {problem}")
-            })?;
+            definition
+                .set(key, &entry.value)
+                .map_err(|problem| invalid(key, &entry.value, &problem))?;
         }
         if let (Some(initial), Some(max)) = (definition.retry_initial_ms, definition.retry_max_ms)
             && initial > max
@@ -161,12 +164,26 @@ impl Definition {
         Ok(definition)
     }
 
-    /// This policy under an operator policy. Of two limits the lower applies, and of two other
+    /// The checks that a stored definition may fail.
+    pub(crate) fn check_new(&self) -> Result<(), String> {
+        let mut retry = DelayedRetry::default();
+        for ((key, _), entry) in self.keys.iter().zip(self.entries()) {
+            retry
+                .set(key, &entry.value)
+                .map_err(|problem| invalid(key, &entry.value, &problem))?;
+        }
+        retry.check("")
+    }
+
+    /// This policy under an operator policy. Of two limits the stricter applies, and of two other
     /// values the operator's.
     pub(crate) fn capped_by(&self, operator: &Self) -> Self {
         let (own, caps) = (self.entries(), operator.entries());
-        let is_lower = |it: &Entry<'_>, cap: &Entry<'_>| {
+        let is_stricter = |it: &Entry<'_>, cap: &Entry<'_>| {
             let both = it.value.as_i64().zip(cap.value.as_i64());
+            if it.key.as_bytes() == DelayedRetry::MIN.as_bytes() {
+                return both.is_some_and(|(it, cap)| it > cap);
+            }
             it.key.as_bytes() != b"queue-version"
                 && both.is_some_and(|(it, cap)| lower_limit(it, cap) == it)
         };
@@ -174,7 +191,7 @@ impl Definition {
         let mut table = Vec::new();
         let winners = own.iter().filter(|it| {
             let cap = caps.iter().find(|cap| cap.key == it.key);
-            cap.is_none_or(|cap| is_lower(it, cap))
+            cap.is_none_or(|cap| is_stricter(it, cap))
         });
         for entry in winners.chain(&caps) {
             if let Ok((key, effect)) = find_key(entry.key.as_bytes(), PolicyKind::Regular)
@@ -194,7 +211,12 @@ impl Definition {
     }
 
     pub(crate) fn unused_keys(&self) -> Vec<&'static str> {
-        self.keys_except(&[Effect::Queues, Effect::DeclaredQueues, Effect::Exchanges])
+        self.keys_except(&[
+            Effect::Queues,
+            Effect::DeclaredQueues,
+            Effect::QuorumQueues,
+            Effect::Exchanges,
+        ])
     }
 
     /// The keys that have none of these effects.
@@ -258,7 +280,8 @@ impl Definition {
                 return Err("use 1 or 2".to_owned());
             }
             "max-in-memory-length" | "max-in-memory-bytes" => _ = count(value)?,
-            _ => {}
+            // Earlier releases stored `delayed-retry-*` unchecked.
+            _ => drop(self.delayed_retry.set(key, value)),
         }
         Ok(())
     }
@@ -293,7 +316,11 @@ fn find_key(name: &[u8], kind: PolicyKind) -> Result<(&'static str, Effect), Str
     Ok((key, effect))
 }
 
-fn quoted(value: &Value<'_>) -> String {
+fn invalid(key: &str, value: &Value<'_>, problem: &str) -> String {
+    format!("{} is not a valid '{key}': {problem}", quoted(value))
+}
+
+pub(crate) fn quoted(value: &Value<'_>) -> String {
     let shown = display_value(value);
     match value.as_long_string() {
         Some(_) => format!("{shown:?}"),
@@ -306,7 +333,7 @@ fn count(value: &Value<'_>) -> Result<u64, String> {
     number.ok_or_else(|| "use an integer of 0 or more".to_owned())
 }
 
-fn duration(value: &Value<'_>, min: u64) -> Result<u64, String> {
+pub(crate) fn duration(value: &Value<'_>, min: u64) -> Result<u64, String> {
     let ms = count(value).ok();
     ms.filter(|ms| (min..=DURATION_MS_MAX).contains(ms))
         .ok_or_else(|| format!("use an integer of {min} to {DURATION_MS_MAX} milliseconds"))
@@ -320,7 +347,7 @@ fn text(value: &Value<'_>, bytes_min: usize) -> Result<String, String> {
         .ok_or_else(|| format!("use a string of {bytes_min} to 255 bytes"))
 }
 
-fn choice<T: Copy>(value: &Value<'_>, choices: &[(&str, T)]) -> Result<T, String> {
+pub(crate) fn choice<T: Copy>(value: &Value<'_>, choices: &[(&str, T)]) -> Result<T, String> {
     let given = value.as_long_string();
     let found = choices.iter().find(|it| Some(it.0.as_bytes()) == given);
     found.map(|(_, it)| *it).ok_or_else(|| {

@@ -33,7 +33,10 @@ impl Policy {
     /// # Errors
     /// The name, the pattern, a key or a value is invalid.
     pub fn check(&self, kind: PolicyKind) -> Result<(), TopologyError> {
-        self.compile(kind).map(drop)
+        let (_, definition) = self.compile(kind)?;
+        definition
+            .check_new()
+            .map_err(|problem| self.invalid(kind, problem))
     }
 
     /// The keys that Tanda accepts for compatibility with RabbitMQ and does not use.

@@ -8,7 +8,9 @@ use core::fmt;
 
 use tanda_wire::amqp::{Table, Value};
 
+use super::delayed_retry::DelayedRetry;
 use super::{AmqpOverflow, AmqpPolicy, QueueKind};
+use crate::api::parameter::definition::quoted;
 use crate::{
     Backoff, DeclareQueue, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength,
     MissingOrderingKey, Ordering, Overflow, QueueConfig, QueueSpec, RetryPolicy, TopologyCode,
@@ -44,7 +46,7 @@ pub(crate) struct Declared {
 
 /// Why an argument was rejected, in RabbitMQ's wording.
 enum ArgError {
-    /// An Erlang atom or tuple, printed verbatim.
+    /// Printed verbatim, like an Erlang atom or tuple.
     Term(String),
     /// A string, printed in quotes.
     Text(String),
@@ -69,6 +71,8 @@ impl Declared {
         let args = Args::read(&spec.args, text)?;
         args.checked("x-consumer-timeout", positive)?;
         args.checked("x-max-length-per-key", positive)?;
+        let retry = args.delayed_retry()?.check("x-");
+        retry.map_err(|problem| refused(format!("invalid args for {text}: {problem}")))?;
         Ok(declared)
     }
 
@@ -255,10 +259,22 @@ impl<'a> Args<'a> {
         })
     }
 
+    fn delayed_retry(&self) -> Result<DelayedRetry, TopologyError> {
+        let mut retry = DelayedRetry::default();
+        for key in DelayedRetry::KEYS {
+            self.checked(&format!("x-{key}"), |value| {
+                let invalid = |advice| ArgError::Term(format!("{}; {advice}", quoted(value)));
+                retry.set(key, value).map_err(invalid)
+            })?;
+        }
+        Ok(retry)
+    }
+
     /// Parses Tanda's extension arguments; returns the ordering and the deduplication window.
     fn extensions(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
         policy.fairness_key = self.checked("x-fairness-key", header_name)?;
-        // Earlier releases stored the argument unchecked.
+        // Earlier releases stored these arguments unchecked.
+        policy.delayed_retry = self.delayed_retry().unwrap_or_default();
         let per_key = self.checked("x-max-length-per-key", positive);
         policy.max_key_messages = per_key.ok().flatten();
         let ordering = match self.checked("x-ordering-key", header_name)? {

@@ -2,6 +2,7 @@
 //! redeclaration. The leader enforces them.
 
 pub(crate) mod arguments;
+pub(crate) mod delayed_retry;
 pub(crate) mod equivalence;
 
 use bytes::Bytes;
@@ -48,6 +49,9 @@ pub struct AmqpPolicy {
     pub consumer_timeout_ms: Option<u64>,
     /// `x-fairness-key`: the header that supplies the fairness key of messages without one.
     pub fairness_key: Option<String>,
+    /// `x-delayed-retry-*`. Each engine reads them from `args`.
+    #[serde(skip)]
+    pub delayed_retry: delayed_retry::DelayedRetry,
 }
 
 /// `x-queue-type`. Both types share one implementation and differ in validation and defaults.

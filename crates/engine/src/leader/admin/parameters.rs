@@ -30,8 +30,9 @@ pub(crate) struct ParameterAdmin<'a> {
 type Stored = Result<Decision<bool>, TopologyError>;
 
 impl ParameterAdmin<'_> {
-    /// Stores a valid policy. A full broker accepts it too, since a limit may end the shortage.
+    /// Stores a policy. A full broker accepts it too, since a limit may end the shortage.
     pub(crate) fn set_policy(&self, vhost: VhostId, kind: PolicyKind, policy: &Policy) -> Stored {
+        policy.check(kind)?;
         self.put(kind.key(vhost, &policy.name), encode_policy(policy))
     }
 

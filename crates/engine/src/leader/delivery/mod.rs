@@ -14,6 +14,7 @@ pub(crate) mod get;
 pub(crate) mod moves;
 pub(crate) mod pop;
 pub(crate) mod records;
+pub(crate) mod retry;
 pub(crate) mod returns;
 pub(crate) mod settle;
 pub(crate) mod subscribe;

@@ -1,5 +1,6 @@
 //! Removes messages or moves them to another queue.
 
+use super::retry::RetryRules;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::manage::monitor::Counter;
@@ -116,12 +117,7 @@ impl Engine {
             "{} fails without a lease",
             entry.id
         );
-        let backoff_ms = || {
-            queue
-                .config()
-                .retry
-                .delay_ms(entry.failures.saturating_add(1))
-        };
+        let backoff_ms = || RetryRules(queue).failure_delay_ms(entry.failures);
         let delay_ms = retry.delay_ms.unwrap_or_else(backoff_ms);
         let due = retry.now.after_ms(delay_ms);
         self.change_lease(index, slot, LeaseChange::Failed(due));

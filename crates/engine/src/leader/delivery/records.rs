@@ -118,7 +118,7 @@ impl Engine {
         }
     }
 
-    /// Writes a `Failed` or `Extended` record: positions and a time for each.
+    /// Writes a `Failed`, `Postponed` or `Extended` record: positions and a time for each.
     pub(crate) fn write_timed(
         &mut self,
         cx: &mut Cx<'_>,

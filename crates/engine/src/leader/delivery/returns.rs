@@ -8,6 +8,7 @@
 use tanda_base::collections::ChunkedDeque;
 
 use crate::api::ids::QueueIndex;
+use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, Millis, QueueId};
@@ -23,45 +24,39 @@ pub(crate) struct Return {
     pub(crate) consumer: u64,
     /// The consumer's held messages, including stale entries.
     held: ChunkedDeque<(Millis, Slot)>,
+    cause: RequeueCause,
 }
 
 impl Engine {
     /// Requeues a consumer's connection-scoped leases.
-    pub(crate) fn requeue_held(&mut self, cx: &mut Cx<'_>, index: QueueIndex, consumer: u32) {
+    pub(crate) fn requeue_held(&mut self, cx: &mut Cx<'_>, consumer: u32, cause: RequeueCause) {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        let number = it.number;
-        let mut held = it.holds.take();
-        if held.len() <= SLICES_AT_ONCE * self.config.slice() {
-            return self.return_some(cx, index, number, &mut held, usize::MAX);
-        }
-        let queue = self.state.queues.at_mut(index);
-        queue.returning += 1;
-        self.agenda.returns.push_back(Return {
+        let (index, queue) = (it.queue, self.state.queues.at_mut(it.queue));
+        let mut all = Return {
             queue: queue.identity().id,
-            consumer: number,
-            held,
-        });
+            consumer: it.number,
+            held: it.holds.take(),
+            cause,
+        };
+        if all.held.len() <= SLICES_AT_ONCE * self.config.slice() {
+            return self.return_some(cx, index, &mut all, usize::MAX);
+        }
+        queue.returning += 1;
+        self.agenda.returns.push_back(all);
     }
 
     /// Requeues those of the next `most` entries that the consumer still holds.
-    fn return_some(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        consumer: u64,
-        held: &mut ChunkedDeque<(Millis, Slot)>,
-        most: usize,
-    ) {
+    fn return_some(&mut self, cx: &mut Cx<'_>, index: QueueIndex, it: &mut Return, most: usize) {
         let queue = self.state.queues.at(index);
-        let some = core::iter::from_fn(|| held.pop_front()).take(most);
-        let some = some.filter(|(at, slot)| queue.is_held(consumer, *at, *slot));
+        let some = core::iter::from_fn(|| it.held.pop_front()).take(most);
+        let some = some.filter(|(at, slot)| queue.is_held(it.consumer, *at, *slot));
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
         // Restore position order. A reused slot may appear twice.
         slots.sort_unstable_by_key(|slot| queue.entries.at(*slot).position);
         slots.dedup();
-        self.requeue_all(cx, index, &slots);
+        self.requeue_all(cx, index, &slots, it.cause);
     }
 
     /// Runs one slice of the pending requeues.
@@ -74,7 +69,7 @@ impl Engine {
             return;
         };
         let most = self.config.slice();
-        self.return_some(cx, index, it.consumer, &mut it.held, most);
+        self.return_some(cx, index, &mut it, most);
         if !it.held.is_empty() {
             self.agenda.returns.push_front(it);
         } else {

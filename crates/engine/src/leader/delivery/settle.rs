@@ -2,7 +2,9 @@
 
 use super::moves::{Move, Retry};
 use super::records::Timed;
+use super::retry::{Requeues, RetryRules};
 use crate::api::ids::QueueIndex;
+use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::leader::dead_letter::causes::Causes;
 use crate::leader::dead_letter::death::Reason;
@@ -29,9 +31,8 @@ pub(crate) struct SettleScratch {
     /// delivery limit.
     rejected: Vec<Slot>,
     spent: Vec<Slot>,
-    failed: Timed,
+    requeues: Requeues,
     extended: Timed,
-    requeued: Vec<u64>,
     /// Messages whose delivery is not counted.
     uncounted: Vec<u64>,
     /// Whether any message was requeued.
@@ -42,7 +43,19 @@ impl SettleScratch {
     /// Records a failure with its retry time. A transient message has no position and is not
     /// logged.
     pub(crate) fn push_failed(&mut self, position: Option<u64>, due: Millis) {
-        self.failed.push(position, due);
+        self.requeues.failed.push(position, due);
+    }
+
+    /// Records a message that is over the delivery limit, with its consumer's error.
+    fn push_spent(&mut self, queue: &Queue, slot: Slot, settlement: Settlement, data: &[u8]) {
+        self.spent.push(slot);
+        if let Settlement::Fail { error, .. } = settlement
+            && error.len > 0
+            && queue.dead_letters.is_some()
+        {
+            self.causes
+                .push(slot, DeadLetterReason::DeliveryLimit, error.of(data));
+        }
     }
 }
 
@@ -82,7 +95,6 @@ impl Engine {
             .reply_to_settle(cx, replies.answer, replies.results, after);
     }
 
-    /// Settles items of one queue and returns the log position the reply waits for.
     pub(crate) fn missing_lease(&self, index: Option<QueueIndex>) -> SettleError {
         match self.is_elsewhere(index) {
             true => SettleError::Elsewhere,
@@ -90,6 +102,7 @@ impl Engine {
         }
     }
 
+    /// Settles items of one queue and returns the log position the reply waits for.
     fn settle_run(
         &mut self,
         cx: &mut Cx<'_>,
@@ -111,6 +124,7 @@ impl Engine {
                 | Settlement::Unsent { .. }
                 | Settlement::Oversized { .. }
                 | Settlement::Reject
+                | Settlement::RejectAndRequeue
                 | Settlement::Nack { .. }
                 | Settlement::Extend { .. } => Err(missing),
             }));
@@ -119,7 +133,7 @@ impl Engine {
         let mut scratch = core::mem::take(&mut self.pass.settle);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
-                let item = &self.state.queues.at(index).interpret(item);
+                let item = &RetryRules(self.state.queues.at(index)).interpret(item);
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.scripts.deferred_replies.defer(answer, results.len());
                     self.defer_nack_to_script(index, lease, pending_item, item, data);
@@ -174,18 +188,14 @@ impl Engine {
                 scratch.acked.push(lease.slot);
                 self.monitor.count(queue, Counter::Ack, 1);
             }
-            Settlement::Requeue | Settlement::Fail { .. }
+            Settlement::Requeue
+            | Settlement::RejectAndRequeue
+            | Settlement::Nack { .. }
+            | Settlement::Fail { .. }
                 if queue.is_over_delivery_limit(lease.slot) =>
             {
                 queue.leases.remove(item.id);
-                scratch.spent.push(lease.slot);
-                if let Settlement::Fail { error, .. } = item.settlement
-                    && error.len > 0
-                    && queue.dead_letters.is_some()
-                {
-                    let reason = DeadLetterReason::DeliveryLimit;
-                    scratch.causes.push(lease.slot, reason, error.of(data));
-                }
+                scratch.push_spent(queue, lease.slot, item.settlement, data);
             }
             Settlement::Fail {
                 error,
@@ -193,7 +203,7 @@ impl Engine {
             } => {
                 let delay_ms = retry_after_ms.or_else(|| lease.reclaim.then_some(0));
                 if let Some(due) = self.fail(index, lease.slot, Retry { now, delay_ms }) {
-                    scratch.failed.push(position, due);
+                    scratch.push_failed(position, due);
                     scratch.any_requeued = true;
                 } else {
                     let reason = DeadLetterReason::MaxAttempts;
@@ -203,9 +213,14 @@ impl Engine {
             Settlement::Reject => {
                 self.set_dead(index, lease.slot, DeadLetterReason::Rejected, &[], scratch)
             }
-            Settlement::Requeue | Settlement::Unsent { .. } => {
+            Settlement::Unsent { .. } => {
                 self.requeue(index, lease.slot, LeaseChange::Requeued);
-                scratch.requeued.extend(position);
+                scratch.requeues.ready.extend(position);
+                scratch.any_requeued = true;
+            }
+            Settlement::Requeue | Settlement::RejectAndRequeue | Settlement::Nack { .. } => {
+                let cause = RequeueCause::of(item.settlement);
+                (scratch.requeues).requeue(self, now, index, lease.slot, cause);
                 scratch.any_requeued = true;
             }
             Settlement::Extend { by_ms } => {
@@ -217,8 +232,7 @@ impl Engine {
                 }
                 return Ok(expires_at);
             }
-            // A nack was already converted to another settlement.
-            Settlement::Nack { .. } | Settlement::Refused(_) => {}
+            Settlement::Refused(_) => {}
         }
         if lease.consumer != 0 {
             self.on_settled(lease.consumer, lease.slot);
@@ -311,8 +325,7 @@ impl Engine {
         scratch.rejected.clear();
         self.dead_letter_messages(cx, index, &scratch.spent, Reason::DeliveryLimit);
         scratch.spent.clear();
-        self.write_timed(cx, index, Kind::Failed, &mut scratch.failed);
-        self.write_requeued(cx, index, &mut scratch.requeued);
+        scratch.requeues.write(self, cx, index);
         self.write_returned(cx, index, &mut scratch.uncounted);
         if let Some(to) = self.state.queues.dead_letters_of(index)
             && !scratch.dead.is_empty()
@@ -346,8 +359,7 @@ impl Engine {
                 continue;
             }
             if lease.reclaim && !queue.is_over_delivery_limit(slot) {
-                self.requeue(index, slot, LeaseChange::Requeued);
-                scratch.requeued.extend(position);
+                (scratch.requeues).requeue(self, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;
                 continue;
             }
@@ -371,7 +383,7 @@ impl Engine {
             let (now, delay_ms) = (cx.now, None);
             match self.fail(index, slot, Retry { now, delay_ms }) {
                 Some(due) => {
-                    scratch.failed.push(position, due);
+                    scratch.push_failed(position, due);
                     any_requeued = true;
                 }
                 None => {

@@ -5,12 +5,13 @@
 
 use super::consumers::Consumer;
 use super::pop::queue_deleted_event;
+use super::retry::Requeues;
 use crate::api::ids::QueueIndex;
+use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
-use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{
     ConnId, ConsumerState, Engine, Event, Held, LeaseMode, Millis, QueueEvent, SettleItem, SubId,
@@ -72,7 +73,7 @@ impl Engine {
             self.consumers.keep(consumer);
             self.state.queues.at_mut(index).cancelled.push(consumer);
         } else {
-            self.requeue_held(cx, index, consumer);
+            self.requeue_held(cx, consumer, RequeueCause::Failed);
             self.drop_consumer(index, consumer);
         }
         if was_live && !once && self.auto_delete_if_unconsumed(cx, index) {
@@ -116,11 +117,17 @@ impl Engine {
     }
 
     /// Requeues leased messages at their original positions.
-    pub(crate) fn requeue_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slots: &[Slot]) {
+    pub(crate) fn requeue_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        cause: RequeueCause,
+    ) {
         if slots.is_empty() {
             return;
         }
-        let mut positions = Vec::with_capacity(slots.len());
+        let mut requeues = Requeues::default();
         let mut spent = Vec::new();
         for slot in slots {
             let queue = self.state.queues.at(index);
@@ -128,12 +135,10 @@ impl Engine {
                 spent.push(*slot);
                 continue;
             }
-            positions.extend(queue.logged_position(*slot));
-            self.requeue(index, *slot, LeaseChange::Requeued);
+            requeues.requeue(self, cx.now, index, *slot, cause);
         }
         self.dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
-        positions.sort_unstable();
-        self.write_requeued(cx, index, &mut positions);
+        requeues.write(self, cx, index);
         self.trim_after_requeue(cx, index);
     }
 
@@ -297,6 +302,7 @@ impl Engine {
             QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms }),
         );
         cx.emit(it.sub.conn, queue.last_lsn, event);
+        self.requeue_held(cx, consumer, RequeueCause::Returned);
         self.end_consumer(cx, consumer, Held::Requeue);
     }
 }

@@ -62,11 +62,6 @@ impl Overlay {
             without_effect,
         }
     }
-
-    /// Whether a delivery that the consumer requeues waits before it is ready again.
-    pub(super) fn delays_requeues(&self) -> bool {
-        sets_retry(&self.matched.definition) && self.config.retry.backoff != Backoff::None
-    }
 }
 
 /// The ordering that a policy, or the lack of one, asks for; `None` if the queue sets its own.
@@ -87,6 +82,10 @@ pub(super) fn wanted_ordering(own: &QueueConfig, matched: Option<&Matched>) -> O
 /// Applies RabbitMQ's precedence of arguments and keys. Returns the keys without effect.
 fn overlay_declared(queue: &mut AmqpPolicy, policy: &Definition) -> Vec<&'static str> {
     let mut unused = policy.keys_except(&[Effect::Queues, Effect::DeclaredQueues]);
+    if queue.kind == QueueKind::Quorum {
+        queue.delayed_retry = queue.delayed_retry.under(policy.delayed_retry);
+        unused.retain(|key| !policy.keys.contains(&(key, Effect::QuorumQueues)));
+    }
     let overflow = (queue.kind == QueueKind::Classic).then_some("overflow");
     let overridden = ARGUMENT_WINS.into_iter().chain(overflow);
     unused.extend(overridden.filter(|key| policy.has(key) && argument(queue, key).is_some()));
@@ -156,7 +155,7 @@ fn max_length(messages: Option<u64>, overflow: AmqpOverflow) -> Option<MaxLength
     messages.map(|messages| MaxLength { messages, overflow })
 }
 
-const fn sets_retry(policy: &Definition) -> bool {
+pub(super) const fn sets_retry(policy: &Definition) -> bool {
     policy.backoff.is_some() || policy.retry_initial_ms.is_some() || policy.retry_max_ms.is_some()
 }
 

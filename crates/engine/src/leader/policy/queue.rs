@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use super::backlog::BacklogScan;
-use super::overlay::{Overlay, wanted_ordering};
+use super::overlay::{Overlay, sets_retry, wanted_ordering};
 use super::set::Matched;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::record::queue::QueueRecord;
 use crate::{
-    AppliedPolicy, Engine, Millis, QueueChanges, QueueConfig, SettleItem, Settlement, Span,
-    ThrottleSpec, UpdateQueueError,
+    AppliedPolicy, Engine, Millis, QueueChanges, QueueConfig, ThrottleSpec, UpdateQueueError,
 };
 
 /// What the leader keeps about a queue's policies.
@@ -41,6 +40,11 @@ impl QueuePolicy {
     #[inline]
     pub(crate) fn max_key_messages(&self) -> Option<u64> {
         self.matched()?.definition.max_key_messages
+    }
+
+    /// Whether the policy has a `retry-*` key.
+    pub(crate) fn sets_retry(&self) -> bool {
+        self.matched().is_some_and(|it| sets_retry(&it.definition))
     }
 
     pub(crate) fn describe(&self, awaits_empty: bool) -> AppliedPolicy {
@@ -110,25 +114,6 @@ fn throttles_of(matched: Option<&Arc<Matched>>) -> &[ThrottleSpec] {
 }
 
 impl Queue {
-    /// What a settlement means on this queue. With a retry backoff from a policy, a nack that
-    /// requeues is a failure, so that the message waits.
-    pub(crate) fn interpret(&self, item: &SettleItem) -> SettleItem {
-        let overlay = self.policy.overlay.as_deref();
-        if matches!(item.settlement, Settlement::Nack { requeue: true })
-            && overlay.is_some_and(Overlay::delays_requeues)
-        {
-            let settlement = Settlement::Fail {
-                error: Span::default(),
-                retry_after_ms: None,
-            };
-            return SettleItem {
-                settlement,
-                ..*item
-            };
-        }
-        item.on_queue_of(self.config().amqp.is_some())
-    }
-
     /// Replaces the effective configuration and adapts the schedule to it.
     fn set_overlay(&mut self, overlay: Option<Overlay>, now: Millis) {
         let expires_ms = |queue: &Self| queue.config().amqp.as_ref()?.expires_ms;

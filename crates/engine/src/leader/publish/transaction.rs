@@ -14,6 +14,7 @@ use super::{BatchItem, LastTarget, routes_of};
 use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
+use crate::leader::delivery::retry::RetryRules;
 use crate::leader::routing::LastRoute;
 use crate::leader::script::replies::emit_reasons;
 use crate::leader::watch::index::WatchMatch;
@@ -313,7 +314,7 @@ impl Engine {
             };
             for (_, item) in run {
                 // `on_failure` is skipped, because its result would arrive after the commit.
-                let item = &self.state.queues.at(*index).interpret(item);
+                let item = &RetryRules(self.state.queues.at(*index)).interpret(item);
                 results.push(self.settle_one(cx.now, *index, item, &batch.data, &mut scratch));
             }
             self.finish_settle(cx, *index, &mut scratch);

@@ -22,6 +22,13 @@ pub(crate) struct Lease {
     pub(crate) reclaim: bool,
 }
 
+impl Lease {
+    /// Whether the lease outlives its connection.
+    pub(crate) fn is_timed(&self) -> bool {
+        self.expires_at != Millis::NEVER && !self.reclaim
+    }
+}
+
 /// Chunks of `ends` swept per step; more than one step can settle.
 const SWEEP_CHUNKS: usize = 4;
 /// A table of more than this size is rebuilt once it holds so few leases.

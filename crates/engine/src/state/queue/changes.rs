@@ -118,6 +118,7 @@ impl QueueState {
                 Some(Timing::Due(due))
             }
             LeaseChange::Requeued => None,
+            LeaseChange::Postponed(due) => Some(Timing::Due(due)),
             LeaseChange::Returned => {
                 entry.deliveries = entry.deliveries.saturating_sub(1);
                 None

@@ -1,6 +1,7 @@
 //! Policies: storage, precedence, and changes to live queues.
 
 mod backlog;
+mod delayed_retry;
 mod features;
 mod precedence;
 mod random;

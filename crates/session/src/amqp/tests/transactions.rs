@@ -78,7 +78,7 @@ fn publishes_and_acks_wait_for_the_commit() {
         settled,
         [
             (id(1), Settlement::Ack),
-            (id(2), Settlement::Nack { requeue: true })
+            (id(2), Settlement::RejectAndRequeue)
         ]
     );
     assert!(!peer.session.wants_input() || peer.bytes().is_empty());
