@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Provides the programs that the tests drive: promtool and rabbitmqadmin in the given directory,
+# Provides what the tests drive: promtool, rabbitmqadmin and libfaketime in the given directory,
 # and Chromium on the PATH. A program that is already installed is used. The others come from
 # Debian's packages; those that contain a server are unpacked, not installed, so no service starts.
 set -euo pipefail
@@ -20,7 +20,7 @@ missing() {
 }
 
 unpack() {
-    local program=$1 package=$2 found work
+    local program=$1 package=$2 directory=${3:-usr/bin} found work
     if found=$(command -v "$program") && [ "$found" != "$bin/$program" ]; then
         ln -sf "$found" "$bin/$program"
         return
@@ -29,12 +29,13 @@ unpack() {
     (cd "$work" && retry apt-get download -q "$package") || missing "$program"
     dpkg-deb --extract "$work"/*.deb "$work/files"
     rm -f "$bin/$program"
-    cp -L "$work/files/usr/bin/$program" "$bin/$program"
+    cp -L "$work/files/$directory/$program" "$bin/$program"
     rm -rf "$work"
 }
 
 unpack promtool prometheus
 unpack rabbitmqadmin rabbitmq-server
+unpack libfaketimeMT.so.1 libfaketime "usr/lib/$(gcc -print-multiarch)/faketime"
 
 if [ -z "${CHROMIUM:-}" ] && ! command -v chromium >/dev/null; then
     retry as_root env DEBIAN_FRONTEND=noninteractive \

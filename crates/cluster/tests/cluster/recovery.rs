@@ -22,6 +22,24 @@ fn a_restarted_node_with_a_clock_ahead_continues_the_engines_time() {
 }
 
 #[test]
+fn one_clock_that_is_ahead_after_all_nodes_have_rebooted_ends_no_delay() {
+    for (ahead, other) in [(0, 1), (1, 0), (1, 2), (2, 1)] {
+        let mut net = Net::formed();
+        net.create(0);
+        net.publish_delayed(0, 0..1, 600_000);
+        net.assert_converges();
+        (0..3).for_each(|host| net.crash(host));
+        net.hosts[ahead].clock_ahead_ms = 3_600_000;
+        net.start(ahead);
+        net.start(other);
+        net.until(|net| net.leader().is_some());
+        net.start(3 - ahead - other);
+        net.until_healthy();
+        assert!(net.lease(0, 1).is_none(), "h{ahead} ended the delay");
+    }
+}
+
+#[test]
 fn a_leader_with_uncommitted_entries_can_send_a_snapshot_to_its_last_follower() {
     let mut net = Net::formed();
     net.create(0);
