@@ -35,6 +35,11 @@ pub(crate) trait Awaited {
         false
     }
 
+    /// Whether the peer's later requests wait for the reply.
+    fn delays_requests(&self) -> bool {
+        false
+    }
+
     /// Whether the reply must arrive before a close is confirmed to the peer.
     fn delays_close(&self) -> bool;
 }
@@ -46,6 +51,8 @@ pub(crate) struct Pending<W> {
     entries: VecDeque<Option<W>>,
     published_bytes: usize,
     large_reads: usize,
+    /// See [`Awaited::delays_requests`].
+    delaying: usize,
 }
 
 impl<W> Default for Pending<W> {
@@ -55,6 +62,7 @@ impl<W> Default for Pending<W> {
             entries: VecDeque::new(),
             published_bytes: 0,
             large_reads: 0,
+            delaying: 0,
         }
     }
 }
@@ -75,10 +83,16 @@ impl<W: Awaited> Pending<W> {
         self.large_reads < LARGE_READS_MAX
     }
 
+    /// Whether any pending request delays the peer's later ones.
+    pub(crate) const fn delays_requests(&self) -> bool {
+        self.delaying > 0
+    }
+
     /// Tracks a request and returns its token.
     pub(crate) fn insert(&mut self, waiting: W) -> u32 {
         self.published_bytes += waiting.published_bytes();
         self.large_reads += usize::from(waiting.is_large_read());
+        self.delaying += usize::from(waiting.delays_requests());
         let offset = u32::try_from(self.entries.len()).unwrap_or(u32::MAX);
         self.entries.push_back(Some(waiting));
         self.first.wrapping_add(offset) & !CONSUMER_BIT
@@ -96,6 +110,7 @@ impl<W: Awaited> Pending<W> {
         }
         self.published_bytes -= waiting.published_bytes();
         self.large_reads -= usize::from(waiting.is_large_read());
+        self.delaying -= usize::from(waiting.delays_requests());
         Some(waiting)
     }
 

@@ -23,6 +23,7 @@ impl Protocol for Fire {
         let certificate = stream.peer_certificate();
         let name = certificate.and_then(|it| self.certificate_users.name_of(it));
         FireSession::new(conn, Arc::clone(&self.config), true, name, now)
+            .with_name(connection_name(stream))
     }
 }
 
@@ -39,8 +40,16 @@ impl Protocol for FireOverWeb {
 
     const NAME: &'static str = "Web FireMQ";
 
-    fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> FireSession {
+    fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> FireSession {
         let session = FireSession::new(conn, Arc::clone(&self.config), false, None, now);
-        session.with_vhost(Some(self.vhost.clone()))
+        session
+            .with_vhost(Some(self.vhost.clone()))
+            .with_name(connection_name(stream))
     }
+}
+
+/// Empty if the peer has already disconnected.
+fn connection_name(stream: &Stream) -> String {
+    let transport = stream.transport(Fire::NAME);
+    transport.map(|it| it.connection_name()).unwrap_or_default()
 }

@@ -67,7 +67,7 @@ impl Entry {
     ) -> Self {
         Self {
             conn,
-            name: format!("{} -> {}", transport.peer, transport.local),
+            name: transport.connection_name(),
             transport,
             connected_at,
             snapshot: Mutex::default(),
@@ -92,6 +92,13 @@ impl Entry {
 
     pub(super) fn close_reason(&self) -> Option<&str> {
         self.close_reason.get().map(String::as_str)
+    }
+}
+
+impl Transport {
+    /// See [`Entry::name`].
+    pub(crate) fn connection_name(&self) -> String {
+        format!("{} -> {}", self.peer, self.local)
     }
 }
 

@@ -212,6 +212,13 @@ fn a_firemq_connection_is_listed_and_closed_over_tcp_and_websocket() {
             let frame = [prefix, &[op, 0, 0, 0, len], header].concat();
             socket.write_all(&frame).unwrap();
         }
+        // `conn_id` of `welcome`.
+        let name = format!(
+            "{} -> {}",
+            socket.local_addr().unwrap(),
+            socket.peer_addr().unwrap()
+        );
+        read_until(&mut socket, name.as_bytes());
         read_until(&mut socket, b"body");
         let expected = json!({
             "protocol": protocol, "user": "guest", "channels": 0,

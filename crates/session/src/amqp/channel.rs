@@ -1,9 +1,10 @@
 //! Per-channel state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{PublishItem, Settlement, Span};
 
+use super::barrier::PublishBarrier;
 use super::checks::Found;
 use super::confirms::Confirms;
 use crate::batch;
@@ -39,6 +40,7 @@ pub(super) struct Channel {
     pub(super) state: ChannelState,
     /// Waiting for an engine reply; no further frames of this channel are processed.
     pub(super) is_busy: bool,
+    pub(super) barrier: PublishBarrier,
     /// The queue that an empty queue name refers to.
     pub(super) last_queue: Option<String>,
     /// Consumer tokens by consumer tag.
@@ -132,6 +134,7 @@ impl Channel {
             epoch,
             state: ChannelState::Open,
             is_busy: false,
+            barrier: PublishBarrier::default(),
             last_queue: None,
             consumers: BTreeMap::new(),
             reply_queue: None,
@@ -145,6 +148,11 @@ impl Channel {
             partial: Partial::default(),
             written: None,
         }
+    }
+
+    /// Whether the channel's next frame must wait for an earlier method.
+    pub(super) const fn is_blocked(&self) -> bool {
+        self.is_busy || self.barrier.deferred.is_some()
     }
 
     pub(super) fn status(&self) -> ChannelStatus {
@@ -177,13 +185,14 @@ impl Channel {
         status
     }
 
-    /// Memory held for partial messages, the open transaction and unacked deliveries.
+    /// Memory held for partial messages, the transaction, unacked deliveries and a deferred method.
     pub(super) fn held_bytes(&self) -> usize {
         let tx = match &self.mode {
             Mode::Tx(tx) => tx.batch.data.len() + tx.settled.len() * HeldMessage::BYTES,
             Mode::Plain | Mode::Confirm(_) => 0,
         };
-        self.partial.own.len() + self.unacked.held_bytes() + tx
+        let deferred = self.barrier.deferred.as_ref().map_or(0, Vec::len);
+        self.partial.own.len() + self.unacked.held_bytes() + tx + deferred
     }
 }
 
@@ -192,6 +201,8 @@ impl Channel {
 pub(super) struct Channels {
     by_number: BTreeMap<u16, Box<Channel>>,
     epochs: u32,
+    /// The channels whose deferred method may run.
+    pub(super) released: VecDeque<u16>,
     /// See [`Summary::revision`].
     pub(super) revision: u32,
 }
@@ -209,6 +220,11 @@ impl Channels {
     #[inline]
     pub(super) fn find(&mut self, number: u16) -> Option<&mut Channel> {
         self.by_number.get_mut(&number).map(Box::as_mut)
+    }
+
+    /// `None` if the channel has been closed since, even if its number is in use again.
+    pub(super) fn find_epoch(&mut self, (number, epoch): ChannelEpoch) -> Option<&mut Channel> {
+        self.find(number).filter(|it| it.epoch == epoch)
     }
 
     pub(super) fn peek(&self, number: u16) -> Option<&Channel> {

@@ -142,7 +142,7 @@ impl Handshake {
         };
         self.heartbeat_ms = u64::from(tune_ok.heartbeat) * 1_000;
         self.step = Step::Open;
-        Turn::Continue
+        Turn::Tuned(self.heartbeat_ms)
     }
 
     fn on_open(&mut self, link: &mut Link, open: connection::Open<'_>) -> Turn {

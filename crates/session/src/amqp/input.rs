@@ -2,6 +2,7 @@
 
 use tanda_wire::amqp::{Arguments, FrameType, basic};
 
+use super::channel::Channel;
 use super::fault::Fault;
 use super::link::Link;
 use super::open::{self, Next, Open};
@@ -35,7 +36,7 @@ pub(super) fn read_frames(
             open.note_publisher(link);
             if alarm::contains_close(rest, link.frame_max) {
                 *at = input.len();
-                return Ok(Stop::Closed);
+                return Ok(on_close(open, link));
             }
             return Ok(Stop::Stalled(Stall::Alarm));
         }
@@ -54,7 +55,7 @@ pub(super) fn read_frames(
                 }
                 method = open::is_publish(&frame).then_some(bytes);
             }
-            Ok(Next::Closed) => return Ok(Stop::Closed),
+            Ok(Next::Closed) => return Ok(on_close(open, link)),
             Err(fault) if fault.ends_channel_only() => {
                 let fault = fault.by(basic::Publish::ID);
                 open.fail_channel(link, frame.channel, &fault);
@@ -62,4 +63,18 @@ pub(super) fn read_frames(
             Err(fault) => return Err(fault),
         }
     }
+}
+
+/// Handles `connection.close`, whose reply follows the errors of earlier publishes and methods.
+fn on_close(open: &mut Open, link: &mut Link) -> Stop<Amqp> {
+    open.flush(link);
+    let is_idle = |it: &Channel| !it.is_blocked() && !it.barrier.has_unanswered();
+    if open.channels.iter().all(is_idle) {
+        return Stop::Closed;
+    }
+    // The client discards deliveries from now on.
+    for number in open.channels.numbers() {
+        open.end_consumers(link, number);
+    }
+    Stop::Draining
 }

@@ -142,8 +142,6 @@ impl Open {
         let confirm::Method::Select(select) = method else {
             return Err(no_method());
         };
-        // Earlier publishes are not confirmed.
-        self.send_batch(link);
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
         };

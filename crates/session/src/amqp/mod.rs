@@ -19,6 +19,7 @@
 //! Each channel therefore runs its methods sequentially, as clients expect.
 
 mod alarm;
+mod barrier;
 mod channel;
 mod checks;
 mod config;

@@ -83,7 +83,9 @@ impl Open {
             return self.on_unopened(link, frame);
         };
         if channel.state == ChannelState::Closing {
-            self.on_closing_frame(link, frame);
+            if frame.frame_type == FrameType::Method {
+                self.on_closing_method(link, number, frame.payload);
+            }
             return Ok(Next::Stay);
         }
         match frame.frame_type {
@@ -129,11 +131,57 @@ impl Open {
                 .map_err(|fault| fault.by(basic::Ack::ID));
         }
         let method = Method::decode(payload).map_err(|error| bad_method(&error))?;
-        if configures_channel(&method) {
+        if !is_settlement(&method) && self.defer(link, number, payload) {
+            if let Method::Channel(channel::Method::Close(_)) = method {
+                // The client discards deliveries from now on.
+                self.flush(link);
+                self.end_consumers(link, number);
+            }
+            return Ok(());
+        }
+        self.run_method(link, number, &method)
+    }
+
+    fn run_method(
+        &mut self,
+        link: &mut Link,
+        number: u16,
+        method: &Method<'_>,
+    ) -> Result<(), Fault> {
+        if configures_channel(method) {
             self.channels.revision = self.channels.revision.wrapping_add(1);
         }
-        self.on_method(link, number, &method)
+        self.on_method(link, number, method)
             .map_err(|fault| fault.by(method.id()))
+    }
+
+    /// Keeps a method for later, and returns true, if its channel has unanswered publishes.
+    fn defer(&mut self, link: &mut Link, number: u16, payload: &[u8]) -> bool {
+        self.send_batch(link);
+        let channel = self.channels.find(number);
+        let Some(channel) = channel.filter(|it| it.barrier.has_unanswered()) else {
+            return false;
+        };
+        channel.barrier.deferred = Some(payload.to_vec());
+        true
+    }
+
+    /// Runs a channel's deferred method, if it has one.
+    pub(super) fn run_deferred(&mut self, link: &mut Link, number: u16) -> Result<(), Fault> {
+        let Some(channel) = self.channels.find(number) else {
+            return Ok(());
+        };
+        let Some(payload) = channel.barrier.deferred.take() else {
+            return Ok(());
+        };
+        if channel.state == ChannelState::Closing {
+            self.on_closing_method(link, number, &payload);
+            return Ok(());
+        }
+        let method = Method::decode(&payload).map_err(|error| bad_method(&error))?;
+        let done = self.run_method(link, number, &method);
+        self.flush(link);
+        done.or_else(|fault| self.fail(link, number, fault))
     }
 
     /// An unopened channel accepts only `channel.open`.
@@ -180,24 +228,14 @@ impl Open {
         }
     }
 
-    /// Handles a frame on a channel that the server has closed.
-    fn on_closing_frame(&mut self, link: &mut Link, frame: Frame<'_>) {
-        let closes = const {
-            [
-                channel::CloseOk::ID.to_bytes(),
-                channel::Close::ID.to_bytes(),
-            ]
-        };
-        let [close_ok, close] = closes;
-        if frame.frame_type != FrameType::Method {
-            return;
-        }
-        if frame.payload.starts_with(&close_ok) {
-            self.remove_channel(link, frame.channel);
-        } else if frame.payload.starts_with(&close) {
+    /// Handles a method on a channel that the server has closed.
+    fn on_closing_method(&mut self, link: &mut Link, number: u16, payload: &[u8]) {
+        if payload.starts_with(&channel::CloseOk::ID.to_bytes()) {
+            self.remove_channel(link, number);
+        } else if payload.starts_with(&channel::Close::ID.to_bytes()) {
             // Both sides closed at once; reply so that neither waits for the other.
-            link.outbound.method(frame.channel, channel::CloseOk {});
-            self.remove_channel(link, frame.channel);
+            link.outbound.method(number, channel::CloseOk {});
+            self.remove_channel(link, number);
         }
     }
 
@@ -235,9 +273,10 @@ impl Open {
         };
         let is_busy = channel.is_busy;
         let epoch = channel.epoch;
-        let ended = core::mem::replace(channel, Channel::new(number, epoch));
+        let mut ended = core::mem::replace(channel, Channel::new(number, epoch));
         // An outstanding engine reply must still find the channel, and block its frames until then.
         channel.is_busy = is_busy;
+        channel.barrier = core::mem::take(&mut ended.barrier);
         self.requeue_all(link, ended);
     }
 
@@ -312,7 +351,7 @@ impl Open {
 
     /// Whether the channel is waiting for the engine.
     pub(super) fn is_busy(&self, number: u16) -> bool {
-        self.channels.peek(number).is_some_and(|it| it.is_busy)
+        self.channels.peek(number).is_some_and(Channel::is_blocked)
     }
 }
 
@@ -320,6 +359,14 @@ impl Open {
 pub(super) fn is_publish(frame: &Frame<'_>) -> bool {
     let id = const { basic::Publish::ID.to_bytes() };
     frame.frame_type == FrameType::Method && frame.payload.starts_with(&id)
+}
+
+/// Settlements have no reply, and a client may send one for each message that it publishes.
+const fn is_settlement(method: &Method<'_>) -> bool {
+    matches!(
+        method,
+        Method::Basic(basic::Method::Ack(_) | basic::Method::Nack(_) | basic::Method::Reject(_))
+    )
 }
 
 const fn configures_channel(method: &Method<'_>) -> bool {

@@ -40,7 +40,6 @@ impl Protocol for Amqp {
     const SHUTDOWN_REASON: &'static str = "broker forced connection closure with reason 'shutdown'";
     const CONFIRMS_FAULTS: bool = true;
     const STOPS_WAITING_AT_EOF: bool = false;
-    const TRACKS_OUTPUT_TIME: bool = false;
 
     /// Reads the eight-byte protocol header.
     fn take_preamble(link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
@@ -139,6 +138,29 @@ impl OpenState<Amqp> for Open {
         self.on_event(link, event)
     }
 
+    fn resume(&mut self, link: &mut Link) -> Result<(), Fault> {
+        while let Some(number) = self
+            .channels
+            .released
+            .pop_front_if(|_| link.has_reply_capacity())
+        {
+            self.run_deferred(link, number)?;
+        }
+        Ok(())
+    }
+
+    fn on_end(&mut self, link: &mut Link) {
+        for number in self.channels.numbers() {
+            if !link.has_reply_capacity() || self.run_deferred(link, number).is_err() {
+                return;
+            }
+        }
+    }
+
+    fn has_unanswered(&self) -> bool {
+        !self.channels.released.is_empty()
+    }
+
     /// `connection.update-secret`: an authenticated client presents a new secret.
     fn on_new_secret(
         &mut self,
@@ -181,7 +203,7 @@ impl OpenState<Amqp> for Open {
         self.report_alarm(link);
     }
 
-    fn is_blocked_by(&self, channel: u16) -> bool {
+    fn is_blocked_by(&self, _link: &Link, channel: u16) -> bool {
         self.is_busy(channel)
     }
 

@@ -6,6 +6,7 @@
 use tanda_engine::{AdminRequest, ExchangeSpec, QueueRequest, Request, Span};
 use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
 
+use super::barrier;
 use super::channel::{Batch, Channel, Mode, Phase, Segment, Tx};
 use super::checks::{self, Found, Publisher};
 use super::fault::Fault;
@@ -268,6 +269,7 @@ impl Open {
         let batch = core::mem::take(&mut self.batch);
         self.repeat.expect(&batch);
         let (published, batch) = batch.into_request(link.vhost, Some(link.conn));
+        barrier::on_sent(&mut self.channels, &published);
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
         link.requests

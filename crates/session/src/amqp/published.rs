@@ -3,6 +3,7 @@
 use tanda_engine::{Limit, PublishError, PublishResult, Reasons};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
+use super::barrier;
 use super::channel::{ChannelState, Mode, Published, Segment};
 use super::deliver::{self, Address};
 use super::fault::Fault;
@@ -16,6 +17,7 @@ impl Open {
         let Some(Waiting::Publish(published)) = link.pending.remove(token) else {
             return;
         };
+        barrier::on_answered(&mut self.channels, &published);
         let reasons = self.reasons.take(token);
         let mut rest = results;
         for segment in &published.segments {

@@ -225,6 +225,6 @@ fn may_repeat(channel: &Channel, epoch: u32) -> bool {
     takes
         && channel.epoch == epoch
         && channel.state == ChannelState::Open
-        && !channel.is_busy
+        && !channel.is_blocked()
         && channel.partial.phase == Phase::Idle
 }

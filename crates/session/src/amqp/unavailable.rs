@@ -3,6 +3,7 @@
 use tanda_engine::{Held, Outcome, Request, SubRequest};
 use tanda_wire::amqp::{Arguments, basic};
 
+use super::barrier;
 use super::channel::{ChannelState, Mode, Published};
 use super::fault::Fault;
 use super::link::Link;
@@ -41,6 +42,7 @@ impl Open {
 
     /// Nacks the messages, and closes the channels that have no confirms to report the failure.
     fn nack_all(&mut self, link: &mut Link, published: &Published, fault: &Fault) {
+        barrier::on_answered(&mut self.channels, published);
         for segment in &published.segments {
             let (number, epoch) = segment.kind;
             let channel = self.channels.find(number);

@@ -87,7 +87,7 @@ impl Handshake {
 
     fn welcome(&self, link: &mut Link) {
         let config = Arc::clone(&link.config);
-        let conn_id = link.conn.0.to_string();
+        let conn_id = core::mem::take(&mut link.protocol.name);
         link.outbound.frame(&Welcome {
             ver: PROTOCOL_VERSION,
             server: ServerInfo {

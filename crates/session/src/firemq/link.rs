@@ -13,6 +13,8 @@ pub struct Fire {
     pub(super) certificate: Option<String>,
     /// The virtual host in the URL of a WebSocket.
     pub(super) vhost: Option<String>,
+    /// `conn_id` of `welcome`.
+    pub(super) name: String,
 }
 
 impl Link {

@@ -20,6 +20,7 @@
 //!
 //! - Before `welcome` every error is fatal.
 //! - The peer's `close` is answered after all earlier requests.
+//! - A request or `ping` waits for the results of earlier publishes without confirms.
 //! - A second `hello` or a server-only op is a non-fatal 503.
 //! - A `publish` with an out-of-sequence `seq` is a fatal 503, because the two sides would count
 //!   differently. A malformed one is nacked with 502 if its `seq` is readable, and gets an `error`
@@ -94,9 +95,17 @@ impl FireSession {
         let protocol = Fire {
             certificate: certificate.filter(|_| config.external),
             vhost: None,
+            name: conn.0.to_string(),
         };
         let link = Link::new(protocol, conn, config, limits, now);
         Self::start(link, (!preamble).then(Handshake::new))
+    }
+
+    /// Sets the connection's name in the management API, which `welcome` reports.
+    #[must_use]
+    pub fn with_name(mut self, name: String) -> Self {
+        self.link.protocol.name = name;
+        self
     }
 
     /// Sets the virtual host from the WebSocket URL, which applies if `hello` names none.

@@ -71,6 +71,11 @@ impl Awaited for Waiting {
         )
     }
 
+    /// Without confirms, only a later reply tells the peer that a publish caused no error.
+    fn delays_requests(&self) -> bool {
+        matches!(self, Self::Publish(it) if it.segments.iter().any(|run| run.first_tag.is_none()))
+    }
+
     fn delays_close(&self) -> bool {
         matches!(self, Self::Closing)
     }

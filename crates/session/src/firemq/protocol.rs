@@ -17,6 +17,15 @@ use super::pending::Waiting;
 use super::{Fire, FireConfig};
 use crate::lifecycle::{OpenState, Protocol, Stall, Stop, Turn};
 
+/// What a request waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Blocker {
+    /// The end of an earlier subscription.
+    Unsubscribe,
+    /// The results of earlier publishes without confirms.
+    Publishes,
+}
+
 impl Protocol for Fire {
     type Config = FireConfig;
     type Waiting = Waiting;
@@ -25,14 +34,12 @@ impl Protocol for Fire {
     type Fault = Fault;
     type Handshake = Handshake;
     type Open = Open;
-    /// The end of an earlier subscription.
-    type Blocker = ();
+    type Blocker = Blocker;
 
     const CLOSING: Waiting = Waiting::Closing;
     const SHUTDOWN_REASON: &'static str = "the server shuts down";
     const CONFIRMS_FAULTS: bool = false;
     const STOPS_WAITING_AT_EOF: bool = true;
-    const TRACKS_OUTPUT_TIME: bool = true;
 
     /// Reads the four-byte preamble.
     fn take_preamble(_link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
@@ -119,9 +126,15 @@ impl OpenState<Fire> for Open {
             {
                 return stop;
             }
+            if is_request(frame.op) {
+                Self::send_batch(self, link);
+                if link.pending.delays_requests() {
+                    return Stop::Stalled(Stall::Engine(Blocker::Publishes));
+                }
+            }
             match self.on_frame(link, &frame) {
                 Ok(Next::Stay) => {}
-                Ok(Next::Wait) => return Stop::Stalled(Stall::Engine(())),
+                Ok(Next::Wait) => return Stop::Stalled(Stall::Engine(Blocker::Unsubscribe)),
                 Ok(Next::Closed) => {
                     *at += consumed;
                     return Stop::Draining;
@@ -154,8 +167,11 @@ impl OpenState<Fire> for Open {
         }
     }
 
-    fn is_blocked_by(&self, (): ()) -> bool {
-        self.subs.are_ending()
+    fn is_blocked_by(&self, link: &Link, blocker: Blocker) -> bool {
+        match blocker {
+            Blocker::Unsubscribe => self.subs.are_ending(),
+            Blocker::Publishes => link.pending.delays_requests(),
+        }
     }
 
     fn has_unanswered(&self) -> bool {
@@ -173,6 +189,14 @@ impl OpenState<Fire> for Open {
         let segments = self.batch.segments.iter().map(|segment| segment.count);
         assert_eq!(segments.sum::<usize>(), self.batch.items.len(), "messages");
     }
+}
+
+/// Whether the peer expects a reply. That of `close` waits for all earlier requests anyway.
+const fn is_request(op: Op) -> bool {
+    !matches!(
+        op,
+        Op::Publish | Op::Ack | Op::Nack | Op::Credit | Op::Pong | Op::Close
+    )
 }
 
 fn frame_fault(error: &FrameError) -> Fault {

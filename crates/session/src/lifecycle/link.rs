@@ -233,10 +233,14 @@ impl<P: Protocol> Link<P> {
     /// Whether another frame may be decoded.
     pub(crate) fn has_capacity(&self) -> bool {
         self.pending.len() < self.limits.requests_in_flight_max
-            && self.pending.may_read()
             && self.pending.published_bytes() < self.limits.publish_bytes_in_flight_max
-            && self.outbound.unwritten_replies() <= self.limits.reply_bytes_max
+            && self.has_reply_capacity()
             && !self.requests.is_held_up()
+    }
+
+    /// Whether a request with a reply of any size may start.
+    pub(crate) fn has_reply_capacity(&self) -> bool {
+        self.pending.may_read() && self.outbound.unwritten_replies() <= self.limits.reply_bytes_max
     }
 
     /// Reports drained bytes to the engine, immediately if they reach a quarter of the budget.

@@ -109,8 +109,8 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.tell(now);
         match &mut self.state {
             State::Preamble | State::Handshake(_) if self.open_by <= self.link.now => self.end(),
-            State::Preamble | State::Handshake(_) | State::Gone => {}
-            State::Open(_) => self.check_heartbeat(),
+            State::Preamble | State::Gone => {}
+            State::Handshake(_) | State::Open(_) => self.check_heartbeat(),
             State::Closing(closing) => closing.say_close(&mut self.link),
         }
         self.after_input();
@@ -118,7 +118,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn next_deadline(&self) -> Option<Millis> {
         let state = match &self.state {
-            State::Preamble | State::Handshake(_) => Some(self.open_by),
+            State::Preamble | State::Handshake(_) => {
+                earlier(Some(self.open_by), self.reading.heartbeat.deadline())
+            }
             State::Open(_) => self.reading.deadline(self.link.now),
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
             State::Gone => None,
@@ -188,6 +190,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
             // The peer still gets the reply to its `close`.
             State::Open(_) if self.reading.closes_at.is_some() => {}
             State::Preamble | State::Handshake(_) | State::Open(_) => {
+                if let State::Open(open) = &mut self.state {
+                    open.on_end(&mut self.link);
+                }
                 self.send_rest();
                 self.end();
             }
@@ -392,6 +397,9 @@ impl<P: Protocol> Lifecycle<P> {
         match turn {
             Turn::Continue => {}
             Turn::Started(handshake) => self.state = State::Handshake(handshake),
+            Turn::Tuned(heartbeat_ms) => {
+                self.reading.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
+            }
             Turn::Opened(heartbeat_ms) => {
                 self.reading.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
                 let mut open = P::Open::default();
@@ -429,11 +437,14 @@ impl<P: Protocol> Lifecycle<P> {
         }
     }
 
-    /// Runs after every call: continues a pending `close` and updates the heartbeat timers.
+    /// Runs after every call: continues waiting requests and a `close`, and updates the heartbeat.
     fn after_input(&mut self) {
-        let State::Open(open) = &self.state else {
-            return;
+        let State::Open(open) = &mut self.state else {
+            return self.reading.update_heartbeat(&self.state, &self.link);
         };
+        if let Err(fault) = open.resume(&mut self.link) {
+            return self.fail(&fault);
+        }
         let now = self.link.now;
         let is_answered = || self.link.pending.len() == 0 && !open.has_unanswered();
         let closes_at = self.reading.closes_at;

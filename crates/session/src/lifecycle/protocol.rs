@@ -36,8 +36,6 @@ pub(crate) trait Protocol: Debug + Sized {
     const CONFIRMS_FAULTS: bool;
     /// Whether the end of the input also ends the wait for the peer's close confirmation.
     const STOPS_WAITING_AT_EOF: bool;
-    /// Whether heartbeats are timed from the last output, not from the next timer.
-    const TRACKS_OUTPUT_TIME: bool;
 
     /// Consumes the bytes that identify the protocol. [`Turn::Continue`] if they are incomplete.
     fn take_preamble(link: &mut Link<Self>, input: &mut BytesMut) -> Turn<Self>;
@@ -107,6 +105,14 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
 
     fn on_engine_event(&mut self, link: &mut Link<P>, event: Event) -> Result<(), P::Fault>;
 
+    /// Runs the requests that were read earlier and no longer have to wait.
+    fn resume(&mut self, _link: &mut Link<P>) -> Result<(), P::Fault> {
+        Ok(())
+    }
+
+    /// The peer has disconnected, so requests no longer wait to keep their replies in order.
+    fn on_end(&mut self, _link: &mut Link<P>) {}
+
     /// Handles the result of a login that was requested after the handshake.
     fn on_new_secret(
         &mut self,
@@ -122,7 +128,7 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
     /// Called when the connection opens and whenever [`Link::is_paused`] may have changed.
     fn on_alarm(&mut self, link: &mut Link<P>);
 
-    fn is_blocked_by(&self, blocker: P::Blocker) -> bool;
+    fn is_blocked_by(&self, link: &Link<P>, blocker: P::Blocker) -> bool;
 
     /// Whether [`Stop::Draining`] has to wait for requests that [`Link::pending`] does not hold.
     fn has_unanswered(&self) -> bool {
@@ -155,6 +161,8 @@ pub(crate) enum Turn<P: Protocol> {
     Continue,
     /// The preamble is valid, and the handshake begins.
     Started(P::Handshake),
+    /// The peer expects heartbeats at this interval in milliseconds for the rest of the handshake.
+    Tuned(u64),
     /// The connection is open, with this heartbeat interval in milliseconds.
     Opened(u64),
     ClosedByPeer,

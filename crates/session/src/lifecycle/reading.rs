@@ -12,7 +12,7 @@ const READ_AHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Reading<P: Protocol> {
-    /// Used only while the connection is open.
+    /// Used from the negotiation of the interval until the connection closes.
     pub(super) heartbeat: Heartbeat,
     /// After the peer's `close`: the deadline for answering its earlier requests.
     pub(super) closes_at: Option<Millis>,
@@ -56,7 +56,7 @@ impl<P: Protocol> Reading<P> {
                 link.has_capacity()
                     && match self.stall {
                         Stall::None | Stall::Capacity => true,
-                        Stall::Engine(blocker) => !open.is_blocked_by(blocker),
+                        Stall::Engine(blocker) => !open.is_blocked_by(link, blocker),
                         Stall::Alarm => !link.is_paused(),
                         Stall::Rate(until) => until <= link.now,
                     }
@@ -99,10 +99,9 @@ impl<P: Protocol> Reading<P> {
 
     /// Tells the heartbeat timers about new output, and whether the socket is read.
     pub(super) fn update_heartbeat(&mut self, state: &State<P>, link: &Link<P>) {
-        if P::TRACKS_OUTPUT_TIME {
-            self.heartbeat.on_output(link.now, link.outbound.queued());
-        }
-        let is_reading = self.wants_read(state, link);
+        self.heartbeat.on_output(link.now, link.outbound.queued());
+        // The handshake has its own timeout.
+        let is_reading = state.is_open() && self.wants_read(state, link);
         self.heartbeat.on_reading(link.now, is_reading);
     }
 }

@@ -22,7 +22,8 @@ fn blocked() -> String {
 fn a_publisher_is_notified_once_and_blocked() {
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"before"));
-    peer.published();
+    let (token, _) = peer.published();
+    peer.event(super::stored(token, 1));
     peer.session.on_alarm(peer.now, Some("memory"));
     assert_eq!(peer.lines(), [blocked()]);
     peer.session.on_alarm(peer.now, Some("disk"));

@@ -45,17 +45,10 @@ fn confirm_tags_start_at_1_and_continue_after_a_second_select() {
         .concat(),
     );
     assert_eq!(peer.bytes(), b"");
-    let requests = peer.requests();
-    let [
-        tanda_engine::Request::Queue(before, tanda_engine::QueueRequest::Publish(plain_batch)),
-        tanda_engine::Request::Queue(reply, tanda_engine::QueueRequest::Publish(batch)),
-    ] = &requests[..]
-    else {
-        panic!("{requests:?}")
-    };
-    assert!(!plain_batch.confirm && batch.confirm);
-    let (before, reply) = (before.token, reply.token);
+    let (before, plain_batch) = peer.published();
     peer.event(stored(before, 1));
+    let (reply, batch) = peer.published();
+    assert!(!plain_batch.confirm && batch.confirm);
     assert_eq!(peer.bytes(), b"");
     peer.event(stored(reply, 1));
     assert_eq!(peer.lines(), [ack(1, false)]);
@@ -206,7 +199,15 @@ fn a_reopened_channel_ignores_earlier_confirms() {
     let mut peer = confirming();
     peer.send(&plain(1, "q", b"x"));
     let (token, _) = peer.published();
-    peer.say(1, tanda_wire::amqp::channel::Close::default());
+    // The server closes the channel, which waits for no publish.
+    peer.say(
+        1,
+        basic::Ack {
+            delivery_tag: 9,
+            multiple: false,
+        },
+    );
+    peer.say(1, tanda_wire::amqp::channel::CloseOk {});
     peer.lines();
     peer.open_channel(1);
     peer.confirm_select(1);

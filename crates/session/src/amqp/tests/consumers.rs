@@ -8,8 +8,7 @@ use tanda_engine::{
 use tanda_wire::amqp::{Table, TableWriter, Value, basic, channel};
 
 use super::{
-    AmqpConfig, Peer, VHOST, channel_close, deliveries, frame, id, line, short, table,
-    topology_error,
+    AmqpConfig, Peer, VHOST, channel_close, deliveries, id, line, short, table, topology_error,
 };
 use crate::Session;
 use crate::login::Unrestricted;
@@ -479,27 +478,21 @@ fn consumers_of_a_connection_are_bounded() {
 
 #[test]
 fn a_starting_consumer_is_dropped_when_its_channel_closes() {
-    let mut peer = Peer::open();
-    let lost = super::plain(1, "q", b"x");
-    peer.send(&[lost, frame(1, consume("c"))].concat());
-    let requests = peer.requests();
-    let [
-        Request::Queue(reply, QueueRequest::Publish(_)),
-        Request::Sub(sub, SubRequest::Subscribe(_)),
-    ] = &requests[..]
-    else {
-        panic!("{requests:?}")
+    // Without cancel notifications, another consumer's timeout closes the channel.
+    let identity = std::sync::Arc::new(Unrestricted::new("guest"));
+    let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
+    peer.open_channel(1);
+    let other = peer.consume_q();
+    peer.say(1, consume("d"));
+    let Request::Sub(sub, SubRequest::Subscribe(_)) = peer.request() else {
+        panic!("no subscription")
     };
-    let missing =
-        tanda_engine::PublishResult::Refused(tanda_engine::PublishError::ExchangeNotFound);
-    let (reply, sub) = (reply.token, sub.token);
-    peer.event(Event::Queue(reply, QueueEvent::Published(vec![missing])));
+    let (sub, end) = (sub.token, SubscriptionEnd::AckTimedOut { timeout_ms: 1 });
+    peer.event(Event::Queue(other, QueueEvent::SubscriptionEnded(end)));
     assert_eq!(peer.lines().len(), 1);
-    let request = peer.request();
-    assert!(matches!(
-        request,
-        Request::Sub(_, SubRequest::Unsubscribe(Held::Requeue))
-    ));
+    assert!(
+        matches!(peer.requests()[..], [_, Request::Sub(id, SubRequest::Unsubscribe(Held::Requeue))] if id.token == sub)
+    );
     // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
     peer.event(Event::Queue(sub, QueueEvent::Delivery(deliveries(1, 1))));

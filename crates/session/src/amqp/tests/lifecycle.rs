@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
-    AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueRequest, Request,
-};
+use tanda_engine::{AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, Request};
 use tanda_wire::amqp::{LongStr, basic, channel, connection, queue};
 
 use super::{Peer, connection_close, declared, frame, line, plain, raw_frame, short};
@@ -23,8 +21,7 @@ fn close() -> connection::Close<'static> {
 fn heartbeats_are_sent_and_missed_ones_close_the_connection() {
     let mut peer = Peer::open();
     peer.pass_ms(30_000);
-    // The handshake counted as output for the first interval.
-    peer.lines();
+    assert_eq!(peer.lines(), ["0 heartbeat"]);
     peer.pass_ms(30_000);
     assert_eq!(peer.lines(), ["0 heartbeat"]);
     peer.send(&raw_frame(8, 0, b""));
@@ -48,6 +45,37 @@ fn heartbeats_are_sent_and_missed_ones_close_the_connection() {
 }
 
 #[test]
+fn a_heartbeat_follows_any_output_after_half_an_interval() {
+    let mut peer = Peer::open();
+    peer.pass_ms(1_000);
+    peer.open_channel(2);
+    peer.pass_ms(29_999);
+    assert_eq!(peer.bytes(), b"");
+    peer.pass_ms(1);
+    assert_eq!(peer.lines(), ["0 heartbeat"]);
+}
+
+#[test]
+fn heartbeats_start_with_tune_ok() {
+    let mut peer = Peer::logging_in(super::AmqpConfig::default(), &[]);
+    peer.session
+        .on_login(peer.now, Ok(Arc::new(Unrestricted::new("guest"))));
+    peer.say(
+        0,
+        connection::TuneOk {
+            heartbeat: 1,
+            ..super::TUNE_OK
+        },
+    );
+    peer.bytes();
+    for _ in 0..6 {
+        assert_eq!(peer.session.next_deadline(), Some(peer.now.after_ms(500)));
+        peer.pass_ms(500);
+        assert_eq!(peer.lines(), ["0 heartbeat"]);
+    }
+}
+
+#[test]
 fn the_client_chooses_the_heartbeat_interval() {
     let quiet = Peer::tuned(connection::TuneOk {
         heartbeat: 0,
@@ -60,8 +88,7 @@ fn the_client_chooses_the_heartbeat_interval() {
         ..super::TUNE_OK
     });
     peer.pass_ms(300_000);
-    // The handshake counted as output for the first interval.
-    peer.lines();
+    assert_eq!(peer.lines(), ["0 heartbeat"]);
     peer.pass_ms(299_999);
     assert_eq!(peer.bytes(), b"");
     peer.pass_ms(1);
@@ -85,16 +112,10 @@ fn close_ok_waits_until_exclusive_queues_are_deleted() {
     peer.admin(token, declared("mine", 0, 0));
     peer.bytes();
     peer.send(&[plain(1, "q", b"last"), frame(0, close())].concat());
-    let requests = peer.requests();
-    let [
-        Request::Queue(_, QueueRequest::Publish(_)),
-        Request::Admin { reply, request },
-    ] = &requests[..]
-    else {
-        panic!("{requests:?}")
-    };
+    let (token, _) = peer.published();
+    peer.event(super::stored(token, 1));
+    let (token, request) = peer.asked();
     assert!(matches!(request, AdminRequest::RemoveOwnQueues));
-    let token = reply.token;
     assert_eq!(peer.bytes(), b"");
     assert!(!peer.session.is_closing());
     peer.admin(token, AdminReply::QueueRemoved(Ok(0)));
@@ -110,10 +131,20 @@ fn close_ok_waits_until_exclusive_queues_are_deleted() {
 #[test]
 fn close_ok_is_immediate_without_exclusive_queues() {
     let mut peer = Peer::open();
-    peer.confirm_select(1);
-    peer.send(&[plain(1, "q", b"x"), frame(0, close())].concat());
+    peer.say(0, close());
     assert_eq!(peer.lines(), [line(0, connection::CloseOk {})]);
     assert!(peer.session.is_closing());
+}
+
+#[test]
+fn close_ok_waits_for_publishes_until_the_close_timeout() {
+    let mut peer = Peer::open();
+    peer.confirm_select(1);
+    peer.send(&[plain(1, "q", b"x"), frame(0, close())].concat());
+    peer.pass_ms(9_999);
+    assert_eq!(peer.bytes(), b"");
+    peer.pass_ms(1);
+    assert_eq!(peer.lines(), [line(0, connection::CloseOk {})]);
     let (token, _) = peer.published();
     peer.event(super::stored(token, 1));
     assert_eq!(peer.bytes(), b"");

@@ -13,6 +13,7 @@ mod permissions;
 mod publishes;
 mod repeats;
 mod replies;
+mod reply_order;
 mod settlements;
 mod status;
 mod topology;

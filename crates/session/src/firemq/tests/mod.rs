@@ -42,9 +42,12 @@ use crate::test_replies::{
 const CONN: ConnId = ConnId(9);
 
 /// The expected `welcome`.
-const WELCOME: &str = "welcome ver=1 server={name=firemq version=0.1.0} conn_id=9 heartbeat=30 \
-                       max_frame=16777216 caps=[confirms credit mandatory exchange-bindings \
-                       dead-letter ttl]";
+const WELCOME: &str = concat!(
+    "welcome ver=1 server={name=firemq version=",
+    env!("CARGO_PKG_VERSION"),
+    "} conn_id=9 heartbeat=30 max_frame=16777216 ",
+    "caps=[confirms credit mandatory exchange-bindings dead-letter ttl]"
+);
 
 struct Peer {
     session: FireSession,

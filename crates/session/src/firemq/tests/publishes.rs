@@ -5,6 +5,7 @@ use tanda_engine::{
 };
 use tanda_wire::firemq::consume::GetOk;
 use tanda_wire::firemq::publish::Publish;
+use tanda_wire::firemq::session::Ping;
 use tanda_wire::firemq::topology::PurgeQueue;
 use tanda_wire::firemq::{Properties, Props, RawMap, Value};
 
@@ -40,6 +41,24 @@ fn refused(token: u32, error: PublishError) -> Event {
         token,
         QueueEvent::Published(vec![PublishResult::Refused(error)]),
     )
+}
+
+#[test]
+fn a_reply_waits_only_for_publishes_without_confirms() {
+    let requests = [frame(&Ping {}), frame(&PurgeQueue { rid: 8, name: "q" })].concat();
+    let mut peer = Peer::open();
+    peer.send(&[message(0, "q", b"x"), requests.clone()].concat());
+    let (token, _) = peer.published();
+    assert!(peer.bytes().is_empty() && !peer.session.wants_input());
+    let refused = PublishResult::Refused(PublishError::ExchangeNotFound);
+    peer.event(Event::Queue(token, QueueEvent::Published(vec![refused])));
+    assert_eq!(
+        peer.lines(),
+        ["error code=404 msg=no exchange '' in vhost '/'", "pong"]
+    );
+    peer.asked();
+    peer.send(&[message(1, "q", b"x"), requests].concat());
+    assert_eq!(peer.lines(), ["pong"]);
 }
 
 #[test]
