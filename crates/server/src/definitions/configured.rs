@@ -1,6 +1,6 @@
 //! Creates the users and the virtual host named in the configuration.
 
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::path::Path;
 
 use tanda_engine::{NewUser, PasswordChange, VhostId, admin_call};
 
@@ -8,6 +8,7 @@ use super::{Broker, Definitions, Item, MetadataChange, ReadUser, load, target::u
 use crate::{
     admin_handle::AdminHandle,
     config::{ConfiguredPassword, ConfiguredUser},
+    secret_file,
     users::password,
 };
 
@@ -98,11 +99,8 @@ fn new_user(user: &ConfiguredUser) -> Result<ReadUser, String> {
 /// Blocking on the disk is fine here: no client is being served yet.
 fn password_in(path: &Path) -> Result<String, String> {
     let text = tanda_text::read_file(path).map_err(|error| error.to_string())?;
-    let mode = fs::metadata(path).map_err(|error| error.to_string())?;
-    if mode.permissions().mode() & 0o077 != 0 {
-        let path = path.display();
-        tracing::warn!(%path, "a user's password file is readable by other users");
-    }
+    secret_file::warn_if_exposed(path, "a user's password file")
+        .map_err(|error| error.to_string())?;
     let text = text.trim_end_matches(['\r', '\n']);
     let max = password::PASSWORD_BYTES_MAX;
     if text.is_empty() || text.len() > max {
