@@ -17,7 +17,8 @@ ENV TANDA_DATA_DIR=/var/lib/tanda
 VOLUME /var/lib/tanda
 # Fila, AMQP, FireMQ, Amaquet, HTTP.
 EXPOSE 5555 5672 5673 7272 15672
-HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["tanda", "health", "--probe"]
+# The start period covers the recovery of a large log. The first successful check ends it.
+HEALTHCHECK --interval=5s --timeout=5s --start-period=30m CMD ["tanda", "health", "--probe"]
 # Without a shell in between, the broker receives SIGTERM and stops cleanly.
 ENTRYPOINT ["tanda"]
 CMD ["serve"]

@@ -85,12 +85,12 @@ build_debian_package() {
     install_configuration "$root/etc/tanda"
     install_debian_docs "$root/usr/share/doc/tanda"
     "$binary" completions zsh | write "$root/usr/share/zsh/vendor-completions/_tanda"
-    write "$root/lib/systemd/system/tanda.service" <tanda.service
+    write "$root/usr/lib/systemd/system/tanda.service" <tanda.service
     write "$root/usr/share/lintian/overrides/tanda" <debian/lintian-overrides
 
     install -D -t "$root/DEBIAN" debian/{postinst,prerm,postrm}
     install -m 644 debian/conffiles "$root/DEBIAN"
-    (cd "$root" && find lib usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
+    (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
     libraries=$(library_dependencies "$root/usr/bin/tanda")
     sed -e "s#@VERSION@#$version#" -e "s#@ARCHITECTURE@#$architecture#" \
         -e "s#@MAINTAINER@#$maintainer#" -e "s#@LIBRARIES@#$libraries#" \

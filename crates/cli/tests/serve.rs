@@ -162,6 +162,26 @@ fn announces_its_listeners_and_exits_cleanly_on_a_signal() {
 }
 
 #[test]
+fn a_signal_stops_a_startup_that_waits_for_the_disk() {
+    for signal in ["-TERM", "-INT"] {
+        let dir = TempDir::new();
+        let pipe = dir.0.join("key");
+        assert!(
+            Command::new("mkfifo")
+                .arg(&pipe)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let args = [&FREE_PORTS[..], &["--auth-bootstrap-apikey-file", "key"]].concat();
+        let broker = Broker::start(&dir.0, &args);
+        // Opens once the broker reads the pipe, on the thread that runs recovery.
+        let _writer = std::fs::File::create(pipe).unwrap();
+        assert_eq!(broker.signal(signal), Some(0), "{signal}");
+    }
+}
+
+#[test]
 fn the_first_start_leaves_little_anonymous_memory() {
     // Hashing guest's password needs 19 MiB, and huge pages would add about 10.
     const ANONYMOUS_KIB_MAX: u64 = 13 << 10;

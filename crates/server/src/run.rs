@@ -6,7 +6,10 @@ use std::{
     time::Instant,
 };
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::{
+    signal::unix::{Signal, SignalKind, signal},
+    task::JoinSet,
+};
 
 use crate::{
     cluster::rebuild,
@@ -37,7 +40,7 @@ pub enum RunError {
 }
 
 /// Runs a broker until SIGTERM or SIGINT. Prints one line per listener on standard output, then
-/// `ready in N ms`.
+/// `ready in N ms`. Before that line, either signal ends the process with the exit code 0.
 ///
 /// # Errors
 /// See [`RunError`]. If the log format is JSON, the error has also been logged.
@@ -85,14 +88,16 @@ fn io_threads() -> usize {
 async fn serve(loaded: Loaded, mut began: Instant) -> Result<(), RunError> {
     // Install the handlers first: a supervisor may send a signal as soon as it reads the
     // announcement.
-    let mut signals = Signals {
-        terminate: on_signal(SignalKind::terminate())?,
-        interrupt: on_signal(SignalKind::interrupt())?,
-        hangup: on_signal(SignalKind::hangup())?,
-    };
+    let mut signals = Signals::new()?;
     let (notifier, config) = (Notifier::from_env(), Arc::new(loaded.config));
     loop {
+        // Recovery blocks this thread. An ephemeral broker has none, and must remove its directory.
+        let mut watcher = JoinSet::new();
+        if !config.ephemeral {
+            watcher.spawn(Signals::new()?.exit_on_stop());
+        }
         let started = Server::start_with_notifier(Arc::clone(&config), &notifier).await;
+        watcher.shutdown().await;
         let mut server = started.map_err(RunError::Start)?;
         tracing::info!(version = env!("CARGO_PKG_VERSION"), "ready");
         // Testcontainers waits for this text, which RabbitMQ logs.
@@ -131,6 +136,25 @@ struct Signals {
 }
 
 impl Signals {
+    fn new() -> Result<Self, RunError> {
+        Ok(Self {
+            terminate: on_signal(SignalKind::terminate())?,
+            interrupt: on_signal(SignalKind::interrupt())?,
+            hangup: on_signal(SignalKind::hangup())?,
+        })
+    }
+
+    /// Ends the process on SIGTERM or SIGINT. Every step of startup is safe to interrupt, as by a
+    /// crash.
+    async fn exit_on_stop(mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => tracing::info!("SIGTERM: stopped during startup"),
+            _ = self.interrupt.recv() => tracing::info!("SIGINT: stopped during startup"),
+        }
+        logging::flush();
+        std::process::exit(0);
+    }
+
     /// Waits until the server must stop, and returns its failure if that is the reason.
     async fn wait(&mut self, server: &mut Server) -> Option<RunError> {
         loop {

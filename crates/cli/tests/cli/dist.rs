@@ -115,7 +115,7 @@ fn the_debian_package_runs_its_unit_and_keeps_the_data_on_purge() {
     let secrets = fs::metadata(dist.0.join("root/etc/tanda/tanda.env")).unwrap();
     assert_eq!(secrets.permissions().mode() & 0o777, 0o600);
 
-    let mut broker = dist.start_service("lib/systemd/system/tanda.service");
+    let mut broker = dist.start_service("usr/lib/systemd/system/tanda.service");
     dist.send_and_receive(&broker, "root/usr/bin/tanda");
     assert!(broker.terminate().success());
 
