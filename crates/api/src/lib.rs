@@ -48,6 +48,7 @@ pub mod connection;
 pub mod definitions;
 pub mod explain;
 pub mod health;
+pub mod identity;
 pub mod key;
 pub mod message;
 pub mod node;

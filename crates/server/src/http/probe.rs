@@ -1,9 +1,10 @@
-//! `GET /healthz` and `GET /readyz`: probes for supervisors and load balancers. They need no
-//! credentials, so they reveal no details.
+//! Probes for supervisors, load balancers and the CLI. They need no credentials, so they reveal no
+//! details.
 
 use std::sync::Arc;
 
-use axum::{extract::State, http::StatusCode};
+use axum::{Json, extract::State, http::StatusCode};
+use tanda_api::identity::Identity;
 
 use super::{
     ApiState,
@@ -24,6 +25,10 @@ pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> Verdict {
 pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> Verdict {
     let serves = cluster::view(&state).is_none_or(|it| Outage::of(&it).is_none());
     verdict(serves && is_alive(&state).await)
+}
+
+pub(super) async fn identity(State(state): State<Arc<ApiState>>) -> Json<Identity> {
+    Json(state.shard.identity())
 }
 
 async fn is_alive(state: &ApiState) -> bool {

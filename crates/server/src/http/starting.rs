@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::{Request, StatusCode, header};
+use tanda_api::identity;
 use tanda_engine::OwnState;
 use tokio::time::timeout;
 
@@ -19,7 +20,7 @@ pub(super) async fn hold<B>(state: &ApiState, request: &mut Request<B>) -> Resul
     if state.gate.is_open() {
         return Ok(());
     }
-    if [probe::PATH, auth::OPEN_PATH].contains(&request.uri().path()) {
+    if [probe::PATH, identity::PATH, auth::OPEN_PATH].contains(&request.uri().path()) {
         // The node may not have the users and keys yet, and these paths need none.
         request.headers_mut().remove(header::AUTHORIZATION);
         return Ok(());

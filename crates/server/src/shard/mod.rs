@@ -16,6 +16,7 @@ mod driver;
 mod gather;
 mod guard;
 mod inbox;
+mod instance;
 mod mailbox;
 mod member_dispatch;
 mod member_driver;
@@ -44,6 +45,7 @@ use std::{
 
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
+use tanda_api::identity::Identity;
 use tanda_cluster::{BackupPacket, Member, Packet};
 use tanda_engine::{ClusterView, ConnId, GroupId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
@@ -128,6 +130,7 @@ pub(crate) struct ShardStatus {
 /// A handle to the shard. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Shard {
+    instance: instance::Instance,
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
@@ -149,6 +152,11 @@ pub(crate) struct Shard {
 pub(crate) struct Threads(Vec<JoinHandle<()>>);
 
 impl Shard {
+    pub(crate) fn identity(&self) -> Identity {
+        let view = self.cluster.as_ref().map(|it| Arc::clone(&it.borrow()));
+        self.instance.identity(view.as_deref())
+    }
+
     /// The counter of all connections' buffers, which count toward `memory.limit`.
     pub(crate) fn connection_bytes(&self) -> Arc<AtomicUsize> {
         Arc::clone(&self.connection_bytes)
@@ -215,6 +223,7 @@ impl Shard {
             users: Arc::clone(tables.users),
         });
         let shard = Self {
+            instance: instance::Instance::random(),
             inbox: Arc::new(ShardInbox::new(limits)),
             principals,
             quotas: Arc::default(),
