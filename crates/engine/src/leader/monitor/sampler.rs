@@ -14,7 +14,7 @@ use crate::{Journal, Millis, QueueKind, VhostId};
 const SLICE_BUDGET: usize = 16 * 1024;
 const QUEUE_COST: usize = 16;
 const PAGE_COST: usize = 2048;
-/// Lanes searched for a queue's oldest message; each costs 1.
+/// Lanes, and heads of wait lists, searched for a queue's oldest message; each costs 1.
 const LANES_MAX: u32 = 4096;
 /// Leases whose sizes are added up; each costs 1.
 const LEASES_MAX: usize = 256;
@@ -114,6 +114,13 @@ impl<'a> Sampler<'a> {
     }
 
     fn oldest_at(&mut self, queue: &Queue) -> Option<Millis> {
+        let in_lanes = self.oldest_in_lanes(queue);
+        let heads = queue.wait_list_heads().take(LANES_MAX as usize);
+        let times = heads.map(|slot| queue.entries.at(slot).id.enqueued_at());
+        times.inspect(|_| self.spent += 1).chain(in_lanes).min()
+    }
+
+    fn oldest_in_lanes(&mut self, queue: &Queue) -> Option<Millis> {
         if queue.lanes.ready() == 0 {
             return None;
         }

@@ -271,6 +271,15 @@ impl Queue {
         wait.in_wait_lists + lanes.sum::<u64>()
     }
 
+    /// The first messages of the wait lists: up to two of each, of which one is its oldest.
+    pub(crate) fn wait_list_heads(&self) -> impl Iterator<Item = Slot> {
+        self.throttled.by_lane.values().flat_map(|wait_list| {
+            let it = self.throttled.wait_list(*wait_list);
+            let head = Some(it.fifo.head).filter(|head| *head != NIL);
+            head.into_iter().chain(it.returned.values().next().copied())
+        })
+    }
+
     /// Unblocks lanes that were waiting for bucket memory.
     pub(crate) fn end_holds(&mut self, now: Millis) {
         while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
