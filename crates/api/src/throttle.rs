@@ -8,15 +8,23 @@ use crate::queue::Throttle;
 /// `GET /api/tanda/throttles`, ordered by name.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ThrottleList {
-    pub throttles: Vec<Throttle>,
+    pub throttles: Vec<ScopedThrottle>,
     /// `null` on the last page.
     pub next_cursor: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScopedThrottle {
+    /// `null` if the throttle is broker-wide.
+    pub vhost: Option<String>,
+    #[serde(flatten)]
+    pub throttle: Throttle,
 }
 
 /// `GET /api/tanda/throttles/{name}`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ThrottleState {
-    pub throttle: Throttle,
+    pub throttle: ScopedThrottle,
     /// The first 100 queues that the throttle applies to.
     pub queues: Vec<String>,
     pub queue_count: usize,

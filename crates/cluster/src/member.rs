@@ -440,6 +440,12 @@ impl<D: Disk> Member<D> {
         &self.published.quotas
     }
 
+    /// The number of virtual hosts.
+    #[must_use]
+    pub const fn vhost_count(&self) -> usize {
+        self.published.vhost_count
+    }
+
     /// What this node knows about the cluster. A change is a new `Arc`.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {

@@ -20,6 +20,7 @@ pub(crate) struct Published {
     pub(crate) keys: Arc<ApiKeyTable>,
     pub(crate) users: Arc<UserTable>,
     pub(crate) quotas: Arc<QuotaTable>,
+    pub(crate) vhost_count: usize,
     digest: OnceCell<u64>,
     /// The first damage that the node has found in its data.
     pub(crate) damage: Option<String>,
@@ -101,6 +102,7 @@ impl Published {
             }
             differs
         }
+        self.vhost_count = tables.vhosts;
         let has_changed = set(&mut self.keys, tables.keys)
             | set(&mut self.users, tables.users)
             | set(&mut self.quotas, tables.quotas);

@@ -101,6 +101,7 @@ pub use api::script::{
 pub use api::settle::{
     SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, holder_of,
 };
+pub use api::share::{LimitReached, SharedLimit, UsageByVhost};
 pub use api::stats::{KeyStats, QueueInfo, QueueOrigin, QueueStats, QueueSummary, VhostCounts};
 pub use api::subscribe::{
     FrameLimit, GetError, GetSpec, Got, Held, LeaseMode, PoolChange, SubscribeError, SubscribeSpec,
@@ -109,6 +110,7 @@ pub use api::subscribe::{
 pub use api::throttle::{MissingThrottleKey, ThrottleSpec};
 pub use api::throttle_args::{ThrottleArgumentError, parse_throttles};
 pub use api::throttle_limit::ThrottleLimit;
+pub use api::throttle_name::ThrottleName;
 pub use api::throttle_stats::{BucketStats, ThrottleNotFound, ThrottleStats, ThrottleSummary};
 pub use api::topology::{
     BindingInfo, BindingSpec, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo, ExchangeKind,

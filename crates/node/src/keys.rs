@@ -54,6 +54,8 @@ pub struct Tables<'a> {
     pub users: &'a Arc<UserTable>,
     /// The quotas.
     pub quotas: &'a Arc<QuotaTable>,
+    /// The number of virtual hosts.
+    pub vhosts: usize,
 }
 
 /// The tables used for authentication and authorization.
@@ -62,6 +64,7 @@ pub(crate) struct PublishedTables {
     keys: Published<ApiKeyTable>,
     users: Published<UserTable>,
     quotas: Published<QuotaTable>,
+    vhosts: usize,
 }
 
 impl PublishedTables {
@@ -69,6 +72,7 @@ impl PublishedTables {
     pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
         let (keys, users) = (engine.take_api_keys(), engine.take_users());
         let quotas = engine.take_quotas();
+        self.vhosts = engine.vhosts().len();
         if keys.is_none() && users.is_none() && quotas.is_none() {
             return;
         }
@@ -89,6 +93,7 @@ impl PublishedTables {
         self.keys.replace(replica.take_api_keys());
         self.users.replace(replica.take_users());
         self.quotas.replace(replica.take_quotas());
+        self.vhosts = replica.vhosts().len();
     }
 
     /// The tables that are in effect.
@@ -97,6 +102,7 @@ impl PublishedTables {
             keys: &self.keys.current,
             users: &self.users.current,
             quotas: &self.quotas.current,
+            vhosts: self.vhosts,
         }
     }
 

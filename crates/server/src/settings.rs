@@ -55,6 +55,8 @@ pub(crate) fn node(config: &Config, log_id: u128) -> NodeConfig {
             ..Limits::default()
         },
         quantum: config.queue_quantum,
+        has_broker_wide_throttles: config.throttles_broker_wide,
+        fila_vhost: config.fila_vhost.clone(),
         seed: random::seed(),
         has_script_host: true,
         connections_bytes_max: config.limits_connections_memory.0,

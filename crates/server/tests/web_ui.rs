@@ -196,6 +196,9 @@ fn throttles_are_listed_with_their_buckets() {
     let (_, state) = server.get("/api/tanda/throttles/a%2Fb");
     assert_eq!(state["queues"], json!(["q"]));
     assert_eq!(state["buckets"][0]["counted"], json!([1]));
+    assert_eq!(list["throttles"][0]["vhost"], "/");
+    assert_eq!(server.get("/api/tanda/throttles/a%2Fb?vhost=%2F").0, 200);
+    assert_eq!(server.get("/api/tanda/throttles/a%2Fb?vhost=other").0, 404);
     assert_eq!(server.get("/api/tanda/throttles/other").0, 404);
 }
 

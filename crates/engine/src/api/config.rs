@@ -13,6 +13,10 @@ pub struct EngineConfig {
     pub limits: Limits,
     /// Messages per weight unit that a fairness key may take in one turn.
     pub quantum: u32,
+    /// Whether all virtual hosts share one namespace of throttle names.
+    pub has_broker_wide_throttles: bool,
+    /// The virtual host that Fila serves, in which statistics look for a throttle first.
+    pub fila_vhost: String,
     /// Whether a script host runs the jobs from [`crate::Engine::take_script_jobs`]. Without one,
     /// queues with scripts are rejected.
     pub has_script_host: bool,
@@ -64,6 +68,8 @@ impl Default for EngineConfig {
             defaults: Defaults::default(),
             limits: Limits::default(),
             quantum: 1,
+            has_broker_wide_throttles: false,
+            fila_vhost: "/".to_owned(),
             has_script_host: false,
             is_replicated: false,
             has_groups: false,

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit};
+use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit, ThrottleName, VhostId};
 
 /// A throttle as one subscriber declares it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleSpec {
-    /// Subscribers that declare the same name share its buckets.
+    /// Subscribers that declare the same name in one namespace share its buckets.
     pub name: String,
     /// At least one; all are enforced.
     pub limits: Vec<ThrottleLimit>,
@@ -15,6 +15,13 @@ pub struct ThrottleSpec {
     pub key: Vec<KeyPart>,
     /// What happens to messages that lack a part of the key.
     pub missing: MissingThrottleKey,
+}
+
+impl ThrottleSpec {
+    pub(crate) fn qualified_name(&self, vhost: Option<VhostId>) -> String {
+        let name = &self.name;
+        ThrottleName { name, vhost }.to_string()
+    }
 }
 
 /// What a throttle does with a message that lacks a part of its key.

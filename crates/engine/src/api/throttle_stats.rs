@@ -7,7 +7,7 @@ use crate::{KeyPart, Millis, MissingThrottleKey, ThrottleLimit};
 /// A throttle's effective settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleSummary {
-    /// Its name.
+    /// Its [qualified name](crate::ThrottleName); in a queue's statistics, the declared one.
     pub name: String,
     /// The active limits of all declarations, by window.
     pub limits: Vec<ThrottleLimit>,

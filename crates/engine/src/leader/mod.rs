@@ -305,6 +305,9 @@ impl Engine {
 
     /// Sets [`EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
+        if self.config.cluster_version != version {
+            self.throttles.migrate_from = Some(0);
+        }
         self.config.cluster_version = version;
     }
 

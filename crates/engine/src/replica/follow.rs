@@ -122,7 +122,7 @@ impl Replica {
     }
 
     /// All virtual hosts.
-    pub fn vhosts(&self) -> impl Iterator<Item = VhostId> {
+    pub fn vhosts(&self) -> impl ExactSizeIterator<Item = VhostId> {
         self.state.topology.vhosts().keys().copied()
     }
 

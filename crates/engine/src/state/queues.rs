@@ -11,7 +11,7 @@ use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
-use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, VhostId};
+use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
 
 /// Name prefix of a queue whose record has not been replayed yet; clients cannot use it.
 pub(crate) const UNNAMED: char = '\0';
@@ -65,7 +65,7 @@ pub(crate) struct Queues<Q> {
     /// Ids are never reused.
     next_id: u32,
     /// The number of queues that are not dead-letter queues.
-    sources: u32,
+    sources: UsageByVhost,
     /// Deleted queues that [`Self::take_deleted`] has not returned yet.
     deleted: Vec<(QueueIndex, Box<Q>)>,
     /// Queues that are created together usually have equal settings, and then share them.
@@ -82,7 +82,7 @@ impl<Q: QueueRole> Queues<Q> {
             by_id: HashMap::with_hasher(config.hasher()),
             by_name: HashMap::with_hasher(config.hasher()),
             next_id: 1,
-            sources: 0,
+            sources: UsageByVhost::default(),
             deleted: Vec::new(),
             last_config: None,
             generation: Generation::default(),
@@ -149,8 +149,8 @@ impl<Q: QueueRole> Queues<Q> {
             .count()
     }
 
-    pub(crate) const fn sources(&self) -> u32 {
-        self.sources
+    pub(crate) const fn sources(&self) -> &UsageByVhost {
+        &self.sources
     }
 
     /// The queues in index order.
@@ -342,8 +342,8 @@ impl<Q: QueueRole> Queues<Q> {
     fn list(&mut self, index: QueueIndex) {
         let queue = self.at(index).state();
         let (name, is_source) = (Name::of(queue.identity()), !queue.is_dead_letter());
+        self.sources.add(name.vhost, usize::from(is_source));
         self.by_name.insert(name, index);
-        self.sources += u32::from(is_source);
     }
 
     fn unlist(&mut self, index: QueueIndex) {
@@ -352,7 +352,7 @@ impl<Q: QueueRole> Queues<Q> {
         if self.by_name.get(&name) == Some(&index) {
             self.by_name.remove(&name);
         }
-        self.sources -= u32::from(is_source);
+        self.sources.remove(&name.vhost, usize::from(is_source));
     }
 }
 

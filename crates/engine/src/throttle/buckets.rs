@@ -7,9 +7,9 @@ use tanda_base::collections::{Chunks, IncrementalTable};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
-use crate::Millis;
 use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
+use crate::{Millis, UsageByVhost, VhostId};
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub(crate) type Waiter = (QueueIndex, u8);
 pub(crate) struct Bucket {
     /// `NIL` = the slot is free.
     pub(crate) throttle: u32,
+    /// The throttle's virtual host.
+    vhost: Option<VhostId>,
     pub(crate) shared: bool,
     pub(crate) values: Box<[u8]>,
     pub(crate) history: History,
@@ -53,7 +55,8 @@ pub(crate) struct Buckets {
     /// Buckets that may have capacity for their waiters.
     open: VecDeque<u32>,
     /// Memory of histories and values.
-    held_bytes: usize,
+    held_bytes: UsageByVhost<Option<VhostId>>,
+    counts: UsageByVhost<Option<VhostId>>,
 }
 
 impl Buckets {
@@ -65,7 +68,8 @@ impl Buckets {
             hasher: hasher.clone(),
             timers: BTreeSet::new(),
             open: VecDeque::new(),
-            held_bytes: 0,
+            held_bytes: UsageByVhost::default(),
+            counts: UsageByVhost::default(),
         }
     }
 
@@ -81,7 +85,16 @@ impl Buckets {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.slots.capacity() * (size_of::<Bucket>() + 2 * size_of::<u32>())
             + self.timers.len() * (size_of::<(Millis, u32)>() + 8)
-            + self.held_bytes
+            + self.held_bytes.total()
+    }
+
+    /// The number and the memory of a virtual host's buckets.
+    pub(crate) fn usage_of(&self, vhost: Option<VhostId>) -> (usize, usize) {
+        let count = self.counts.of(&vhost);
+        (
+            count,
+            count * size_of::<Bucket>() + self.held_bytes.of(&vhost),
+        )
     }
 
     fn hash(&self, key: BucketKey<'_>) -> u64 {
@@ -94,12 +107,13 @@ impl Buckets {
         self.table.find(self.hash(key), same).copied()
     }
 
-    pub(crate) fn find_or_add(&mut self, key: BucketKey<'_>) -> u32 {
+    pub(crate) fn find_or_add(&mut self, key: BucketKey<'_>, vhost: Option<VhostId>) -> u32 {
         if let Some(found) = self.find(key) {
             return found;
         }
         let fresh = Bucket {
             throttle: key.throttle,
+            vhost,
             shared: key.shared,
             values: key.values.into(),
             history: History::default(),
@@ -108,7 +122,8 @@ impl Buckets {
             is_open: false,
             armed: None,
         };
-        self.held_bytes += fresh.values.len();
+        self.held_bytes.add(vhost, fresh.values.len());
+        self.counts.add(vhost, 1);
         let at = match self.free.pop() {
             Some(at) => {
                 *self.at_mut(at) = fresh;
@@ -161,48 +176,55 @@ impl Buckets {
         let before = history.memory_bytes();
         change(history);
         let after = history.memory_bytes();
-        self.held_bytes = self.held_bytes + after - before;
+        if after != before {
+            let vhost = self.at(bucket).vhost;
+            self.held_bytes.add(vhost, after);
+            self.held_bytes.remove(&vhost, before);
+        }
     }
 
     /// Call after any change to a bucket: arms its timer, schedules it to wake its waiters, or
-    /// removes it if idle. Returns true if it was removed.
-    pub(crate) fn follow(&mut self, bucket: u32, rules: &Rules, now: Millis) -> bool {
+    /// removes it if idle. `next` is `None` if it has no waiters. Returns true if it was removed.
+    pub(crate) fn follow(
+        &mut self,
+        bucket: u32,
+        rules: &Rules,
+        next: Option<NextAvailable>,
+        now: Millis,
+    ) -> bool {
         let it = self.at_mut(bucket);
-        let at = if it.waiters.is_empty() {
-            match it.history.idle_at(rules) {
+        let at = match next {
+            None => match it.history.idle_at(rules) {
                 Some(at) if at <= now => {
                     self.remove(bucket);
                     return true;
                 }
                 at => at,
-            }
-        } else {
-            match it.history.next_available(rules, now) {
-                NextAvailable::Now => {
-                    if !it.is_open {
-                        it.is_open = true;
-                        self.open.push_back(bucket);
-                    }
-                    None
+            },
+            Some(NextAvailable::Now) => {
+                if !it.is_open {
+                    it.is_open = true;
+                    self.open.push_back(bucket);
                 }
-                NextAvailable::At(at) => Some(at),
-                NextAvailable::OnRelease => None,
+                None
             }
+            Some(NextAvailable::At(at)) => Some(at),
+            Some(NextAvailable::OnRelease) => None,
         };
         self.arm(bucket, at);
         false
     }
 
     /// After waking, arms an exhausted bucket's timer for when it regains capacity.
-    pub(crate) fn rest(&mut self, bucket: u32, rules: &Rules, now: Millis) {
-        let at = match self.at(bucket).history.next_available(rules, now) {
+    pub(crate) fn rest(&mut self, bucket: u32, next: NextAvailable) {
+        let at = match next {
             NextAvailable::At(at) => Some(at),
             NextAvailable::Now | NextAvailable::OnRelease => None,
         };
         self.arm(bucket, at);
     }
 
-    fn arm(&mut self, bucket: u32, at: Option<Millis>) {
+    pub(super) fn arm(&mut self, bucket: u32, at: Option<Millis>) {
         let before = core::mem::replace(&mut self.at_mut(bucket).armed, at);
         if before == at {
             return;
@@ -225,7 +247,9 @@ impl Buckets {
         it.history = History::default();
         it.waiters = VecDeque::new();
         it.is_open = false;
-        self.held_bytes -= freed;
+        let vhost = it.vhost;
+        self.held_bytes.remove(&vhost, freed);
+        self.counts.remove(&vhost, 1);
         self.table.remove(hash, |at| *at == bucket);
         self.free.push(bucket);
         if self.free.len() == self.slots.len() {
@@ -268,7 +292,7 @@ impl Buckets {
     }
 
     pub(crate) fn assert_invariants(&self) {
-        let mut held_bytes = 0;
+        let mut held_bytes = UsageByVhost::default();
         for (at, it) in (0..).zip(self.slots.iter()) {
             if it.throttle == NIL {
                 assert!(
@@ -278,13 +302,14 @@ impl Buckets {
                 continue;
             }
             assert_eq!(self.find(it.key()), Some(at), "bucket {at} by its values");
-            held_bytes += it.values.len() + it.history.memory_bytes();
+            held_bytes.add(it.vhost, it.values.len() + it.history.memory_bytes());
             assert_eq!(it.is_open, self.open.contains(&at), "bucket {at} is open");
             let timer = it.armed.map(|armed| self.timers.contains(&(armed, at)));
             assert!(timer != Some(false), "bucket {at} has no timer");
         }
         assert_eq!(held_bytes, self.held_bytes, "memory of histories");
         assert_eq!(self.table.len(), self.len(), "buckets by value");
+        assert_eq!(self.counts.total(), self.len(), "buckets by vhost");
     }
 }
 

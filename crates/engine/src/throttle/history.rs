@@ -48,20 +48,6 @@ struct Coarse {
 }
 
 impl History {
-    /// How many more deliveries all limits allow now.
-    pub(crate) fn available(&self, rules: &Rules, now: Millis) -> u64 {
-        let available = |limit: &ThrottleLimit| {
-            let taken = self.counted(*limit, now);
-            limit.max_deliveries.saturating_sub(taken)
-        };
-        rules
-            .limits()
-            .iter()
-            .map(available)
-            .min()
-            .unwrap_or(u64::MAX)
-    }
-
     /// Deliveries and grants inside a limit's window.
     pub(crate) fn counted(&self, limit: ThrottleLimit, now: Millis) -> u64 {
         let coarse = self.coarse_of(limit).map(|it| it.inside_at(now));

@@ -11,6 +11,7 @@
 //! ```
 
 pub(crate) mod buckets;
+pub(crate) mod capacity;
 pub(crate) mod history;
 pub(crate) mod log;
 pub(crate) mod permits;

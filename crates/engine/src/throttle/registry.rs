@@ -1,7 +1,7 @@
 //! The registry of throttles, their subscribers and their buckets.
 //!
-//! A throttle is identified by name and key. Only one key per name can be declared at a time, but
-//! the histories of earlier keys are kept and apply again if they are redeclared.
+//! A throttle is identified by its qualified name and its key. Only one key per name can be
+//! declared at a time, but the histories of earlier keys apply again if they are redeclared.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,13 +9,14 @@ use std::sync::Arc;
 use ahash::RandomState;
 
 use super::buckets::Buckets;
+use super::capacity::Capacity;
 use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
 use super::tokens::{Need, Tokens};
 use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
-use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleSpec};
+use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 /// The granularity of a throttle's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +32,11 @@ pub(crate) enum Scope {
 /// One throttle.
 #[derive(Debug)]
 pub(crate) struct Throttle {
+    /// The [qualified name](ThrottleName).
     pub(crate) name: Arc<str>,
+    pub(crate) vhost: Option<VhostId>,
+    /// The throttles whose deliveries count here too ([`super::capacity`]).
+    pub(crate) overlapping: Vec<u32>,
     pub(crate) key: Arc<[KeyPart]>,
     pub(crate) scope: Scope,
     pub(crate) rules: Rules,
@@ -58,11 +63,17 @@ pub(crate) struct Throttles {
     pub(crate) draining: Vec<QueueIndex>,
     /// A throttle lost its last subscriber, so its name may take another key.
     pub(crate) has_freed_name: bool,
+    /// The next queue whose declarations may be in the wrong namespace.
+    pub(crate) migrate_from: Option<QueueIndex>,
     /// Only in a data group.
     pub(crate) tokens: Option<Box<Tokens>>,
 }
 
 impl Throttle {
+    pub(crate) fn declared_name(&self) -> &str {
+        ThrottleName::parse(&self.name).name
+    }
+
     pub(crate) const fn is_declared(&self) -> bool {
         self.subscribers > 0 || self.remote > 0
     }
@@ -79,6 +90,7 @@ impl Throttles {
             recheck: VecDeque::new(),
             draining: Vec::new(),
             has_freed_name: false,
+            migrate_from: None,
             tokens: None,
         }
     }
@@ -100,6 +112,18 @@ impl Throttles {
         self.by_name.get(name).into_iter().flatten().copied()
     }
 
+    /// The throttles that were declared with this name, in any namespace.
+    pub(crate) fn namesakes(&self, name: &str) -> impl Iterator<Item = (u32, &Throttle)> {
+        let prefix: Arc<str> = format!("{name}{}", ThrottleName::SEPARATOR).into();
+        let qualified = (self.by_name.range(Arc::clone(&prefix)..))
+            .take_while(move |it| it.0.starts_with(&*prefix))
+            .filter(move |it| ThrottleName::parse(it.0).name == name)
+            .flat_map(|it| it.1.iter().copied());
+        // The exact match comes last, because a declared name can look like a qualified one.
+        let all = qualified.chain(self.of_name(name));
+        all.filter_map(|at| Some((at, self.at(at)?)))
+    }
+
     /// The currently declared throttle with this name.
     pub(crate) fn declared(&self, name: &str) -> Option<u32> {
         let is_declared = |at: &u32| self.at(*at).is_some_and(Throttle::is_declared);
@@ -115,9 +139,19 @@ impl Throttles {
         if let Some(found) = self.find(name, key) {
             return found;
         }
+        let ThrottleName {
+            name: declared,
+            vhost,
+        } = ThrottleName::parse(name);
+        let overlapping: Vec<_> = (self.namesakes(declared))
+            .filter(|(_, it)| it.vhost.is_some() != vhost.is_some() && *it.key == *key)
+            .map(|(at, _)| at)
+            .collect();
         let name: Arc<str> = name.into();
         let fresh = Throttle {
             name: Arc::clone(&name),
+            vhost,
+            overlapping: overlapping.clone(),
             key: key.into(),
             scope: Scope::of(key),
             rules: Rules::default(),
@@ -138,25 +172,32 @@ impl Throttles {
         }
         let at = u32::try_from(at).unwrap_or(NIL);
         self.by_name.entry(name).or_default().push(at);
+        for other in overlapping {
+            if let Some(it) = self.at_mut(other) {
+                it.overlapping.push(at);
+            }
+        }
         at
     }
 
     /// Checks declarations against those of other subscribers.
     pub(crate) fn check(
         &self,
+        vhost: Option<VhostId>,
         throttles: &[ThrottleSpec],
         limits_max: usize,
     ) -> Result<(), SubscribeError> {
         for spec in throttles {
             let name = || spec.name.clone();
+            let qualified = spec.qualified_name(vhost);
             let foreign = self
                 .tokens
                 .as_ref()
-                .and_then(|it| it.foreign_key(&spec.name));
+                .and_then(|it| it.foreign_key(&qualified));
             if foreign.is_some_and(|key| *key != *spec.key) {
                 return Err(SubscribeError::ThrottleConflict { name: name() });
             }
-            let Some(other) = self.declared(&spec.name).and_then(|at| self.at(at)) else {
+            let Some(other) = self.declared(&qualified).and_then(|at| self.at(at)) else {
                 continue;
             };
             if *other.key != *spec.key {
@@ -176,8 +217,14 @@ impl Throttles {
     }
 
     /// Adds a subscriber's declaration and returns the throttle's index.
-    pub(crate) fn declare(&mut self, spec: &ThrottleSpec, queue: QueueIndex, now: Millis) -> u32 {
-        let at = self.find_or_add(&spec.name, &spec.key);
+    pub(crate) fn declare(
+        &mut self,
+        vhost: Option<VhostId>,
+        spec: &ThrottleSpec,
+        queue: QueueIndex,
+        now: Millis,
+    ) -> u32 {
+        let at = self.find_or_add(&spec.qualified_name(vhost), &spec.key);
         if let Some(it) = self.at_mut(at) {
             it.subscribers += 1;
             *it.queues.entry(queue).or_default() += 1;
@@ -187,11 +234,15 @@ impl Throttles {
         at
     }
 
-    /// Removes a subscriber's declaration.
-    pub(crate) fn withdraw(&mut self, spec: &ThrottleSpec, queue: QueueIndex, now: Millis) {
-        let Some(at) = self.find(&spec.name, &spec.key) else {
-            return;
-        };
+    /// Removes a subscriber's declaration and returns the throttle's index.
+    pub(crate) fn withdraw(
+        &mut self,
+        spec: &ThrottleSpec,
+        queue: QueueIndex,
+        now: Millis,
+    ) -> Option<u32> {
+        let is_own = |it: &Throttle| *it.key == *spec.key && it.queues.contains_key(&queue);
+        let (at, _) = self.namesakes(&spec.name).find(|it| is_own(it.1))?;
         if let Some(it) = self.at_mut(at) {
             it.subscribers -= 1;
             if let Some(count) = it.queues.get_mut(&queue) {
@@ -204,9 +255,10 @@ impl Throttles {
         }
         self.on_subscribers_changed(at);
         self.drop_idle(at);
+        Some(at)
     }
 
-    /// Adds a data group's declaration.
+    /// Adds a data group's declaration, whose name is qualified.
     pub(crate) fn declare_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
         let at = self.find_or_add(&spec.name, &spec.key);
         if let Some(it) = self.at_mut(at) {
@@ -248,6 +300,11 @@ impl Throttles {
             return;
         }
         let name = Arc::clone(&it.name);
+        for other in it.overlapping.clone() {
+            if let Some(it) = self.at_mut(other) {
+                it.overlapping.retain(|it| *it != at);
+            }
+        }
         if let Some(slot) = self.slots.get_mut(at as usize) {
             *slot = None;
         }
@@ -265,9 +322,7 @@ impl Throttles {
     }
 
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
-        let it = self.buckets.at(bucket);
-        let rules = self.at(it.throttle).map(|throttle| &throttle.rules);
-        let own = rules.map_or(u64::MAX, |rules| it.history.available(rules, now));
+        let own = Capacity::of_bucket(self, bucket).map_or(u64::MAX, |it| it.available(now));
         match &self.tokens {
             Some(tokens) if own != u64::MAX => own.min(tokens.available(bucket, now)),
             Some(_) | None => own,
@@ -275,17 +330,14 @@ impl Throttles {
     }
 
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
-        let it = self.buckets.at(bucket);
-        let rules = self.at(it.throttle).map(|throttle| &throttle.rules);
-        rules.map_or(NextAvailable::Now, |rules| {
-            it.history.next_available(rules, now)
-        })
+        Capacity::of_bucket(self, bucket).map_or(NextAvailable::Now, |it| it.next_available(now))
     }
 
     /// Finds or creates a bucket.
     pub(crate) fn bucket(&mut self, key: super::buckets::BucketKey<'_>) -> u32 {
         let before = self.buckets.len();
-        let bucket = self.buckets.find_or_add(key);
+        let vhost = self.at(key.throttle).and_then(|it| it.vhost);
+        let bucket = self.buckets.find_or_add(key, vhost);
         if self.buckets.len() > before
             && let Some(it) = self.at_mut(key.throttle)
         {
@@ -299,6 +351,8 @@ impl Throttles {
         let Some(throttle) = self.buckets.live(bucket).map(|it| it.throttle) else {
             return;
         };
+        let has_waiters = !self.buckets.at(bucket).waiters.is_empty();
+        let next = has_waiters.then(|| self.next_available(bucket, now));
         let slot = self.slots.get_mut(throttle as usize);
         let Some(it) = slot.and_then(Option::as_mut) else {
             return;
@@ -306,15 +360,15 @@ impl Throttles {
         if let Some(tokens) = &mut self.tokens {
             let own = self.buckets.at(bucket);
             let need = Need {
-                has_waiters: !own.waiters.is_empty() && it.subscribers > 0,
-                has_capacity: own.history.available(&it.rules, now) > 0,
+                has_waiters: has_waiters && it.subscribers > 0,
+                has_capacity: next == Some(NextAvailable::Now),
                 has_unsent: own.history.reserved() > 0,
             };
-            if tokens.follow(now, bucket, need) && own.waiters.is_empty() {
+            if tokens.follow(now, bucket, need) && !has_waiters {
                 return;
             }
         }
-        if self.buckets.follow(bucket, &it.rules, now) {
+        if self.buckets.follow(bucket, &it.rules, next, now) {
             it.buckets -= 1;
             self.drop_idle(throttle);
         }
@@ -365,17 +419,14 @@ impl Throttles {
 
     /// Idles a bucket that has woken all it can.
     pub(crate) fn rest(&mut self, bucket: u32, now: Millis) {
-        let Some(throttle) = self.buckets.live(bucket).map(|it| it.throttle) else {
-            return;
-        };
-        let rules = self.slots.get(throttle as usize).and_then(Option::as_ref);
-        let Some(rules) = rules.map(|it| &it.rules) else {
-            return;
-        };
-        if self.buckets.at(bucket).waiters.is_empty() {
-            self.follow(bucket, now);
+        if self
+            .buckets
+            .live(bucket)
+            .is_some_and(|it| !it.waiters.is_empty())
+        {
+            self.buckets.rest(bucket, self.next_available(bucket, now));
         } else {
-            self.buckets.rest(bucket, rules, now);
+            self.follow(bucket, now);
         }
     }
 
@@ -390,6 +441,7 @@ impl Throttles {
         self.buckets.has_open()
             || !self.recheck.is_empty()
             || !self.draining.is_empty()
+            || self.migrate_from.is_some()
             || self.next_time().is_some_and(|at| at <= now)
     }
 
@@ -418,6 +470,11 @@ impl Throttles {
         }
         for (at, it) in self.iter() {
             let name = &it.name;
+            let is_mutual = |other: &u32| {
+                self.at(*other)
+                    .is_some_and(|it| it.overlapping.contains(&at))
+            };
+            assert!(it.overlapping.iter().all(is_mutual), "overlaps of {name}");
             assert_eq!(
                 buckets.remove(&at).unwrap_or(0),
                 it.buckets,

@@ -82,6 +82,10 @@ impl Tokens {
         self.foreign.get(name).map(Vec::as_slice)
     }
 
+    pub(crate) fn foreign_names(&self) -> impl Iterator<Item = &str> {
+        self.foreign.keys().map(String::as_str)
+    }
+
     /// Moves a bucket on to its next state, and returns whether it must be kept.
     pub(super) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
         let (mut demand, state) = self
@@ -147,6 +151,8 @@ impl Throttles {
     pub(crate) fn follow_soon(&mut self, bucket: u32, now: Millis) {
         if let Some(tokens) = &mut self.tokens {
             tokens.timers.insert((now, bucket));
+        } else {
+            self.buckets.arm(bucket, Some(now));
         }
     }
 

@@ -84,7 +84,10 @@ fn the_state_of_a_throttle_and_its_buckets() {
         next_room_at: now.after_ms(1_000),
     };
     let expected = ThrottleStats {
-        summary: summary.clone(),
+        summary: ThrottleSummary {
+            name: format!("{}\x1f{}", summary.name, VhostId::DEFAULT.0),
+            ..summary.clone()
+        },
         queues: vec!["jobs".to_owned(), "mails".to_owned()],
         active_buckets: 3,
         buckets_at_limit: 3,

@@ -128,6 +128,10 @@ fn add_summary(sum: &mut ThrottleSummary, more: ThrottleSummary) {
 
 /// The meta group counts the deliveries of all groups, and each group its waiting messages.
 fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
+    // A group may have found the name in another virtual host.
+    if more.summary.name != sum.summary.name {
+        return;
+    }
     add_summary(&mut sum.summary, more.summary);
     sum.queues.extend(more.queues);
     sum.active_buckets = sum.active_buckets.max(more.active_buckets);

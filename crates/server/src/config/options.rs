@@ -261,6 +261,10 @@ options! {
     /// Messages delivered per turn for a fairness key of weight 1.
     queue_quantum: u32 = "queue.quantum", "1", "1" ..= "1000";
 
+    /// Let consumers in different virtual hosts share a throttle by declaring the same name. Give
+    /// all nodes of a cluster the same value.
+    throttles_broker_wide: bool = "throttles.broker_wide", "false";
+
     /// Virtual host that Fila serves, and in which API key grants apply over AMQP, FireMQ and HTTP.
     /// It is created at startup if missing, and cannot be deleted.
     fila_vhost: String = "fila.vhost", "/";

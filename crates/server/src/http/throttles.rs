@@ -4,13 +4,17 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, RawQuery, State};
-use tanda_api::throttle::{Bucket, ThrottleList, ThrottleState};
-use tanda_engine::{BucketStats, ThrottleNotFound, admin_call, manage::throttles::ListThrottles};
+use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
+use tanda_engine::{
+    BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin_call,
+    manage::throttles::ListThrottles,
+};
 
 use super::{
     ApiState, auth::AuthContext, body::Json, json, pagination::Query, problem::Problem,
-    routes::Routes,
+    routes::Routes, users::no_vhost,
 };
+use crate::listing;
 
 const PAGE_SIZE: usize = 100;
 const BUCKETS_MAX: u32 = 100;
@@ -19,11 +23,16 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/tanda/throttles", "List throttles", list)
         .query(&[("cursor", "The `next_cursor` of the previous page")]);
-    routes.get(
-        "/api/tanda/throttles/{name}",
-        "Show a throttle and its busiest buckets",
-        show,
-    );
+    routes
+        .get(
+            "/api/tanda/throttles/{name}",
+            "Show a throttle and its busiest buckets",
+            show,
+        )
+        .query(&[(
+            "vhost",
+            "The virtual host, if several have a throttle of this name",
+        )]);
 }
 
 async fn list(
@@ -39,12 +48,13 @@ async fn list(
         limit: PAGE_SIZE + 1,
     };
     let mut throttles = state.admin.ask(request).await?;
+    let vhosts = listing::vhosts(&state.admin).await?;
     let has_more = throttles.len() > PAGE_SIZE;
     throttles.truncate(PAGE_SIZE);
     let last = throttles.last().filter(|_| has_more);
     Ok(Json(ThrottleList {
         next_cursor: last.map(|it| it.name.clone()),
-        throttles: throttles.iter().map(json::throttle).collect(),
+        throttles: throttles.iter().map(|it| scoped(it, &vhosts)).collect(),
     }))
 }
 
@@ -52,10 +62,20 @@ async fn show(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<ThrottleState>, Problem> {
     auth.require_monitoring("ThrottleStats")?;
+    let vhosts = listing::vhosts(&state.admin).await?;
+    let id_of = |name: &str| {
+        let found = vhosts.iter().find(|it| it.name == name);
+        found.map(|it| it.id).ok_or_else(|| no_vhost(name))
+    };
+    let query = Query::read(query.as_deref())?;
+    let vhost = query.text("vhost").map(id_of).transpose()?;
+    // Before version 2, all throttles are broker-wide and the leader may know no qualified names.
+    let vhost = vhost.filter(|_| super::cluster::view(&state).is_none_or(|it| it.version >= 2));
     let request = admin_call::ThrottleStats {
-        name: name.clone(),
+        name: ThrottleName { name: &name, vhost }.to_string(),
         top_buckets: BUCKETS_MAX,
     };
     let stats = state
@@ -66,7 +86,7 @@ async fn show(
             Problem::not_found(format!("there is no throttle named {name:?}"))
         })?;
     Ok(Json(ThrottleState {
-        throttle: json::throttle(&stats.summary),
+        throttle: scoped(&stats.summary, &vhosts),
         queue_count: stats.queues.len(),
         queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
         active_buckets: stats.active_buckets,
@@ -74,6 +94,17 @@ async fn show(
         waiting: stats.waiting,
         buckets: stats.buckets.into_iter().map(bucket).collect(),
     }))
+}
+
+fn scoped(summary: &ThrottleSummary, vhosts: &[VhostInfo]) -> ScopedThrottle {
+    let ThrottleName { name, vhost } = ThrottleName::parse(&summary.name);
+    let mut throttle = json::throttle(summary);
+    throttle.name = name.to_owned();
+    let vhost = vhosts.iter().find(|it| Some(it.id) == vhost);
+    ScopedThrottle {
+        vhost: vhost.map(|it| it.name.clone()),
+        throttle,
+    }
 }
 
 fn bucket(stats: BucketStats) -> Bucket {

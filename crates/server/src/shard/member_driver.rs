@@ -424,6 +424,7 @@ pub(super) const fn tables_of(member: &Member<RealDisk>) -> Tables<'_> {
         keys: member.keys(),
         users: member.users(),
         quotas: member.quotas(),
+        vhosts: member.vhost_count(),
     }
 }
 

@@ -30,7 +30,9 @@ impl Watches {
             keys,
             users,
             quotas,
+            vhosts,
         } = tables;
+        self.ledger.set_vhost_count(vhosts);
         if !Arc::ptr_eq(&self.quotas, quotas) {
             self.quotas = Arc::clone(quotas);
             self.ledger.set_table(Arc::clone(quotas));

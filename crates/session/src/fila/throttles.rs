@@ -1,8 +1,8 @@
 //! Converts throttle declarations from the wire, and throttle statistics to it.
 
 use tanda_engine::{
-    AdminRequest, KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleNotFound,
-    ThrottleSpec, ThrottleStats, ThrottleSummary,
+    AdminRequest, KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleName,
+    ThrottleNotFound, ThrottleSpec, ThrottleStats, ThrottleSummary,
 };
 use tanda_wire::fila::consume::{self, ThrottleDeclaration, WhenThrottleKeyMissing};
 use tanda_wire::fila::property_key::{self, KeyPartKind, PropertyKey};
@@ -105,7 +105,10 @@ pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, Thr
     };
     let result = GetThrottleStatsResult {
         error_code: ErrorCode::Ok,
-        summary: summary(&stats.summary),
+        summary: wire::ThrottleSummary {
+            name: ThrottleName::parse(&stats.summary.name).name,
+            ..summary(&stats.summary)
+        },
         queues: stats.queues.iter().map(String::as_str).collect(),
         active_buckets: stats.active_buckets,
         buckets_at_limit: stats.buckets_at_limit,

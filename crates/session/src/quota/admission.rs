@@ -6,7 +6,7 @@ use tanda_engine::{
     Limit, Millis, PublishError, PublishItem, PublishTarget, QuotaExceeded, Subject,
 };
 
-use super::ledger::{Allowance, Ledger, RateRefusal, Share};
+use super::ledger::{Allowance, Ledger, RateRefusal, Refusal, Share};
 
 /// How often a paused publisher checks whether its limit has changed.
 const RECHECK_MS: u64 = 250;
@@ -47,11 +47,7 @@ impl Admission {
     ///
     /// # Errors
     /// A limit is reached, and nothing has changed.
-    pub(crate) fn admit(
-        &mut self,
-        vhost: &str,
-        principal: Option<Subject>,
-    ) -> Result<(), QuotaExceeded> {
+    pub(crate) fn admit(&mut self, vhost: &str, principal: Option<Subject>) -> Result<(), Refusal> {
         let Some(ledger) = &self.ledger else {
             return Ok(());
         };
@@ -78,7 +74,7 @@ impl Admission {
     ///
     /// # Errors
     /// A limit is reached.
-    pub(crate) fn open_channel(&mut self) -> Result<(), QuotaExceeded> {
+    pub(crate) fn open_channel(&mut self) -> Result<(), Refusal> {
         if let Some(ledger) = &self.ledger {
             ledger.acquire(&self.subjects, Share::CHANNEL)?;
         }

@@ -1,10 +1,13 @@
 //! The limits of all subjects, and their use of connections, channels and the publish rate.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tanda_engine::{Millis, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
+use tanda_engine::{
+    LimitReached, Millis, QuotaExceeded, QuotaTable, Resource, SharedLimit, Subject, Usage,
+    UsageByVhost,
+};
 
 use super::bucket::Bucket;
 
@@ -14,6 +17,7 @@ use super::bucket::Bucket;
 pub struct Ledger {
     /// Counts the changes of the limits, so that a connection notices one without the lock.
     version: AtomicU64,
+    vhost_count: AtomicUsize,
     state: Mutex<State>,
 }
 
@@ -35,6 +39,30 @@ pub struct RateRefusal {
     pub retry_after_ms: u64,
 }
 
+/// Why a connection or channel cannot open.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) subject: Subject,
+    cause: Cause,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Cause {
+    Quota(QuotaExceeded),
+    Connections { reached: LimitReached, max: usize },
+}
+
+impl core::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match &self.cause {
+            Cause::Quota(error) => error.fmt(f),
+            Cause::Connections { reached, max } => {
+                f.write_str(&reached.describe("connection", max))
+            }
+        }
+    }
+}
+
 /// What a connection holds of a subject's quota.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Share {
@@ -47,6 +75,14 @@ impl Share {
         connections: 0,
         channels: 1,
     };
+
+    /// The virtual host among the subjects, if this share is a connection.
+    fn connected_vhost(self, subjects: &[Subject]) -> Option<&Arc<str>> {
+        subjects.iter().find_map(|it| match it {
+            Subject::Vhost(name) => (self.connections > 0).then_some(name),
+            Subject::User(_) | Subject::Key(_) => None,
+        })
+    }
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +90,8 @@ struct State {
     table: Arc<QuotaTable>,
     /// Only of subjects that have a connection or a quota.
     accounts: BTreeMap<Subject, Account>,
+    connections: UsageByVhost<Arc<str>>,
+    connections_max: Option<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +110,25 @@ impl Ledger {
         accounts.retain(|subject, it| it.connections.used > 0 || table.contains_key(subject));
         state.table = table;
         self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Sets the limit on connections that the virtual hosts share.
+    pub fn set_connections_max(&self, max: usize) {
+        self.lock().connections_max = Some(max);
+    }
+
+    /// Sets the number of virtual hosts.
+    pub fn set_vhost_count(&self, count: usize) {
+        // A needless store would take the cache line from every publisher.
+        if self.vhost_count() != count {
+            self.vhost_count.store(count, Ordering::Relaxed);
+        }
+    }
+
+    /// The number of virtual hosts.
+    #[must_use]
+    pub fn vhost_count(&self) -> usize {
+        self.vhost_count.load(Ordering::Relaxed)
     }
 
     /// The current limits.
@@ -155,11 +212,25 @@ impl Ledger {
     ///
     /// # Errors
     /// The first limit that it would exceed.
-    pub(super) fn acquire(&self, subjects: &[Subject], share: Share) -> Result<(), QuotaExceeded> {
+    pub(super) fn acquire(&self, subjects: &[Subject], share: Share) -> Result<(), Refusal> {
         let mut state = self.lock();
         for subject in subjects {
             state.check(subject, Resource::Connections, share.connections)?;
             state.check(subject, Resource::Channels, share.channels)?;
+        }
+        if let Some(vhost) = share.connected_vhost(subjects) {
+            if let Some(max) = state.connections_max {
+                let limit = SharedLimit {
+                    max,
+                    vhosts: self.vhost_count(),
+                };
+                let checked = limit.check(&state.connections, vhost, 1);
+                checked.map_err(|reached| Refusal {
+                    subject: Subject::Vhost(Arc::clone(vhost)),
+                    cause: Cause::Connections { reached, max },
+                })?;
+            }
+            state.connections.add(Arc::clone(vhost), 1);
         }
         for subject in subjects {
             let account = state.accounts.entry(subject.clone()).or_default();
@@ -171,6 +242,9 @@ impl Ledger {
 
     pub(super) fn release(&self, subjects: &[Subject], share: Share) {
         let mut state = self.lock();
+        if let Some(vhost) = share.connected_vhost(subjects) {
+            state.connections.remove(vhost, 1);
+        }
         for subject in subjects {
             if let Some(account) = state.accounts.get_mut(subject) {
                 account.connections.used -= share.connections;
@@ -202,12 +276,7 @@ impl State {
         self.table.get(subject)?.max(resource)
     }
 
-    fn check(
-        &mut self,
-        subject: &Subject,
-        resource: Resource,
-        more: u64,
-    ) -> Result<(), QuotaExceeded> {
+    fn check(&mut self, subject: &Subject, resource: Resource, more: u64) -> Result<(), Refusal> {
         let Some(limit) = self.max(subject, resource).filter(|_| more > 0) else {
             return Ok(());
         };
@@ -220,12 +289,14 @@ impl State {
             return Ok(());
         }
         usage.refusals += 1;
-        Err(QuotaExceeded {
+        let cause = Cause::Quota(QuotaExceeded {
             subject: subject.clone(),
             resource,
             limit,
             used: usage.used,
-        })
+        });
+        let subject = subject.clone();
+        Err(Refusal { subject, cause })
     }
 
     /// The account of a subject with a rate limit, its bucket refilled.

@@ -160,3 +160,23 @@ fn a_changed_rate_applies_to_a_paused_publisher() {
     admission.refresh();
     assert!(!admission.is_paced());
 }
+
+#[test]
+fn a_virtual_host_leaves_connections_to_the_others() {
+    let ledger = Arc::new(Ledger::default());
+    ledger.set_connections_max(20);
+    let fill = || -> Vec<_> { (0..30).flat_map(|_| connect(&ledger, user())).collect() };
+    ledger.set_vhost_count(1);
+    assert_eq!(fill().len(), 20);
+    ledger.set_vhost_count(2);
+    let open = fill();
+    assert_eq!(open.len(), 17);
+    let refusal = connect(&ledger, KEY).err().unwrap();
+    assert!(
+        refusal.contains("share of the connection limit of 20"),
+        "{refusal}"
+    );
+    let mut other = Admission::default();
+    other.attach(&ledger);
+    assert_eq!(other.admit("other", None), Ok(()));
+}

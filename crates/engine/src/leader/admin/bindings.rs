@@ -106,12 +106,9 @@ impl BindingAdmin<'_> {
             return refused(TopologyCode::Storage, problem);
         }
         let max = self.limits.bindings_max;
-        if self.topology.binding_count() >= max as usize {
+        if let Err(reached) = self.topology.check_new_bindings(spec.vhost, 1, max) {
             let of = exchange_text(self.topology, spec.vhost, &spec.source);
-            let text = format!(
-                "cannot bind to {of}: binding limit of {max} \
-                 (limits.bindings_max) is reached"
-            );
+            let text = format!("cannot bind to {of}: {}", reached.describe("binding", max));
             return refused(TopologyCode::ResourceError, text);
         }
         Ok(())

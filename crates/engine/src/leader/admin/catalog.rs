@@ -104,7 +104,7 @@ impl Engine {
     }
 
     /// All virtual hosts, including changes that are not durable yet.
-    pub fn vhosts(&self) -> impl Iterator<Item = VhostId> {
+    pub fn vhosts(&self) -> impl ExactSizeIterator<Item = VhostId> {
         self.state.topology.vhosts().keys().copied()
     }
 
@@ -179,13 +179,10 @@ impl Engine {
     /// Starts a watch, replacing any with the same id.
     pub(crate) fn on_watch(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &WatchSpec) {
         self.watches.unwatch(&mut self.consumers, sub);
-        let (conn, bindings) = (
-            self.consumers.conn(sub.conn),
-            self.state.topology.binding_count(),
-        );
+        let conn = self.consumers.conn(sub.conn);
         let result = self
             .watches
-            .check(spec, conn, bindings, &self.config.limits)
+            .check(spec, conn, &self.state.topology, &self.config.limits)
             .and_then(|()| match spec.is_literal {
                 true => self.find_topic(cx.now, spec.vhost, &spec.exchange),
                 false => self.open_topic(cx, spec.vhost, &spec.exchange),

@@ -87,11 +87,8 @@ impl ExchangeAdmin<'_> {
             return refused(TopologyCode::Storage, problem);
         }
         let max = self.limits.exchanges_max;
-        if self.topology.exchange_count() >= max as usize {
-            let text = format!(
-                "cannot declare {of}: exchange limit of {max} \
-                 (limits.exchanges_max) is reached"
-            );
+        if let Err(reached) = self.topology.check_new_exchange(spec.vhost, max) {
+            let text = format!("cannot declare {of}: {}", reached.describe("exchange", max));
             return refused(TopologyCode::PreconditionFailed, text);
         }
         Ok(())

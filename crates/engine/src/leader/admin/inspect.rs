@@ -7,6 +7,7 @@ use crate::leader::inspect::details::cause_in_memory;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
+use crate::leader::throttle::namespace;
 use crate::{
     AdminReply, Engine, MessageId, QueueNotFound, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
@@ -84,7 +85,7 @@ impl Engine {
         to: ReplyTo,
         (name, top): (String, u32),
     ) {
-        let walk = BucketWalk::new(name, top);
+        let walk = BucketWalk::new(namespace::resolve(self, &name), top);
         let job = Job {
             reply: to,
             queue: None,

@@ -23,6 +23,7 @@ use self::validate::{check_changes, check_declared_changes, check_spec};
 use super::Cx;
 use super::script::redrive::Redrive;
 use crate::api::ids::QueueIndex;
+use crate::leader::throttle::namespace;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
@@ -74,6 +75,7 @@ impl Engine {
                 shared,
                 values,
             } => {
+                let name = namespace::resolve(self, &name);
                 let of = (name.as_str(), shared, values.as_slice());
                 AdminReply::ThrottleBucket(self.inspector().throttle_bucket(cx.now, of))
             }
@@ -247,7 +249,8 @@ impl Engine {
             return Err(CreateQueueError::AlreadyExists);
         }
         let max = self.config.limits.queues_max;
-        if self.state.queues.sources() >= max {
+        let (limit, queues) = (self.state.topology.shared_limit(max), &self.state.queues);
+        if limit.check(queues.sources(), &spec.vhost, 1).is_err() {
             return Err(CreateQueueError::TooManyQueues { max });
         }
         let allowed = self

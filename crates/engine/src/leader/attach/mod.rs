@@ -162,10 +162,9 @@ impl Engine {
         let (topology, conn) = (&self.state.topology, self.consumers.conn(sub.conn));
         let exchange = topology.find(it.spec.vhost, &it.spec.exchange);
         let exchange = exchange.filter(|it| it.routes_as == ExchangeKind::Topic)?;
-        let bindings = topology.binding_count();
         (self
             .watches
-            .check(&it.spec, conn, bindings, &self.config.limits))
+            .check(&it.spec, conn, topology, &self.config.limits))
         .ok()?;
         (self.watches).add(
             &mut self.consumers,

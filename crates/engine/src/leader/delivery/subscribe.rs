@@ -4,6 +4,7 @@ use super::consumers::{Conn, ConsumerOptions};
 use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
+use crate::leader::throttle::namespace;
 use crate::state::messages::LeaseChange;
 use crate::throttle::permits::Outcome;
 use crate::{
@@ -99,8 +100,7 @@ impl Engine {
             .map_err(|TopologyError { text, .. }| SubscribeError::ResourceLocked(text))?;
         self.check_exclusive(index, sub.conn, spec)?;
         check_declarations(&spec.throttles, &self.config.limits)?;
-        let limits_max = 4 * self.config.limits.throttle_limits_max;
-        self.throttles.check(&spec.throttles, limits_max)?;
+        namespace::check(self, index, &spec.throttles)?;
         if self.consumers.find(sub).is_some() {
             return Err(SubscribeError::TokenInUse);
         }

@@ -320,7 +320,8 @@ impl Engine {
 
     pub(crate) fn census(&self) -> Census {
         if !self.config.has_groups {
-            let (queues, moves) = (vec![self.state.queues.sources()], Vec::new());
+            let count = u32::try_from(self.state.queues.sources().total()).unwrap_or(u32::MAX);
+            let (queues, moves) = (vec![count], Vec::new());
             return Census { queues, moves };
         }
         let counts = &self.groups.directory.counts;

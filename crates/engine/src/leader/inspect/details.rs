@@ -145,7 +145,7 @@ impl Inspector<'_> {
         fullest.retain(|(waiting, _)| *waiting > 0);
         fullest.sort_unstable_by_key(|(waiting, bucket)| (Reverse(*waiting), *bucket));
         let describe = |(waiting, bucket): (u64, u32)| {
-            let name = self.throttles.of_bucket(bucket)?.name.to_string();
+            let name = self.throttles.of_bucket(bucket)?.declared_name().to_owned();
             let stats = self.bucket_stats(cx.now, bucket);
             Some((name, BucketStats { waiting, ..stats }))
         };

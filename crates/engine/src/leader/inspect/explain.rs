@@ -233,7 +233,7 @@ impl Inspector<'_> {
         };
         let bucket = finder.waits_for(cx, lane, slot)?;
         Some(MessageStatus::Throttled {
-            throttle: self.throttles.of_bucket(bucket)?.name.to_string(),
+            throttle: self.throttles.of_bucket(bucket)?.declared_name().to_owned(),
             bucket: Box::new(self.bucket_stats(cx.now, bucket)),
             attempts,
         })

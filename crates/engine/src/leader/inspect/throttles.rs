@@ -7,6 +7,7 @@ use super::Inspector;
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
+use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
@@ -57,16 +58,14 @@ impl Inspector<'_> {
         let end = self.throttles.buckets.end();
         let to = walk.next.saturating_add(SLICE_BUCKETS).min(end);
         for number in walk.next..to {
-            let live = self.throttles.buckets.live(number);
-            let Some(bucket) = live.filter(|it| it.throttle == at) else {
+            let Some((bucket, capacity)) = self.listed(at, number) else {
                 continue;
             };
-            let limits = throttle.rules.limits().iter();
-            let counted = limits.map(|limit| bucket.history.counted(*limit, now));
-            let active = counted.max().unwrap_or(0) > 0;
+            let mut limits = throttle.rules.limits().iter();
+            let active = limits.any(|limit| capacity.counted(*limit, now) > 0);
             let waiting = self.waiting_for(number, bucket);
             walk.active += u64::from(active);
-            walk.at_limit += u64::from(bucket.history.available(&throttle.rules, now) == 0);
+            walk.at_limit += u64::from(capacity.available(now) == 0);
             walk.waiting += waiting;
             if active || waiting > 0 {
                 walk.most.push(Reverse((waiting, Reverse(number))));
@@ -86,9 +85,12 @@ impl Inspector<'_> {
         }
         let some = walk.rest.len().min(SLICE_SHOWN);
         for number in walk.rest.drain(..some) {
-            let bucket = self.throttles.buckets.live(number);
-            if bucket.is_some_and(|bucket| bucket.throttle == at) {
-                walk.shown.push(self.bucket_stats(now, number));
+            if let Some((bucket, _)) = self.listed(at, number) {
+                let key = BucketKey {
+                    throttle: at,
+                    ..bucket.key()
+                };
+                walk.shown.push(self.stats_of_key(now, key));
             }
         }
         if !walk.rest.is_empty() {
@@ -107,14 +109,28 @@ impl Inspector<'_> {
         })))
     }
 
-    /// The state of the bucket with these values; a missing bucket is reported as empty.
+    /// A bucket, if it is the throttle's own or the first overlapping one for a missing bucket.
+    fn listed(&self, throttle: u32, number: u32) -> Option<(&Bucket, Capacity<'_>)> {
+        let bucket = self.throttles.buckets.live(number)?;
+        if bucket.throttle == throttle {
+            return Some((bucket, Capacity::of_bucket(self.throttles, number)?));
+        }
+        let key = BucketKey {
+            throttle,
+            ..bucket.key()
+        };
+        let capacity = Capacity::of_missing(self.throttles, key)?;
+        let is_first = capacity.overlapping().next() == Some(number);
+        (is_first && self.throttles.buckets.find(key).is_none()).then_some((bucket, capacity))
+    }
+
+    /// The state of the bucket with these values, which need not exist.
     pub(crate) fn throttle_bucket(
         &self,
         now: Millis,
         (name, shared, texts): (&str, bool, &[String]),
     ) -> Result<BucketStats, ThrottleNotFound> {
         let at = self.throttles.declared(name).ok_or(ThrottleNotFound)?;
-        let throttle = self.throttles.at(at).ok_or(ThrottleNotFound)?;
         let mut bytes = Vec::new();
         for text in texts.iter().filter(|_| !shared) {
             values::push(&mut bytes, text.as_bytes());
@@ -124,28 +140,29 @@ impl Inspector<'_> {
             shared,
             values: &bytes,
         };
-        Ok(match self.throttles.buckets.find(key) {
-            Some(bucket) => self.bucket_stats(now, bucket),
-            None => BucketStats {
-                shared,
-                values: values::texts(&bytes),
-                counted: vec![0; throttle.rules.limits().len()],
-                waiting: 0,
-                next_room_at: Millis(0),
-            },
-        })
+        Ok(self.stats_of_key(now, key))
     }
 
     pub(crate) fn bucket_stats(&self, now: Millis, number: u32) -> BucketStats {
-        let bucket = self.throttles.buckets.at(number);
-        let rules = self.throttles.at(bucket.throttle).map(|it| &it.rules);
-        let limits = rules.map_or(&[][..], |rules| rules.limits());
-        let counted = limits.iter().map(|it| bucket.history.counted(*it, now));
-        let next = rules.map_or(NextAvailable::Now, |rules| {
-            let next = bucket.history.next_available(rules, now);
-            if next != NextAvailable::OnRelease {
+        self.stats_of_key(now, self.throttles.buckets.at(number).key())
+    }
+
+    fn stats_of_key(&self, now: Millis, key: BucketKey<'_>) -> BucketStats {
+        let buckets = &self.throttles.buckets;
+        let found = buckets.find(key).map(|number| (number, buckets.at(number)));
+        let capacity = match found {
+            Some((number, _)) => Capacity::of_bucket(self.throttles, number),
+            None => Capacity::of_missing(self.throttles, key),
+        };
+        let counted = capacity.iter().flat_map(|it| {
+            let limits = it.throttle.rules.limits().iter();
+            limits.map(|limit| it.counted(*limit, now))
+        });
+        let next = capacity.map_or(NextAvailable::Now, |it| {
+            let (rules, next) = (&it.throttle.rules, it.next_available(now));
+            let Some((_, bucket)) = found.filter(|_| next == NextAvailable::OnRelease) else {
                 return next;
-            }
+            };
             // Estimate as if all outstanding deliveries were sent now.
             let mut history = bucket.history.clone();
             for _ in 0..history.reserved() {
@@ -154,10 +171,10 @@ impl Inspector<'_> {
             history.next_available(rules, now)
         });
         BucketStats {
-            shared: bucket.shared,
-            values: values::texts(&bucket.values),
+            shared: key.shared,
+            values: values::texts(key.values),
             counted: counted.collect(),
-            waiting: self.waiting_for(number, bucket),
+            waiting: found.map_or(0, |(number, it)| self.waiting_for(number, it)),
             next_room_at: match next {
                 NextAvailable::At(at) => at,
                 NextAvailable::Now | NextAvailable::OnRelease => Millis(0),
@@ -184,7 +201,8 @@ impl Inspector<'_> {
         limit: usize,
     ) -> Vec<ThrottleSummary> {
         let all = self.throttles.iter().map(|(_, it)| it);
-        let wanted = all.filter(|it| it.is_declared() && Some(&*it.name) > after);
+        let follows = |it: &Throttle| Some(&*it.name) > after && Some(it.declared_name()) != after;
+        let wanted = all.filter(|it| it.is_declared() && follows(it));
         let mut page: Vec<_> = wanted.collect();
         if page.len() > limit {
             page.select_nth_unstable_by(limit, |a, b| a.name.cmp(&b.name));
@@ -201,7 +219,10 @@ impl Inspector<'_> {
             .filter_map(|(at, _)| {
                 let it = self.throttles.at(at)?;
                 let subscribers = it.queues.get(&index).copied();
-                Some(it.summary(subscribers.unwrap_or(0)))
+                Some(ThrottleSummary {
+                    name: it.declared_name().to_owned(),
+                    ..it.summary(subscribers.unwrap_or(0))
+                })
             })
             .collect();
         summaries.sort_unstable_by(|a, b| a.name.cmp(&b.name));

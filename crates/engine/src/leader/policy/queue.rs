@@ -8,6 +8,7 @@ use super::set::Matched;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::throttle::namespace;
 use crate::record::queue::QueueRecord;
 use crate::{
     AppliedPolicy, Engine, Millis, QueueChanges, QueueConfig, ThrottleSpec, UpdateQueueError,
@@ -102,6 +103,11 @@ impl QueuePolicy {
 
     fn matched(&self) -> Option<&Arc<Matched>> {
         self.overlay.as_ref().map(|it| &it.matched)
+    }
+
+    /// The throttles that the policy has declared.
+    pub(crate) fn throttles(&self) -> &[ThrottleSpec] {
+        throttles_of(self.throttled_by.as_ref())
     }
 
     fn lacks_throttles(&self) -> bool {
@@ -200,13 +206,12 @@ impl Engine {
         }
         let (vhost, new) = (queue.identity().vhost, queue.policy.matched().cloned());
         let specs = throttles_of(new.as_ref());
-        let limits_max = 4 * self.config.limits.throttle_limits_max;
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
-        if self.throttles.check(specs, limits_max).is_err() {
+        if namespace::check(self, index, specs).is_err() {
             self.withdraw_policy_throttles(now, index);
         }
-        if self.throttles.check(specs, limits_max).is_err() {
+        if namespace::check(self, index, specs).is_err() {
             self.policies.conflicts.insert(vhost);
             return;
         }

@@ -131,6 +131,8 @@ impl Throttled {
         let known = self.active.iter_mut().find(|it| it.throttle == throttle);
         if let Some(it) = known {
             it.subscribers += 1;
+            // The index of a dropped throttle may have been reused.
+            it.scope = scope;
             return;
         }
         self.active.push(Active {

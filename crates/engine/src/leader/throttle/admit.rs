@@ -3,6 +3,7 @@
 //! Keys are evaluated when a message's turn comes, so declaring a throttle reads no backlog. A
 //! message is charged to all its buckets or to none.
 
+use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Wanted};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -11,6 +12,7 @@ use crate::leader::queue::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
+use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::{ContentRead, Engine, EngineConfig, FrameLimit, Millis, ThrottleSpec};
 
@@ -41,14 +43,16 @@ pub(crate) struct ThrottleGate<'a> {
     config: &'a EngineConfig,
     queues: &'a mut Queues<Queue>,
     throttles: &'a mut Throttles,
+    vhosts: usize,
 }
 
 impl Engine {
-    pub(crate) const fn gate(&mut self) -> ThrottleGate<'_> {
+    pub(crate) fn gate(&mut self) -> ThrottleGate<'_> {
         ThrottleGate {
             config: &self.config,
             queues: &mut self.state.queues,
             throttles: &mut self.throttles,
+            vhosts: self.state.topology.vhosts().len(),
         }
     }
 }
@@ -63,8 +67,9 @@ impl ThrottleGate<'_> {
 
     /// Adds a subscriber's throttle declarations.
     pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
+        let vhost = namespace::current(self.config, self.throttles, self.queues.at(index));
         for spec in throttles {
-            let at = self.throttles.declare(spec, index, now);
+            let at = self.throttles.declare(vhost, spec, index, now);
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
                 continue;
             };
@@ -75,7 +80,7 @@ impl ThrottleGate<'_> {
     /// Removes a subscriber's throttle declarations.
     pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
         for spec in throttles {
-            let at = self.throttles.find(&spec.name, &spec.key);
+            let at = self.throttles.withdraw(spec, index, now);
             let queue = self.queues.get_mut(index);
             if let (Some(at), Some(queue)) = (at, queue)
                 && queue.throttled.withdraw(at)
@@ -83,7 +88,6 @@ impl ThrottleGate<'_> {
             {
                 self.throttles.draining.push(index);
             }
-            self.throttles.withdraw(spec, index, now);
         }
     }
 
@@ -181,15 +185,17 @@ impl ThrottleGate<'_> {
         true
     }
 
-    /// In a data group, a bucket that does not exist has no tokens. This creates the first such
-    /// bucket, so that the message can wait for it.
+    /// A bucket that does not exist can lack capacity: in a data group it has no tokens, and an
+    /// overlapping throttle may have used it up. This creates the first such bucket, so that the
+    /// message can wait for it.
     fn add_first_missing(&mut self, now: Millis, first: usize, scratch: &mut Scratch) {
-        if self.throttles.tokens.is_none() {
-            return;
-        }
-        for wanted in scratch.wanted.iter_mut().skip(first) {
-            if wanted.bucket.is_none() {
-                let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
+        let wanted = scratch.wanted.iter_mut().skip(first);
+        for wanted in wanted.filter(|it| it.bucket.is_none()) {
+            let key = wanted.key(&scratch.bytes);
+            let capacity = Capacity::of_missing(self.throttles, key);
+            if self.throttles.tokens.is_some() || capacity.is_some_and(|it| it.available(now) == 0)
+            {
+                let bucket = self.throttles.bucket(key);
                 wanted.bucket = Some(bucket);
                 return self.throttles.follow_soon(bucket, now);
             }
@@ -270,7 +276,16 @@ impl ThrottleGate<'_> {
             let throttle = self.throttles.at(it.throttle);
             throttle.is_some_and(|it| it.buckets as usize >= few)
         };
-        is_over(1) && scratch.wanted.iter().any(|it| is_large(it) || is_over(2))
+        // A virtual host can always use an equal part, whatever the others hold.
+        let is_in_reserve = |it: &Wanted| {
+            let vhost = self.throttles.at(it.throttle).and_then(|it| it.vhost);
+            let (count, bytes) = buckets.usage_of(vhost);
+            self.vhosts > 1
+                && count < limits.throttle_buckets_max / self.vhosts
+                && bytes < limits.throttle_bytes_max / self.vhosts
+        };
+        let must_wait = |it| (is_large(it) || is_over(2)) && !is_in_reserve(it);
+        is_over(1) && scratch.wanted.iter().any(must_wait)
     }
 
     fn wait_lists_are_full(&self, index: QueueIndex) -> bool {

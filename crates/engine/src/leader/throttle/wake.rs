@@ -37,6 +37,7 @@ impl Engine {
         if !self.throttles.has_work(cx.now) {
             return;
         }
+        super::namespace::migrate(self, cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
         for _ in 0..WAKE_BUCKETS {

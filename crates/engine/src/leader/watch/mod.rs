@@ -126,12 +126,12 @@ impl Watches {
         ids.filter_map(|id| self.slots.get(id.0 as usize)?.as_ref())
     }
 
-    /// Checks a new watch. Watches share a limit with the `bindings` that exist.
+    /// Checks a new watch. All watches are in Amaquet's virtual host, and count as its bindings.
     pub(crate) fn check(
         &self,
         spec: &WatchSpec,
         conn: Option<&Conn>,
-        bindings: usize,
+        topology: &Topology,
         limits: &Limits,
     ) -> Result<(), TopologyError> {
         let refused = |code, text| Err(TopologyError::new(code, text));
@@ -151,8 +151,8 @@ impl Watches {
             return refused(TopologyCode::ResourceError, text);
         }
         let max = limits.bindings_max;
-        if bindings + self.by_sub.len() >= max as usize {
-            let text = format!("binding limit of {max} (limits.bindings_max) is reached");
+        if let Err(reached) = topology.check_new_bindings(spec.vhost, self.by_sub.len() + 1, max) {
+            let text = reached.describe("binding", max);
             return refused(TopologyCode::ResourceError, text);
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Topology, memory_of, name_of};
 use crate::api::binding::Target;
 use crate::api::ids::ExchangeId;
-use crate::{QueueId, VhostId};
+use crate::{QueueId, UsageByVhost, VhostId};
 
 impl Topology {
     /// Panics if the catalog is inconsistent. `is_live` reports whether a queue exists.
@@ -17,7 +17,8 @@ impl Topology {
             "names of exchanges"
         );
         let mut counted: BTreeMap<Target, BTreeMap<ExchangeId, usize>> = BTreeMap::new();
-        let (mut bindings, mut bytes) = (0, 0);
+        let (mut declared, mut bindings) = (UsageByVhost::default(), UsageByVhost::default());
+        let mut bytes = 0;
         for id in &self.ids {
             let Some(exchange) = self.at(*id) else {
                 unreachable!("{id:?} does not exist")
@@ -32,8 +33,9 @@ impl Topology {
                 it.name
             );
             bytes += memory_of(it);
+            declared.add(it.vhost, usize::from(!id.is_predeclared()));
             for (binding, _) in exchange.bindings() {
-                bindings += 1;
+                bindings.add(it.vhost, 1);
                 bytes += binding.memory_bytes();
                 *counted
                     .entry(binding.target)
@@ -57,7 +59,8 @@ impl Topology {
             .values()
             .map(|name| 256 + name.len())
             .sum::<usize>();
-        assert_eq!((bindings, bytes), (self.bindings, self.bytes), "bindings");
+        assert_eq!((&bindings, bytes), (&self.bindings, self.bytes), "bindings");
+        assert_eq!(declared, self.declared, "exchanges");
         assert_eq!(counted.len(), self.sources.len(), "targets of bindings");
         for (target, sources) in &counted {
             assert_eq!(

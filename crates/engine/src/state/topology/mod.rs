@@ -25,7 +25,7 @@ use super::queues::{Name, Named};
 use crate::api::binding::{Binding, Target};
 use crate::api::ids::ExchangeId;
 use crate::record::topology::{Declaration, TopologyRecord};
-use crate::{ExchangeKind, QueueId, VhostId};
+use crate::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
 
 pub(crate) const ALTERNATE: &str = "alternate-exchange";
 
@@ -58,8 +58,9 @@ pub(crate) struct Topology {
     next_exchange: u64,
     /// Per target, the number of bindings from each exchange.
     sources: HashMap<Target, BTreeMap<ExchangeId, usize>, RandomState>,
-    /// Total number of bindings.
-    bindings: usize,
+    /// Exchanges other than the predeclared ones.
+    declared: UsageByVhost,
+    bindings: UsageByVhost,
     /// Approximate memory usage.
     bytes: usize,
     /// The part of `bytes` for the exchanges and bindings of each virtual host.
@@ -77,7 +78,8 @@ impl Topology {
             by_name: HashMap::with_hasher(hasher.clone()),
             next_exchange: 1,
             sources: HashMap::with_hasher(hasher.clone()),
-            bindings: 0,
+            declared: UsageByVhost::default(),
+            bindings: UsageByVhost::default(),
             bytes: 0,
             vhost_bytes: BTreeMap::new(),
         };
@@ -129,12 +131,29 @@ impl Topology {
         ExchangeId(self.next_exchange)
     }
 
-    pub(crate) fn exchange_count(&self) -> usize {
-        self.ids.len()
+    pub(crate) fn shared_limit(&self, max: u32) -> SharedLimit {
+        SharedLimit {
+            max: max as usize,
+            vhosts: self.vhosts.len(),
+        }
     }
 
-    pub(crate) const fn binding_count(&self) -> usize {
-        self.bindings
+    /// The predeclared exchanges count against `max`, but not against a share.
+    pub(crate) fn check_new_exchange(&self, vhost: VhostId, max: u32) -> Result<(), LimitReached> {
+        let mut limit = self.shared_limit(max);
+        limit.max = limit
+            .max
+            .saturating_sub(self.ids.len() - self.declared.total());
+        limit.check(&self.declared, &vhost, 1)
+    }
+
+    pub(crate) fn check_new_bindings(
+        &self,
+        vhost: VhostId,
+        count: usize,
+        max: u32,
+    ) -> Result<(), LimitReached> {
+        self.shared_limit(max).check(&self.bindings, &vhost, count)
     }
 
     /// The exchanges of a virtual host, by id, without the default exchange.
@@ -254,6 +273,8 @@ impl Topology {
         self.add_bytes(it.vhost, memory_of(&it));
         self.by_name.insert(name_of(&it), id);
         self.ids.insert(id);
+        self.declared
+            .add(it.vhost, usize::from(!id.is_predeclared()));
         let exchange = Exchange::new(it, &self.hasher);
         self.exchanges.insert(id, exchange);
     }
@@ -270,6 +291,8 @@ impl Topology {
 
         self.ids.remove(&id);
         let vhost = gone.declaration.vhost;
+        self.declared
+            .remove(&vhost, usize::from(!id.is_predeclared()));
         self.remove_bytes(vhost, memory_of(&gone.declaration));
         let name = name_of(&gone.declaration);
         if self.by_name.get(&name) == Some(&id) {
@@ -330,7 +353,7 @@ impl Topology {
                 .or_default()
                 .entry(source)
                 .or_default() += 1;
-            self.bindings += 1;
+            self.bindings.add(vhost, 1);
             self.add_bytes(vhost, bytes);
         }
     }
@@ -345,7 +368,7 @@ impl Topology {
     }
 
     fn uncount(&mut self, vhost: VhostId, source: ExchangeId, binding: &Binding) {
-        self.bindings -= 1;
+        self.bindings.remove(&vhost, 1);
         self.remove_bytes(vhost, binding.memory_bytes());
         let Some(sources) = self.sources.get_mut(&binding.target) else {
             return;

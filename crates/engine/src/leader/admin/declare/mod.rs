@@ -190,7 +190,7 @@ impl Engine {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
-        self.check_queue_capacity(&text)?;
+        self.check_queue_capacity(declare.vhost, &text)?;
         let allowed = self
             .pressure
             .check_topology(&self.state.topology, declare.vhost);
@@ -234,20 +234,22 @@ impl Engine {
         Ok(index)
     }
 
-    fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
+    fn check_queue_capacity(
+        &self,
+        vhost: VhostId,
+        text: &QueueText<'_>,
+    ) -> Result<(), TopologyError> {
         if self.space.is_full {
             let text = format!("cannot declare {text}: {}", self.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));
         }
         let max = self.config.limits.queues_max;
-        if self.state.queues.sources() < max {
+        let limit = self.state.topology.shared_limit(max);
+        let Err(reached) = limit.check(self.state.queues.sources(), &vhost, 1) else {
             return Ok(());
-        }
-        let QueueText { name, vhost } = text;
-        let text = format!(
-            "cannot declare queue '{name}' in vhost '{vhost}': queue limit of {max} \
-             (limits.queues_max) is reached"
-        );
+        };
+        let (QueueText { name, vhost }, reached) = (text, reached.describe("queue", max));
+        let text = format!("cannot declare queue '{name}' in vhost '{vhost}': {reached}");
         Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
     }
 

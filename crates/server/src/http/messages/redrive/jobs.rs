@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use axum::http::StatusCode;
 use tanda_api::redrive::{Job, State};
-use tanda_engine::{Millis, VhostId};
+use tanda_engine::{Millis, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
 
 use crate::http::{messages::Source, problem::Problem};
@@ -12,6 +12,7 @@ use crate::http::{messages::Source, problem::Problem};
 const RUNNING_MAX: usize = 16;
 /// Lower than the total, so that one tenant cannot use it up.
 const RUNNING_PER_VHOST_MAX: usize = 4;
+/// Per virtual host, so that a client can read its result however many jobs others run.
 const ENDED_MAX: usize = 100;
 const KEPT_MS: u64 = 10 * 60 * 1000;
 
@@ -72,15 +73,17 @@ impl Jobs {
     /// The table, without the jobs that are no longer kept.
     fn table(&self, now: Millis) -> MutexGuard<'_, Table> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let ended = table.entries.iter().filter(|it| !it.is_running()).count();
-        let mut excess = ended.saturating_sub(ENDED_MAX);
+        let mut ended = UsageByVhost::default();
+        for it in &table.entries {
+            ended.add(it.vhost, usize::from(!it.is_running()));
+        }
         table.entries.retain(|it| {
             let Some(ended_at_ms) = it.status.borrow().ended_at_ms else {
                 return true;
             };
-            let is_kept = excess == 0 && now.0 < ended_at_ms + KEPT_MS;
-            excess = excess.saturating_sub(1);
-            is_kept
+            let is_excess = ended.of(&it.vhost) > ENDED_MAX;
+            ended.remove(&it.vhost, usize::from(is_excess));
+            !is_excess && now.0 < ended_at_ms + KEPT_MS
         });
         table
     }
@@ -100,7 +103,9 @@ impl Table {
                 "wait for it, or cancel it with `tanda redrive QUEUE --cancel`",
             ));
         }
-        if running.count() >= RUNNING_MAX || in_vhost.len() >= RUNNING_PER_VHOST_MAX {
+        // Every virtual host can run one job.
+        let is_full = running.count() >= RUNNING_MAX && !in_vhost.is_empty();
+        if is_full || in_vhost.len() >= RUNNING_PER_VHOST_MAX {
             return Err(Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too_many_redrives",
@@ -155,18 +160,18 @@ mod tests {
         for vhost in 0..4 {
             assert_eq!(accepted(vhost), [true, false, true, true, true, false]);
         }
-        assert_eq!(accepted(4), [false; 6]);
+        assert_eq!(accepted(4), [true, false, false, false, false, false]);
     }
 
     #[test]
     fn ended_jobs_are_kept_briefly() {
         let jobs = Jobs::default();
-        for _ in 0..2 * ENDED_MAX {
-            let entry = add(&jobs, 0, "a").unwrap();
+        for n in 0..2 * ENDED_MAX {
+            let entry = add(&jobs, u32::from(n == 0), "a").unwrap();
             (entry.status).send_modify(|it| (it.state, it.ended_at_ms) = (State::Done, Some(0)));
         }
         add(&jobs, 0, "a").unwrap();
         let kept = |now| jobs.table(Millis(now)).entries.len();
-        assert_eq!([kept(KEPT_MS - 1), kept(KEPT_MS)], [ENDED_MAX + 1, 1]);
+        assert_eq!([kept(KEPT_MS - 1), kept(KEPT_MS)], [ENDED_MAX + 2, 1]);
     }
 }

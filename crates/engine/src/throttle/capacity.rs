@@ -1,0 +1,95 @@
+//! A bucket's capacity, counting the deliveries of overlapping throttles.
+//!
+//! A broker-wide throttle *overlaps* the throttles of virtual hosts that have its name and key.
+//! Both kinds exist after an upgrade or a change of `throttles.broker_wide`. Each counts the
+//! other's deliveries, so no history has to be converted, and groups may switch at different times.
+
+use super::buckets::BucketKey;
+use super::history::{History, NextAvailable};
+use super::registry::{Throttle, Throttles};
+use crate::{Millis, ThrottleLimit};
+
+/// A release wakes only its own bucket, so the overlapping buckets poll for it.
+const POLL_MS: u64 = 50;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Capacity<'a> {
+    throttles: &'a Throttles,
+    pub(crate) throttle: &'a Throttle,
+    key: BucketKey<'a>,
+    /// `None` if the bucket does not exist.
+    own: Option<&'a History>,
+}
+
+impl<'a> Capacity<'a> {
+    pub(crate) fn of_bucket(throttles: &'a Throttles, bucket: u32) -> Option<Self> {
+        let it = throttles.buckets.at(bucket);
+        let own = Some(&it.history);
+        Some(Self {
+            own,
+            ..Self::of_missing(throttles, it.key())?
+        })
+    }
+
+    pub(crate) fn of_missing(throttles: &'a Throttles, key: BucketKey<'a>) -> Option<Self> {
+        Some(Self {
+            throttles,
+            throttle: throttles.at(key.throttle)?,
+            key,
+            own: None,
+        })
+    }
+
+    /// The buckets with the same values in overlapping throttles.
+    pub(crate) fn overlapping(self) -> impl Iterator<Item = u32> {
+        let find = move |&throttle| {
+            self.throttles.buckets.find(BucketKey {
+                throttle,
+                ..self.key
+            })
+        };
+        self.throttle.overlapping.iter().filter_map(find)
+    }
+
+    /// Deliveries and grants inside a limit's window.
+    pub(crate) fn counted(self, limit: ThrottleLimit, now: Millis) -> u64 {
+        let counts = self.histories().map(|it| it.counted(limit, now));
+        counts.fold(0, u64::saturating_add)
+    }
+
+    /// How many more deliveries all limits allow now.
+    pub(crate) fn available(self, now: Millis) -> u64 {
+        let limits = self.throttle.rules.limits().iter();
+        let left = limits.map(|it| it.max_deliveries.saturating_sub(self.counted(*it, now)));
+        left.min().unwrap_or(u64::MAX)
+    }
+
+    /// When all limits allow another delivery.
+    pub(crate) fn next_available(self, now: Millis) -> NextAvailable {
+        if let Some(own) = self.own.filter(|_| self.overlapping().next().is_none()) {
+            return own.next_available(&self.throttle.rules, now);
+        }
+        if self.available(now) > 0 {
+            return NextAvailable::Now;
+        }
+        if self.histories().any(|it| it.reserved() > 0) {
+            return NextAvailable::At(now.after_ms(POLL_MS));
+        }
+        // Capacity only grows with time, so a binary search finds the first millisecond.
+        let (mut full, mut free) = (now, now.after_ms(self.throttle.rules.longest_ms()));
+        while full.until(free) > 1 {
+            let middle = full.after_ms(full.until(free) / 2);
+            if self.available(middle) > 0 {
+                free = middle;
+            } else {
+                full = middle;
+            }
+        }
+        NextAvailable::At(free)
+    }
+
+    fn histories(self) -> impl Iterator<Item = &'a History> {
+        let history = move |bucket| &self.throttles.buckets.at(bucket).history;
+        self.own.into_iter().chain(self.overlapping().map(history))
+    }
+}
