@@ -58,6 +58,14 @@ impl Activity {
         state.busy.is_some()
     }
 
+    /// Awaits a queue in which so many requests can wait that they fill the listener. Meanwhile the
+    /// connection can be evicted, and then the result is `None`.
+    pub(super) async fn evictable<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        self.state().busy = None;
+        let result = wait.await;
+        self.on_work().then_some(result)
+    }
+
     /// Returns when the client has stalled.
     pub(super) async fn stalled(&self) {
         loop {

@@ -21,7 +21,10 @@ use tanda_session::{
 };
 use tanda_wire::base64;
 
-use super::{ApiState, cookie, guard::UnknownHost, login, principal::Principal, problem::Problem};
+use super::{
+    ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
+    problem::Problem, tenant_requests,
+};
 use crate::{config::Config, users::GUEST};
 
 /// The health endpoint, which process supervisors can call without credentials.
@@ -35,6 +38,7 @@ pub(super) struct Peer(pub(super) Option<SocketAddr>);
 pub(super) async fn authenticate(
     State(state): State<Arc<ApiState>>,
     Extension(Peer(peer)): Extension<Peer>,
+    Extension(activity): Extension<Arc<Activity>>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -59,16 +63,20 @@ pub(super) async fn authenticate(
             Err(AuthError::Rejected(CredentialError::Unknown))
         }
         Some(presented) if is_unrestricted => {
-            let found = find(&state, peer, presented).await;
+            let found = find(&state, peer, presented, &activity).await;
             found
                 .map(|it| login = it.user_name().map(str::to_owned))
                 .or_else(AuthError::unless_correct)
                 .map(|()| anyone())
         }
-        Some(presented) => find(&state, peer, presented).await,
+        Some(presented) => find(&state, peer, presented, &activity).await,
     };
     match principal {
         Ok(principal) => {
+            let _permit = match tenant_requests::admit(&state, &principal, &activity).await {
+                Ok(permit) => permit,
+                Err(problem) => return problem.into_response(),
+            };
             let auth = AuthContext {
                 state,
                 peer,
@@ -139,8 +147,17 @@ async fn find(
     state: &ApiState,
     peer: Option<SocketAddr>,
     presented: &Presented,
+    activity: &Activity,
 ) -> Result<Principal, AuthError> {
-    let found = verify(state, peer, presented).await;
+    let (found, name) = (verify(state, peer, presented), presented.user.as_deref());
+    let found = if name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
+        activity
+            .evictable(found)
+            .await
+            .ok_or(AuthError::Overloaded)?
+    } else {
+        found.await
+    };
     state.authenticator.attempts.count("http", &found);
     found
 }

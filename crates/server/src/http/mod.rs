@@ -49,6 +49,7 @@ mod serve;
 mod sessions;
 mod starting;
 mod store;
+mod tenant_requests;
 mod throttles;
 mod ui;
 mod users;
@@ -91,6 +92,7 @@ pub(crate) struct ApiState {
     pub(crate) config: Arc<Config>,
     /// The current API keys and users.
     pub(crate) principals: watch::Receiver<Principals>,
+    pub(crate) tenant_requests: tenant_requests::TenantRequests,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) sessions: Sessions,
     pub(crate) audit: Arc<Audit>,

@@ -102,6 +102,9 @@ impl Server {
         }
         request.extensions_mut().insert(client.peer);
         request.extensions_mut().insert(client.tls);
+        request
+            .extensions_mut()
+            .insert(Arc::clone(&client.activity));
         let activity = Arc::clone(&client.activity);
         let is_read = Arc::new(AtomicBool::new(request.body().is_end_stream()));
         let request = request.map(|body| RequestBody {

@@ -67,6 +67,9 @@ impl Listeners<'_> {
             commons: deps.shared_context(),
             limit: ConnectionLimit::new(settings::count(config.limits_connections_max)),
         };
+        deps.shard
+            .quotas()
+            .set_connections_max(messaging.limit.max());
         let [fila, amqp, firemq, amaquet, native, http] = sockets.clients;
         self.listen_all(fila, &messaging, |addr| {
             let (config, authenticator) =
@@ -230,6 +233,7 @@ impl ListenerDeps {
             stop: self.stop.clone(),
             disk: Arc::clone(&self.disk),
             certificates: self.certificates.clone(),
+            tenant_requests: Default::default(),
             census: http::Census::default(),
             history: Arc::default(),
         }

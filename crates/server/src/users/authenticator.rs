@@ -4,25 +4,24 @@ use std::{
     collections::HashMap,
     net::SocketAddr,
     sync::{Arc, Mutex, OnceLock, PoisonError},
-    time::Instant,
 };
 
 use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
 use tanda_session::login::{Authentication, Identity, Login, LoginError, Proof};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 use super::{
     Authenticated, GUEST, GuestRules, Principals, Rules,
     attempts::Attempts,
     authenticated::Credential,
     identity::UserIdentity,
-    password::{self, Verdict},
-    password_cache::PasswordCache,
+    password,
+    password_checks::{Attempt, Outcome, PasswordChecks},
 };
 use crate::clock::Clock;
 
-/// Maximum logins waiting for a password check; further ones are told to retry.
-const WAITING_MAX: usize = 4_096;
+/// Maximum checks for one login whose user's hash keeps changing.
+const CHECKS_MAX: usize = 3;
 /// Maximum users whose compiled permissions are cached; beyond it the cache is cleared.
 const IDENTITIES_MAX: usize = 1_024;
 
@@ -33,11 +32,7 @@ pub(crate) struct Authenticator {
     rules: Rules,
     /// Unknown until the first user exists. Meanwhile no user can log in.
     guest_rules: OnceLock<GuestRules>,
-    /// Limits concurrent password checks.
-    running: Semaphore,
-    /// Limits the logins that wait for a check.
-    waiting: Semaphore,
-    password_cache: PasswordCache,
+    checks: Arc<PasswordChecks>,
     identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
     /// Receives upgraded password hashes.
     rehash: mpsc::Sender<Rehash>,
@@ -58,9 +53,7 @@ impl Authenticator {
             rules,
             guest_rules: OnceLock::new(),
             // Leave half of the cores for messaging during a burst of logins.
-            running: Semaphore::new((cores / 2).max(1)),
-            waiting: Semaphore::new(WAITING_MAX),
-            password_cache: PasswordCache::new(Instant::now()),
+            checks: PasswordChecks::new((cores / 2).max(1)),
             identities: Mutex::default(),
             rehash,
             attempts: Attempts::default(),
@@ -101,7 +94,9 @@ impl Authenticator {
         peer: Option<SocketAddr>,
     ) -> Result<Authenticated, LoginError> {
         let admitted = match &login.proof {
-            Proof::Password { user, password } => self.by_password(user, password.reveal()).await?,
+            Proof::Password { user, password } => {
+                self.by_password(user, password.reveal(), peer).await?
+            }
             Proof::Certificate { name } => {
                 let newest = self.newest();
                 let user = newest.users.find(name).ok_or(LoginError::Refused)?;
@@ -141,12 +136,17 @@ impl Authenticator {
         Arc::clone(&self.rules.grants_vhost)
     }
 
-    async fn by_password(&self, name: &str, secret: &[u8]) -> Result<Authenticated, LoginError> {
+    async fn by_password(
+        &self,
+        name: &str,
+        secret: &[u8],
+        peer: Option<SocketAddr>,
+    ) -> Result<Authenticated, LoginError> {
         // Keys are random and cannot be guessed, so they need no slow hash.
         if let Some(admitted) = self.by_key(secret) {
             return Ok(admitted);
         }
-        let user = self.check(name, secret).await?;
+        let user = self.check(name, secret, peer).await?;
         let is_default = name == GUEST && secret == GUEST.as_bytes();
         if is_default && !self.allows_default_password(&self.newest().keys) {
             return Err(LoginError::Refused);
@@ -158,55 +158,43 @@ impl Authenticator {
     }
 
     /// Returns the user if the password is correct.
-    async fn check(&self, name: &str, secret: &[u8]) -> Result<Arc<User>, LoginError> {
-        if let Some(user) = self.known(name, secret) {
+    async fn check(
+        &self,
+        name: &str,
+        secret: &[u8],
+        peer: Option<SocketAddr>,
+    ) -> Result<Arc<User>, LoginError> {
+        let find = || self.newest().users.find(name).cloned();
+        // The password may be changed, or its hash upgraded, while the login waits.
+        for _ in 0..CHECKS_MAX {
+            let user = find();
+            let stored = user.as_ref().and_then(|it| it.password.clone());
+            let attempt = Attempt {
+                name: name.to_owned(),
+                user,
+                password: secret.to_vec(),
+                address: peer.map(|it| it.ip()),
+            };
+            let outcome = self.checks.check(attempt).await;
+            let (outcome, user) = (outcome.ok_or(LoginError::Overloaded)?, find());
+            if user.as_ref().and_then(|it| it.password.as_ref()) != stored.as_ref() {
+                continue;
+            }
+            let (Outcome::Right { upgraded }, Some(user), Some(stored)) = (outcome, user, stored)
+            else {
+                return Err(LoginError::Refused);
+            };
+            if let Some(upgraded) = upgraded {
+                self.rehash(&user, stored, &upgraded);
+            }
             return Ok(user);
         }
-        let overloaded = |_closed| LoginError::Overloaded;
-        let waiting = self
-            .waiting
-            .try_acquire()
-            .map_err(|_full| LoginError::Overloaded)?;
-        let running = self.running.acquire().await.map_err(overloaded)?;
-        drop(waiting);
-        // A concurrent login of the same user may have filled the cache.
-        if let Some(user) = self.known(name, secret) {
-            return Ok(user);
-        }
-        let user = self.newest().users.find(name).cloned();
-        let stored = user.as_ref().and_then(|user| user.password.clone());
-        let (against, password) = (stored.clone(), secret.to_vec());
-        let checked = tokio::task::spawn_blocking(move || {
-            let against = against.as_ref().map(PasswordHash::reveal);
-            let verdict = password::verify(against, &password);
-            let upgraded = (verdict == Verdict::RightButOutdated).then(|| {
-                let old = against.unwrap_or_default();
-                password::upgrade_hash(&password, old)
-            });
-            (verdict, upgraded.flatten())
-        });
-        let (verdict, upgraded) = checked.await.map_err(|_panic| LoginError::Overloaded)?;
-        drop(running);
-        let (Some(stored), Some(_)) = (stored, user) else {
-            return Err(LoginError::Refused);
-        };
-        // The user may have been changed or deleted during the check.
-        let user = self.newest().users.find(name).cloned();
-        let user = user.filter(|user| user.password.as_ref() == Some(&stored));
-        let user = user.filter(|_| verdict != Verdict::Wrong);
-        let user = user.ok_or(LoginError::Refused)?;
-        self.password_cache.add(&user, secret, Instant::now());
-        if let Some(upgraded) = upgraded {
-            self.rehash(&user, stored, &upgraded);
-        }
-        Ok(user)
+        Err(LoginError::Overloaded)
     }
 
-    /// Returns the user if this password was verified recently.
-    fn known(&self, name: &str, secret: &[u8]) -> Option<Arc<User>> {
-        let user = self.newest().users.find(name).cloned()?;
-        let is_known = self.password_cache.has(&user, secret, Instant::now());
-        is_known.then_some(user)
+    /// Whether a login with this name is likely to fail or to wait long.
+    pub(crate) fn is_low_priority(&self, name: &str) -> bool {
+        self.newest().users.find(name).is_none() || self.checks.is_contended(name)
     }
 
     /// Upgrades an outdated hash, which is only possible at login, when the password is known.
@@ -222,7 +210,7 @@ impl Authenticator {
     }
 
     pub(crate) async fn is_right(&self, name: &str, secret: &[u8]) -> bool {
-        self.check(name, secret).await.is_ok()
+        self.check(name, secret, None).await.is_ok()
     }
 
     /// Whether the user's stored hash is `hash`, or an upgrade of it.
@@ -231,14 +219,9 @@ impl Authenticator {
         stored.is_some_and(|stored| password::is_rehash_of(stored.reveal(), hash.reveal()))
     }
 
-    /// Hashes a new password. `None` if it is too long, or too many checks are waiting.
+    /// Hashes a new password. `None` if it is too long.
     pub(crate) async fn hash(&self, secret: Vec<u8>) -> Option<PasswordHash> {
-        let waiting = self.waiting.try_acquire().ok()?;
-        let running = self.running.acquire().await.ok()?;
-        drop(waiting);
-        let hashed = tokio::task::spawn_blocking(move || password::hash(&secret));
-        let hash = hashed.await.ok()??;
-        drop(running);
+        let hash = self.checks.hash(secret).await?;
         Some(PasswordHash::new(&hash))
     }
 

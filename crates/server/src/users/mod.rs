@@ -15,9 +15,11 @@ mod authenticator;
 mod certificate;
 mod identity;
 mod key_identity;
+mod keyed_semaphore;
 mod open_listeners;
 pub(crate) mod password;
 mod password_cache;
+mod password_checks;
 mod pattern;
 mod rehash;
 mod rules;
@@ -28,6 +30,7 @@ pub(crate) use authenticated::{Authenticated, Renewal};
 pub(crate) use authenticator::Authenticator;
 pub(crate) use certificate::CertificateUsers;
 pub(crate) use key_identity::KeyIdentity;
+pub(crate) use keyed_semaphore::KeyedSemaphore;
 pub(crate) use open_listeners::open_listeners_warning;
 pub(crate) use pattern::{Pattern, PatternOf};
 pub(crate) use rehash::{REHASHES_MAX, write_hashes};
@@ -38,11 +41,16 @@ pub(crate) use tags::tag_warning;
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, UserTable};
+use tanda_engine::{ApiKeyTable, User, UserTable};
 
 /// A consistent snapshot of the API keys and users.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Principals {
     pub(crate) keys: Arc<ApiKeyTable>,
     pub(crate) users: Arc<UserTable>,
+}
+
+/// The virtual host whose share a user takes when the request names none: the first by name.
+pub(crate) fn tenant_of(user: &User) -> &str {
+    user.permissions.keys().next().map_or("", |it| it)
 }

@@ -1,4 +1,4 @@
-//! Caches recently verified passwords, so that a thousand clients of one user reconnecting at once
+//! Caches recently checked passwords, so that a thousand clients of one user reconnecting at once
 //! do not need a thousand slow checks.
 //!
 //! The cache holds no passwords, only a digest of the password, user name and stored hash, with a
@@ -12,7 +12,6 @@ use std::{
 };
 
 use sha2::{Digest, Sha256};
-use tanda_engine::User;
 
 use crate::random;
 
@@ -22,6 +21,24 @@ const TTL: Duration = Duration::from_secs(60);
 const GENERATION_MAX: usize = 5_000;
 
 type Fingerprint = [u8; 32];
+
+/// What the outcome of a check depends on.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'a> {
+    pub(super) name: &'a str,
+    pub(super) hash: Option<&'a str>,
+    pub(super) password: &'a [u8],
+}
+
+impl<'a> Entry<'a> {
+    pub(super) const fn of_name(name: &'a str) -> Self {
+        Self {
+            name,
+            hash: None,
+            password: &[],
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct PasswordCache {
@@ -48,24 +65,22 @@ impl PasswordCache {
         }
     }
 
-    fn fingerprint(&self, user: &User, password: &[u8]) -> Option<Fingerprint> {
-        let hash = user.password.as_ref()?.reveal().as_bytes();
+    fn fingerprint(&self, entry: Entry<'_>) -> Fingerprint {
+        let hash = entry.hash.unwrap_or_default().as_bytes();
         let mut digest = Sha256::new();
         for part in self.salt {
             digest.update(part.to_be_bytes());
         }
-        for part in [user.name.as_bytes(), hash, password] {
+        for part in [entry.name.as_bytes(), hash, entry.password] {
             digest.update((part.len() as u64).to_be_bytes());
             digest.update(part);
         }
-        Some(digest.finalize().into())
+        digest.finalize().into()
     }
 
-    /// Whether this password was recently verified for the user.
-    pub(super) fn has(&self, user: &User, password: &[u8], now: Instant) -> bool {
-        let Some(fingerprint) = self.fingerprint(user, password) else {
-            return false;
-        };
+    /// Whether the entry is cached, which extends its life.
+    pub(super) fn has(&self, entry: Entry<'_>, now: Instant) -> bool {
+        let fingerprint = self.fingerprint(entry);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.rotate(now);
         let is_old = state.old.remove(&fingerprint);
@@ -75,13 +90,19 @@ impl PasswordCache {
         is_old || state.young.contains(&fingerprint)
     }
 
-    /// Records a verified password.
-    pub(super) fn add(&self, user: &User, password: &[u8], now: Instant) {
-        if let Some(fingerprint) = self.fingerprint(user, password) {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            state.rotate(now);
-            state.add(fingerprint, now);
-        }
+    /// Like [`Self::has`], without extending the entry's life.
+    pub(super) fn peek(&self, entry: Entry<'_>, now: Instant) -> bool {
+        let fingerprint = self.fingerprint(entry);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.rotate(now);
+        state.young.contains(&fingerprint) || state.old.contains(&fingerprint)
+    }
+
+    pub(super) fn add(&self, entry: Entry<'_>, now: Instant) {
+        let fingerprint = self.fingerprint(entry);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.rotate(now);
+        state.add(fingerprint, now);
     }
 }
 
@@ -108,45 +129,44 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use tanda_engine::{PasswordHash, UserId};
-
     use super::*;
 
-    fn user(hash: &str) -> User {
-        User {
-            id: UserId(1),
-            name: "anna".into(),
-            password: Some(PasswordHash::new(hash)),
-            password_version: 1,
-            tags: [].into(),
-            permissions: BTreeMap::new(),
-            topics: BTreeMap::new(),
+    fn anna<'a>(hash: &'a str, password: &'a [u8]) -> Entry<'a> {
+        Entry {
+            name: "anna",
+            hash: Some(hash),
+            password,
         }
     }
 
     #[test]
-    fn cache_entries_expire_and_depend_on_the_stored_hash() {
+    fn an_entry_holds_for_one_name_hash_and_password_until_it_expires() {
         let start = Instant::now();
-        let password_cache = PasswordCache::new(start);
-        let anna = user("$1");
-        assert!(!password_cache.has(&anna, b"pw", start));
-        password_cache.add(&anna, b"pw", start);
-        assert!(password_cache.has(&anna, b"pw", start));
-        assert!(!password_cache.has(&anna, b"pw2", start));
-        assert!(!password_cache.has(&user("$2"), b"pw", start));
-        let nobody = User {
-            password: None,
-            ..user("")
-        };
-        password_cache.add(&nobody, b"pw", start);
-        assert!(!password_cache.has(&nobody, b"pw", start));
+        let (password_cache, entry) = (PasswordCache::new(start), anna("$1", b"pw"));
+        assert!(!password_cache.has(entry, start));
+        password_cache.add(entry, start);
+        assert!(password_cache.has(entry, start));
+        assert!(!password_cache.has(anna("$1", b"pw2"), start));
+        assert!(!password_cache.has(anna("$2", b"pw"), start));
+        assert!(!password_cache.has(
+            Entry {
+                name: "berta",
+                ..entry
+            },
+            start
+        ));
+        assert!(!password_cache.has(
+            Entry {
+                hash: None,
+                ..entry
+            },
+            start
+        ));
         // A used entry stays, and an unused one expires.
         let later = start + TTL + TTL / 2;
-        assert!(password_cache.has(&anna, b"pw", later));
-        assert!(password_cache.has(&anna, b"pw", later + TTL));
-        assert!(!password_cache.has(&anna, b"pw", later + TTL * 4));
+        assert!(password_cache.has(entry, later));
+        assert!(password_cache.has(entry, later + TTL));
+        assert!(!password_cache.has(entry, later + TTL * 4));
     }
 
     #[test]
@@ -154,7 +174,7 @@ mod tests {
         let start = Instant::now();
         let password_cache = PasswordCache::new(start);
         for n in 0..GENERATION_MAX * 3 {
-            password_cache.add(&user("$1"), n.to_string().as_bytes(), start);
+            password_cache.add(anna("$1", n.to_string().as_bytes()), start);
         }
         let state = password_cache.state.lock().unwrap();
         assert!(state.young.len() + state.old.len() <= GENERATION_MAX * 2);

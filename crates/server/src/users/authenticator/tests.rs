@@ -5,6 +5,7 @@ use tanda_session::login::{Password, Permission};
 
 use super::*;
 use crate::users::Renewal;
+use crate::users::password::Verdict;
 use crate::users::rules::When;
 
 /// An authenticator and the tables that a test can change.
