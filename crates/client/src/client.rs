@@ -11,17 +11,18 @@ use crate::admin::Admin;
 use crate::consumer::Consumer;
 use crate::core::{ConnectionConfig, KeepaliveConfig};
 use crate::error::ConnectError;
+use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
 use crate::shell::connector::Servers;
 use crate::shell::dial::{Dial, TcpDial, TlsDial};
-use crate::shell::driver::{Driver, Role};
+use crate::shell::driver::Driver;
 use crate::shell::endpoint::Drive;
 use crate::shell::handle::Command;
 use crate::shell::nodes::Nodes;
 use crate::shell::retry::Failover;
-use crate::shell::siblings::Siblings;
+use crate::shell::siblings::{Role, Siblings};
 use crate::shell::{Handle, TaskConfig, start, start_in_background};
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
@@ -103,6 +104,7 @@ impl Default for ClientBuilder {
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
             reconnect: ReconnectPolicy::default(),
             listener: StateListener::default(),
+            log: Log::default(),
         };
         Self {
             address: format!("127.0.0.1:{DEFAULT_PORT}"),
@@ -154,6 +156,14 @@ impl ClientBuilder {
         listener: impl Fn(ConnectionState) + Send + Sync + 'static,
     ) -> Self {
         self.config.listener = StateListener::new(listener);
+        self
+    }
+
+    /// Passes log lines to `sink` instead of standard error; `|_| ()` discards them. The client
+    /// logs outages and the failures of workers, each kind at most 10 times a minute.
+    /// `sink` must not block.
+    pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.config.log = Log::new(sink);
         self
     }
 
@@ -243,7 +253,7 @@ impl ClientBuilder {
             follows_redirects,
             keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none(),
         };
-        Driver::new(self.overload, failover, role)
+        Driver::new(self.overload, failover, role, self.config.log.clone())
     }
 
     async fn connect_to<D: Dial>(
@@ -253,8 +263,8 @@ impl ClientBuilder {
     ) -> Result<Client, ConnectError> {
         let (sender, commands) = mpsc::unbounded_channel();
         let driver = self.driver(siblings.is_some(), Role::Main(siblings));
+        let handle = Handle::new(sender, self.overload, self.config.log.clone());
         start(servers, self.config, driver, commands).await?;
-        let handle = Handle::new(sender, self.overload);
         Ok(Client {
             handle,
             newest_slot: Arc::new(AtomicU64::new(0)),

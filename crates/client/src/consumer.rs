@@ -94,12 +94,14 @@ impl Consumer {
         let messages = deliveries
             .iter()
             .map(|delivery| (delivery.queue(), delivery.id()));
-        let items = encode_acks(messages)?;
+        let mut items = encode_acks(messages)?;
+        items.leases = deliveries.iter().map(|it| Arc::clone(it.lease())).collect();
         Settled::submit(&self.handle, items).await
     }
 
     /// Acknowledges messages by queue and ID without waiting for the response. The messages may
-    /// come from an earlier connection.
+    /// come from an earlier connection. An ID does not tell two deliveries of a message apart, so
+    /// prefer [`submit_acks`](Self::submit_acks).
     ///
     /// # Errors
     /// Fails if a queue name is too long for the protocol or the client is closed.
@@ -201,6 +203,7 @@ impl Subscribe {
             queue,
             throttles,
             flow,
+            leases: Arc::clone(&handle.leases),
             incoming: sender,
         };
         let retry = Retry::new(handle.overload());

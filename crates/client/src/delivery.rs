@@ -10,10 +10,12 @@ use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::Headers;
 use tanda_wire::fila::delivery::{DeliveryMessage, DeliveryMeta};
 use tanda_wire::fila::field::Field;
+use tokio::time::Instant;
 
 use crate::error::RequestError;
+use crate::lease::Lease;
 use crate::message_id::MessageId;
-use crate::settle::{Extension, Settlement};
+use crate::settle::{Settlement, extend};
 use crate::subscription::Source;
 
 /// A leased message. Settle it or extend the lease before
@@ -27,6 +29,7 @@ use crate::subscription::Source;
 pub struct Delivery {
     meta: DeliveryMeta,
     source: Arc<Source>,
+    lease: Arc<Lease>,
     /// Headers map and payload as on the wire, and the fairness key.
     body: Bytes,
     headers_bytes: u32,
@@ -42,6 +45,7 @@ impl Delivery {
         source: &Arc<Source>,
         frame: &Bytes,
         offset: usize,
+        lease: Arc<Lease>,
     ) -> Result<(Self, usize), DecodeError> {
         let rest = frame.get(offset..).unwrap_or_default();
         let mut reader = Reader::new(rest);
@@ -53,6 +57,7 @@ impl Delivery {
         let delivery = Self {
             meta: message.meta,
             source: Arc::clone(source),
+            lease,
             body: frame.slice(offset + content_start..offset + body_end),
             headers_bytes: bounded(message.headers.as_bytes().len()),
             payload_end: bounded(message.content.len()),
@@ -195,7 +200,11 @@ impl Delivery {
     /// `MessageNotFound` if the lease has expired. Stop processing the message: another consumer
     /// may have it.
     pub async fn extend_lease(&self, by: Duration) -> Result<u64, RequestError> {
-        Extension::of(self, by).send(self.source.handle()).await
+        let start = Instant::now();
+        let expires_at_ms = extend(self, by).await?;
+        let length_ms = expires_at_ms.saturating_sub(self.leased_at_ms());
+        self.lease.on_extended(start, by, length_ms);
+        Ok(expires_at_ms)
     }
 
     /// Frees the prefetch slot, at most once.
@@ -213,6 +222,10 @@ impl Delivery {
     /// Returns `true` on the first call; the caller must then notify [`source`](Self::source).
     pub(crate) fn mark_released(&self) -> bool {
         !self.is_released.swap(true, Ordering::Relaxed)
+    }
+
+    pub(crate) const fn lease(&self) -> &Arc<Lease> {
+        &self.lease
     }
 
     pub(crate) const fn source(&self) -> &Arc<Source> {

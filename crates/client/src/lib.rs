@@ -41,7 +41,12 @@
 //! # Delivery guarantees
 //! A confirmed message is on the broker's disk. A delivered message is leased, and is redelivered
 //! unless it is acknowledged before the lease expires, so consumers must tolerate duplicates.
-//! Leases outlive connections.
+//! Leases outlive connections. A [`Delivery`] whose lease has ended fails with `MessageNotFound`,
+//! and leaves a later delivery of its message alone.
+//!
+//! # Logging
+//! A client writes outages, and a worker's failures, to standard error. [`ClientBuilder::log`]
+//! redirects or discards these lines.
 //!
 //! # Errors and reconnection
 //! Requests fail with a [`RequestError`], which reports whether a retry may succeed
@@ -102,6 +107,8 @@ mod client;
 mod consumer;
 mod delivery;
 mod error;
+mod lease;
+mod log;
 mod message;
 mod message_id;
 mod outbox;

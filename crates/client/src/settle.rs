@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::delivery::Delivery;
 use crate::error::RequestError;
+use crate::lease::Lease;
 use crate::message::whole_ms;
 use crate::message_id::MessageId;
 use crate::shell::Handle;
@@ -88,9 +89,7 @@ impl Settlement<'_> {
     pub(crate) async fn send_one(self, delivery: &Delivery) -> Result<(), RequestError> {
         let mut body = Vec::with_capacity(4 + ACK_BYTES_LIKELY);
         let kind = self.encode(delivery, &mut body)?;
-        settle_one(delivery.source().handle(), kind, body)
-            .await
-            .map(|_| ())
+        settle_one(delivery, kind, body).await.map(|_| ())
     }
 
     fn encode(self, delivery: &Delivery, body: &mut Vec<u8>) -> Result<SettleKind, EncodeError> {
@@ -124,60 +123,48 @@ impl Settlement<'_> {
     }
 }
 
-/// An extension of a lease.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Extension<'a> {
-    queue: &'a str,
-    id: MessageId,
-    extend_by_ms: u64,
+/// Extends a lease and returns its new expiry time, in Unix milliseconds.
+pub(crate) async fn extend(delivery: &Delivery, by: Duration) -> SettleResult {
+    let mut body = Vec::with_capacity(4 + ACK_BYTES_LIKELY + 8);
+    let mut writer = ExtendWriter::new(&mut body);
+    writer.push(&ExtendItem {
+        queue: delivery.queue(),
+        message_id: *delivery.id().as_bytes(),
+        extend_by_ms: whole_ms(by),
+        queue_start: 0,
+    })?;
+    writer.finish();
+    settle_one(delivery, SettleKind::Extend, body).await
 }
 
-impl<'a> Extension<'a> {
-    pub(crate) fn of(delivery: &'a Delivery, by: Duration) -> Self {
-        Self {
-            queue: delivery.queue(),
-            id: delivery.id(),
-            extend_by_ms: whole_ms(by),
-        }
-    }
-
-    /// Extends the lease and returns its new expiry time, in Unix milliseconds.
-    pub(crate) async fn send(self, handle: &Handle) -> Result<u64, RequestError> {
-        let Self {
-            queue,
-            id,
-            extend_by_ms,
-        } = self;
-        let message_id = *id.as_bytes();
-        let mut body = Vec::with_capacity(4 + ACK_BYTES_LIKELY + 8);
-        let mut writer = ExtendWriter::new(&mut body);
-        writer.push(&ExtendItem {
-            queue,
-            message_id,
-            extend_by_ms,
-            queue_start: 0,
-        })?;
-        writer.finish();
-        settle_one(handle, SettleKind::Extend, body).await
-    }
-}
-
-/// A request body and how many items are in it.
+/// A request body, how many items are in it, and their leases if they are known.
 pub(crate) struct Items {
-    body: Bytes,
+    pub(crate) body: Bytes,
     count: usize,
+    pub(crate) leases: Vec<Arc<Lease>>,
 }
 
-async fn settle_one(handle: &Handle, kind: SettleKind, body: Vec<u8>) -> SettleResult {
-    let (reply, result) = oneshot::channel();
+async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> SettleResult {
+    let lease = delivery.lease();
+    if !lease.begin(kind) {
+        return Err(Lease::lost());
+    }
+    let (reply, answer) = oneshot::channel();
     let items = Items {
         body: Bytes::from(body),
         count: 1,
+        leases: vec![Arc::clone(lease)],
     };
-    settle(handle, kind, items, Reply::One(reply)).await?;
+    let result = match settle(delivery.source().handle(), kind, items, Reply::One(reply)).await {
+        Ok(()) => answer
+            .await
+            .unwrap_or_else(|_dropped| Err(RequestError::closed(true))),
+        Err(error) => Err(error),
+    };
+    if let (SettleKind::Nack, Err(error)) = (kind, &result) {
+        lease.on_nack_failed(error);
+    }
     result
-        .await
-        .unwrap_or_else(|_dropped| Err(RequestError::closed(true)))
 }
 
 async fn settle(
@@ -191,6 +178,7 @@ async fn settle(
         kind,
         body: items.body,
         count: items.count,
+        leases: items.leases,
         reply,
         retry: Retry::new(handle.overload()),
         _permit: permit,
@@ -216,6 +204,7 @@ pub(crate) fn encode_acks<'a>(
     Ok(Items {
         body: Bytes::from(body),
         count,
+        leases: Vec::new(),
     })
 }
 

@@ -14,6 +14,8 @@ use tokio::sync::mpsc;
 
 use crate::delivery::Delivery;
 use crate::error::SubscriptionError;
+use crate::lease::Lease;
+use crate::log::Log;
 use crate::shell::Handle;
 use crate::shell::handle::Command;
 use crate::shell::subscriptions::{Flow, Incoming, SlotId};
@@ -61,6 +63,7 @@ struct Reading {
     frame: Bytes,
     offset: usize,
     left: u32,
+    leases: std::vec::IntoIter<Arc<Lease>>,
 }
 
 /// The messages of one subscription. Read them with [`next`](Self::next),
@@ -141,6 +144,10 @@ impl Subscription {
         self.source.handle.send(Command::Drain(self.source.slot));
     }
 
+    pub(crate) fn log(&self) -> &Log {
+        &self.source.handle.log
+    }
+
     fn poll_delivery(
         &mut self,
         cx: &mut Context<'_>,
@@ -190,7 +197,9 @@ impl Subscription {
             return None;
         };
         reading.left = left;
-        match Delivery::decode(&self.source, &reading.frame, reading.offset) {
+        // Only a malformed message has no lease.
+        let lease = reading.leases.next().unwrap_or_else(Lease::ended);
+        match Delivery::decode(&self.source, &reading.frame, reading.offset, lease) {
             Ok((delivery, next)) => {
                 reading.offset = next;
                 Some(Ok(delivery))
@@ -205,7 +214,7 @@ impl Subscription {
 
     fn begin(&mut self, incoming: Incoming) -> Result<(), SubscriptionError> {
         match incoming {
-            Incoming::Frame(frame) => {
+            Incoming::Frame(frame, leases) => {
                 self.source
                     .flow
                     .buffered_bytes
@@ -218,6 +227,7 @@ impl Subscription {
                     frame,
                     offset: COUNT_BYTES,
                     left,
+                    leases: leases.into_iter(),
                 });
                 Ok(())
             }

@@ -18,6 +18,7 @@ use super::shell::driver::Driver;
 use super::shell::handle::{Call, CallResult, Command as TaskCommand, Handle, RequestIds, Shared};
 use super::shell::subscriptions::NewSubscription;
 use super::subscription::{Receiving, Subscription};
+use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
 use crate::shell::connector::Servers;
@@ -220,6 +221,7 @@ pub struct AmaquetClientBuilder {
     connection: ConnectionConfig,
     connect_timeout_ms: u64,
     reconnect: ReconnectPolicy,
+    log: Log,
     commands_max: usize,
 }
 
@@ -231,6 +233,7 @@ impl Default for AmaquetClientBuilder {
             connection: ConnectionConfig::default(),
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
             reconnect: ReconnectPolicy::default(),
+            log: Log::default(),
             commands_max: COMMANDS_MAX,
         }
     }
@@ -274,6 +277,14 @@ impl AmaquetClientBuilder {
         self
     }
 
+    /// Passes log lines to `sink` instead of standard error; `|_| ()` discards them. The client
+    /// logs outages, each kind at most 10 times a minute.
+    /// `sink` must not block.
+    pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.log = Log::new(sink);
+        self
+    }
+
     /// Sets the maximum number of commands in flight, including blocking ones; further commands
     /// wait in the client. Defaults to 256, the server's default limit. 0 counts as 1.
     pub const fn commands_max(mut self, commands: usize) -> Self {
@@ -305,6 +316,7 @@ impl AmaquetClientBuilder {
             connect_timeout_ms: self.connect_timeout_ms,
             reconnect: self.reconnect,
             listener: StateListener::default(),
+            log: self.log,
         };
         let (ids, shared) = (RequestIds::new(), Arc::new(Shared::default()));
         let (sender, commands) = mpsc::unbounded_channel();

@@ -20,6 +20,7 @@ use super::shell::handle::{Command, Handle, Shared};
 use super::shell::job::{Call, Job, Outgoing, PublishJob, PublishResult};
 use super::shell::web_socket::WebDial;
 use super::topology::{Binding, DeclaredQueue, Exchange, Queue};
+use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
 use crate::shell::connector::Servers;
@@ -351,6 +352,7 @@ pub struct FireClientBuilder {
     connect_timeout_ms: u64,
     reconnect: ReconnectPolicy,
     listener: StateListener,
+    log: Log,
     publishes_max: usize,
 }
 
@@ -374,6 +376,7 @@ impl FireClientBuilder {
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
             reconnect: ReconnectPolicy::default(),
             listener: StateListener::default(),
+            log: Log::default(),
             publishes_max: PUBLISHES_MAX,
         }
     }
@@ -407,6 +410,14 @@ impl FireClientBuilder {
     /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.reconnect = policy;
+        self
+    }
+
+    /// Passes log lines to `sink` instead of standard error; `|_| ()` discards them. The client
+    /// logs outages, each kind at most 10 times a minute.
+    /// `sink` must not block.
+    pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.log = Log::new(sink);
         self
     }
 
@@ -481,6 +492,7 @@ impl FireClientBuilder {
             connect_timeout_ms: self.connect_timeout_ms,
             reconnect: self.reconnect,
             listener: self.listener,
+            log: self.log,
         };
         let shared = Arc::new(Shared::default());
         let (sender, commands) = mpsc::unbounded_channel();

@@ -16,11 +16,13 @@ use super::job::{Group, Job, Loss};
 use super::nodes::Redirect;
 use super::results::{answer_enqueue, answer_settle};
 use super::retry::{Failover, Retry};
-use super::siblings::Siblings;
+use super::siblings::Role;
 use super::subscription_errors::{resubscribe_error, subscription_error};
 use super::subscriptions::{Delivered, SlotId, Subscriptions};
 use crate::core::{Connection, Event, Failure};
 use crate::error::{Rejection, RequestError, SubscriptionError};
+use crate::lease::Lease;
+use crate::log::Log;
 use crate::policy::OverloadRetry;
 
 /// Encoding pauses while this much output is unsent.
@@ -29,14 +31,6 @@ const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
 /// How long a client stays on a node after following a route hint, and after a batch without one.
 const STAY_AFTER_HINT_MS: u64 = 10_000;
 const STAY_AFTER_LOCAL_MS: u64 = 1_000;
-
-#[derive(Debug)]
-pub(crate) enum Role {
-    /// The client's own task. It has no siblings if it cannot dial other nodes.
-    Main(Option<Siblings>),
-    /// The task ends with its subscription.
-    Sibling,
-}
 
 /// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
@@ -52,6 +46,7 @@ pub(crate) struct Driver {
     /// The subscriptions that wait for their first `ConsumeOk`.
     opening: BTreeSet<SlotId>,
     role: Role,
+    log: Log,
     /// Why the last redirect failed.
     unreachable: Option<String>,
     /// While set, new requests fail immediately.
@@ -64,7 +59,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(overload: OverloadRetry, failover: Failover, role: Role) -> Self {
+    pub(crate) fn new(overload: OverloadRetry, failover: Failover, role: Role, log: Log) -> Self {
         Self {
             connection: None,
             backlog: Backlog::default(),
@@ -75,6 +70,7 @@ impl Driver {
             stay_until_ms: 0,
             opening: BTreeSet::new(),
             role,
+            log,
             unreachable: None,
             refusing: None,
             complaint: None,
@@ -137,15 +133,15 @@ impl Drive for Driver {
             // `attach` reopens it.
             Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
             Command::Credit(slot) => {
-                self.forward(slot, Command::Credit(slot));
+                self.role.forward(slot, Command::Credit(slot));
                 self.grant(slot);
             }
             Command::Cancel(slot) => {
-                self.siblings().into_iter().for_each(|it| it.cancel(slot));
+                self.role.cancel(slot);
                 self.remove(slot);
             }
             Command::Drain(slot) => {
-                self.forward(slot, Command::Drain(slot));
+                self.role.forward(slot, Command::Drain(slot));
                 self.drain(slot);
             }
             Command::Close(closer) => {
@@ -157,9 +153,7 @@ impl Drive for Driver {
 
     fn close(&mut self) {
         self.is_closing = true;
-        if let Role::Main(siblings) = &mut self.role {
-            *siblings = None;
-        }
+        self.role.close_siblings();
         self.refusing = Some(Loss::new("the client is closed"));
     }
 
@@ -174,12 +168,21 @@ impl Drive for Driver {
         {
             let request = match job {
                 Job::Enqueue(job) => batches.push_enqueue(job),
-                Job::Settle(job) => batches.push_settle(job),
+                Job::Settle(mut job) => {
+                    if job.retain_held() {
+                        batches.push_settle(job)
+                    } else {
+                        self.fail(Job::Settle(job), &Lease::lost());
+                        None
+                    }
+                }
                 Job::Call(job) => Some((job.opcode, Group::Call(job))),
                 Job::Subscribe(job) => Some((Opcode::Consume, Group::Subscribe(job))),
                 // It may have been cancelled while queued.
                 Job::Resubscribe(slot, _) if !self.subscriptions.contains(slot) => None,
                 Job::Resubscribe(slot, retry) => {
+                    // A repeated nack must not follow a delivery of the new subscription.
+                    self.send_batches(std::mem::take(&mut batches));
                     Some((Opcode::Consume, Group::Resubscribe(slot, retry)))
                 }
             };
@@ -187,9 +190,7 @@ impl Drive for Driver {
                 self.request(opcode, group);
             }
         }
-        for (opcode, group) in batches.finish() {
-            self.request(opcode, group);
-        }
+        self.send_batches(batches);
         self.disconnect_when_idle();
     }
 
@@ -290,6 +291,12 @@ impl Driver {
         }
     }
 
+    fn send_batches(&mut self, batches: Batches) {
+        for (opcode, group) in batches.finish() {
+            self.request(opcode, group);
+        }
+    }
+
     fn request(&mut self, opcode: Opcode, group: Group) {
         let Some(connection) = &mut self.connection else {
             return;
@@ -308,12 +315,6 @@ impl Driver {
             && let Some(connection) = &mut self.connection
         {
             connection.grant(request_id, credit);
-        }
-    }
-
-    fn forward(&mut self, slot: SlotId, command: Command) {
-        if let Some(siblings) = self.siblings() {
-            siblings.forward(slot, command);
         }
     }
 
@@ -378,6 +379,9 @@ impl Driver {
                     }
                     self.redirect = redirect.or_else(|| self.redirect.take());
                     if let Some(delay_ms) = self.failover.delay_ms(&mut job, rejection, now_ms) {
+                        if matches!(&job, Job::Resubscribe(_, retry) if retry.is_reminder_due()) {
+                            self.log.write("still resubscribing", rejection);
+                        }
                         self.backlog.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
                     }
@@ -407,13 +411,6 @@ impl Driver {
             .chain(self.opening.iter().copied())
     }
 
-    const fn siblings(&mut self) -> Option<&mut Siblings> {
-        match &mut self.role {
-            Role::Main(siblings) => siblings.as_mut(),
-            Role::Sibling => None,
-        }
-    }
-
     /// The subscription of a job, if following its redirect would move other subscriptions too.
     fn conflict_of(&mut self, job: &Job) -> Option<SlotId> {
         let slot = match job {
@@ -421,7 +418,7 @@ impl Driver {
             Job::Resubscribe(slot, _) => *slot,
             Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None,
         };
-        self.siblings()?;
+        self.role.siblings()?;
         (self.failover.wait_ms > 0 && self.slots().any(|it| it != slot)).then_some(slot)
     }
 
@@ -432,7 +429,7 @@ impl Driver {
             // The subscription was cancelled.
             None => return,
         };
-        if let Some(siblings) = self.siblings() {
+        if let Some(siblings) = self.role.siblings() {
             siblings.start(slot, leader, first);
         }
     }

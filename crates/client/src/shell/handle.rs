@@ -1,6 +1,8 @@
 //! The command channel shared by the public handles. Each request holds a [`Budget`] permit until
 //! it completes, which bounds the channel.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use tanda_wire::fila::Body;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
@@ -10,6 +12,8 @@ use super::job::{CallJob, Job};
 use super::retry::Retry;
 use super::subscriptions::{Slot, SlotId};
 use crate::error::RequestError;
+use crate::lease::LeaseTable;
+use crate::log::Log;
 use crate::policy::OverloadRetry;
 
 /// A command from a handle to the task.
@@ -33,14 +37,22 @@ pub(crate) struct Handle {
     commands: mpsc::UnboundedSender<Command>,
     budget: Budget,
     overload: OverloadRetry,
+    pub(crate) leases: Arc<LeaseTable>,
+    pub(crate) log: Log,
 }
 
 impl Handle {
-    pub(crate) fn new(commands: mpsc::UnboundedSender<Command>, overload: OverloadRetry) -> Self {
+    pub(crate) fn new(
+        commands: mpsc::UnboundedSender<Command>,
+        overload: OverloadRetry,
+        log: Log,
+    ) -> Self {
         Self {
             commands,
             budget: Budget::default(),
             overload,
+            leases: Arc::default(),
+            log,
         }
     }
 

@@ -3,14 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_wire::fila::settle::AckBatch;
 use tanda_wire::fila::{EncodeError, Opcode};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Instant;
 
 use super::gather::write_body;
 use super::retry::Retry;
 use super::subscriptions::{NewSubscription, SlotId, Subscriptions};
 use crate::error::RequestError;
+use crate::lease::Lease;
+use crate::message_id::MessageId;
 use crate::producer::Receipt;
+use crate::settle::encode_acks;
 
 /// The result of one message.
 pub(crate) type SendResult = Result<Receipt, RequestError>;
@@ -79,10 +84,38 @@ pub(crate) struct SettleJob {
     /// A complete body: a `u32` count and the items.
     pub(crate) body: Bytes,
     pub(crate) count: usize,
+    /// The lease of each item; empty if the caller named the messages by ID.
+    pub(crate) leases: Vec<Arc<Lease>>,
     pub(crate) reply: Reply<u64>,
     pub(crate) retry: Retry,
     /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
+}
+
+impl SettleJob {
+    /// Withdraws the items whose lease has ended, and returns whether any item is left.
+    pub(super) fn retain_held(&mut self) -> bool {
+        let now = Instant::now();
+        let permits = |lease: &Arc<Lease>| lease.permits(self.kind, now);
+        if self.leases.iter().all(permits) {
+            return true;
+        }
+        // Only acks have several items.
+        if self.kind != SettleKind::Ack || !self.leases.iter().any(permits) {
+            return false;
+        }
+        // No message has the nil ID, so the broker answers `MessageNotFound` in the item's place.
+        let items = AckBatch::decode_header(&self.body).into_iter().flatten();
+        let items = items.flatten().zip(&self.leases).map(|(item, lease)| {
+            let id = if permits(lease) {
+                item.message_id
+            } else {
+                [0; 16]
+            };
+            (item.queue, MessageId::from_bytes(id))
+        });
+        encode_acks(items).map(|acks| self.body = acks.body).is_ok()
+    }
 }
 
 /// A request with a frame of its own.

@@ -1,7 +1,5 @@
 //! Decodes result frames and distributes their items to the batched requests.
 
-use std::iter::repeat_n;
-
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::enqueue::{EnqueueItemResult, EnqueueResult};
@@ -28,11 +26,16 @@ pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) -> Option<&str>
 pub(super) fn answer_settle(jobs: Vec<SettleJob>, body: &[u8]) {
     let kind = jobs.first().map_or(SettleKind::Ack, |job| job.kind);
     let mut results = decode_settle(kind, body);
-    // A repeated settlement finds no lease if its first attempt succeeded.
-    let retries = jobs.iter().flat_map(|job| repeat_n(&job.retry, job.count));
-    for (result, retry) in results.iter_mut().flatten().zip(retries) {
+    let items = jobs
+        .iter()
+        .flat_map(|job| (0..job.count).map(move |index| (job, index)));
+    for (result, (job, index)) in results.iter_mut().flatten().zip(items) {
+        if let Some(lease) = job.leases.get(index) {
+            lease.on_answer(kind, result);
+        }
+        // A repeated settlement finds no lease if its first attempt succeeded.
         if let Err(error) = result {
-            *error = retry.final_error(error);
+            *error = job.retry.final_error(error);
         }
     }
     answer_all(

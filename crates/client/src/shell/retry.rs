@@ -56,6 +56,11 @@ impl Retry {
         }
     }
 
+    /// Whether to log that a failover continues, which is about every 8 s.
+    pub(super) const fn is_reminder_due(&self) -> bool {
+        self.failover_tries % 16 == 15
+    }
+
     fn after_overload(&mut self, rejection: &Rejection) -> Option<u64> {
         let requested_ms = rejection.retry_after_ms();
         let delay_ms = self.overload.delay_ms(self.overload_tries, requested_ms)?;

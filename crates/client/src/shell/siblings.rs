@@ -33,23 +33,46 @@ impl Siblings {
         self.tasks.retain(|_, task| !task.is_closed());
         self.tasks.insert(slot, (self.spawn)(leader, first));
     }
+}
 
-    pub(super) fn forward(&self, slot: SlotId, command: Command) {
-        if let Some(task) = self.tasks.get(&slot) {
+impl fmt::Debug for Siblings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.tasks.keys()).finish()
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Role {
+    /// The client's own task. It has no siblings if it cannot dial other nodes.
+    Main(Option<Siblings>),
+    /// The task ends with its subscription.
+    Sibling,
+}
+
+impl Role {
+    pub(super) const fn siblings(&mut self) -> Option<&mut Siblings> {
+        match self {
+            Self::Main(siblings) => siblings.as_mut(),
+            Self::Sibling => None,
+        }
+    }
+
+    pub(super) fn forward(&mut self, slot: SlotId, command: Command) {
+        if let Some(task) = self.siblings().and_then(|it| it.tasks.get(&slot)) {
             // The subscription may have ended.
             drop(task.send(command));
         }
     }
 
     pub(super) fn cancel(&mut self, slot: SlotId) {
-        if let Some(task) = self.tasks.remove(&slot) {
+        if let Some(task) = self.siblings().and_then(|it| it.tasks.remove(&slot)) {
             drop(task.send(Command::Cancel(slot)));
         }
     }
-}
 
-impl fmt::Debug for Siblings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.tasks.keys()).finish()
+    pub(super) fn close_siblings(&mut self) {
+        if let Self::Main(siblings) = self {
+            *siblings = None;
+        }
     }
 }

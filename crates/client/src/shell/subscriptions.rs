@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use crate::core::CreditWindow;
 use crate::error::SubscriptionError;
+use crate::lease::{Lease, LeaseTable};
 use crate::throttle::Throttle;
 
 /// Identifies a subscription for the lifetime of the client.
@@ -21,8 +22,8 @@ pub(crate) struct SlotId(pub(crate) u64);
 /// An item sent to a subscription's reader.
 #[derive(Debug)]
 pub(crate) enum Incoming {
-    /// The undecoded body of a `Delivery` frame.
-    Frame(Bytes),
+    /// The undecoded body of a `Delivery` frame, and the leases of its messages.
+    Frame(Bytes, Vec<Arc<Lease>>),
     /// The error that ended the subscription; always the last item.
     End(SubscriptionError),
 }
@@ -45,6 +46,7 @@ pub(crate) struct NewSubscription {
     pub(crate) queue: Arc<str>,
     pub(crate) throttles: Vec<Throttle>,
     pub(crate) flow: Arc<Flow>,
+    pub(crate) leases: Arc<LeaseTable>,
     pub(crate) incoming: mpsc::UnboundedSender<Incoming>,
 }
 
@@ -195,7 +197,14 @@ impl Subscriptions {
             return Delivered::Ended;
         };
         slot.delivered += u64::from(messages);
-        let flow = &slot.subscription.flow;
+        let NewSubscription {
+            flow,
+            leases,
+            queue,
+            ..
+        } = &slot.subscription;
+        // A previous delivery is stale from now on, even if the reader never takes this one.
+        let leases = leases.add(queue, &body);
         let buffered = flow.buffered_bytes.fetch_add(body.len(), Ordering::Relaxed) + body.len();
         let buffer_bytes_max = flow.buffer_bytes_max;
         if flow.window.is_none() && buffered > buffer_bytes_max {
@@ -205,7 +214,7 @@ impl Subscriptions {
         if slot
             .subscription
             .incoming
-            .send(Incoming::Frame(body))
+            .send(Incoming::Frame(body, leases))
             .is_err()
         {
             self.remove(slot_id);

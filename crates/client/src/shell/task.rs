@@ -15,6 +15,7 @@ use super::dial::Dial;
 use super::endpoint::{Drive, Endpoint, OpenError};
 use super::job::Loss;
 use super::link::Link;
+use crate::log::Log;
 use crate::policy::ReconnectPolicy;
 use crate::state::{ConnectionState, StateListener};
 
@@ -22,6 +23,8 @@ use crate::state::{ConnectionState, StateListener};
 const COMMANDS_PER_TURN: usize = 1_024;
 /// How long closing waits for responses.
 const CLOSE_WAIT_MS: u64 = 5_000;
+/// Failed attempts to reconnect per log line.
+const FAILURES_PER_REMINDER: u32 = 8;
 
 /// Connection and reconnection settings.
 #[derive(Debug, Clone)]
@@ -30,6 +33,7 @@ pub(crate) struct TaskConfig<C> {
     pub(crate) connect_timeout_ms: u64,
     pub(crate) reconnect: ReconnectPolicy,
     pub(crate) listener: StateListener,
+    pub(crate) log: Log,
 }
 
 type Config<V> = TaskConfig<<<V as Drive>::Endpoint as Endpoint>::Config>;
@@ -311,17 +315,24 @@ impl<D: Dial, V: Drive> Task<D, V> {
     async fn reconnect(&mut self, mut loss: Loss) -> Option<Link<D::Stream>> {
         let policy = self.connector.config.reconnect;
         let refuse_at_ms = self.clock.now_ms().saturating_add(policy.request_wait_ms);
+        let log = self.connector.config.log.clone();
         let mut attempt = 0;
         loop {
             let is_over = policy
                 .attempts_max
                 .is_some_and(|attempts_max| attempt >= attempts_max);
             if !policy.enabled || is_over || self.driver.is_closing() {
+                if policy.enabled && is_over {
+                    log.write("the client has stopped", &loss.reason);
+                }
                 self.driver.give_up(&loss);
                 return None;
             }
             if attempt == 0 {
+                log.write("reconnecting", &loss.reason);
                 self.report(ConnectionState::Reconnecting);
+            } else if attempt % FAILURES_PER_REMINDER == 0 {
+                log.write("still reconnecting", &loss.reason);
             }
             let delay_ms = policy.delay_ms(attempt, random());
             let wake_at_ms = self.clock.now_ms().saturating_add(delay_ms);
@@ -339,12 +350,14 @@ impl<D: Dial, V: Drive> Task<D, V> {
             match opened {
                 Ok((link, connection)) => {
                     self.driver.attach(connection);
+                    log.write("reconnected", format_args!("{attempt} attempts had failed"));
                     self.report(ConnectionState::Connected);
                     return Some(link);
                 }
                 Err(error) => {
                     loss = Loss::new(error.to_string());
                     if !error.is_retryable() {
+                        log.write("the client has stopped", &loss.reason);
                         self.driver.give_up(&loss);
                         return None;
                     }

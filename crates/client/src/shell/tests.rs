@@ -115,7 +115,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
 
     /// Delivers messages with these numbers, from queue `q`.
     async fn deliver(&mut self, request_id: u32, numbers: std::ops::Range<usize>) {
-        self.lease(request_id, numbers, 10).await;
+        self.lease(request_id, numbers, 600_000).await;
     }
 
     /// Like `deliver`, with leases of this length.
@@ -175,7 +175,7 @@ fn id(number: usize) -> [u8; 16] {
 async fn connect_with(builder: ClientBuilder) -> (Client, Peer, Network) {
     let (network, dial) = Network::new();
     let mut peer = network.peer();
-    let (client, ()) = tokio::join!(builder.connect_through(dial), peer.accept());
+    let (client, ()) = tokio::join!(builder.log(|_| ()).connect_through(dial), peer.accept());
     (client.unwrap(), peer, network)
 }
 

@@ -41,22 +41,32 @@ where
         let outcome = tokio::select! {
             biased;
             outcome = self.handle(&delivery) => outcome,
-            _ = is_cancelled.wait_for(|it| *it) => Outcome::Interrupted,
-            () = renew_until_lost(&delivery) => return delivery.release(),
+            _ = is_cancelled.wait_for(|it| *it) => {
+                log(&delivery, CANCELLED, "the shutdown timeout has passed");
+                Outcome::Interrupted
+            }
+            () = renew_until_lost(&delivery) => {
+                log(&delivery, CANCELLED, "the lease has ended");
+                return delivery.release();
+            }
         };
-        // A second settlement could hit the lease of the message's next delivery.
+        if let Outcome::Failed(error) = &outcome {
+            log(&delivery, "the handler failed", error);
+        }
         if delivery.is_released() {
             return;
         }
-        // If the settlement fails, the lease expires and the broker redelivers the message.
-        drop(match outcome {
+        let settled = match outcome {
             Outcome::Done => delivery.ack().await,
             Outcome::Failed(mut error) => {
                 error.truncate(error.floor_char_boundary(u16::MAX.into()));
                 delivery.nack(&error).await
             }
             Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
-        });
+        };
+        if let Err(error) = settled {
+            log(&delivery, "cannot settle a message", error);
+        }
         // The handler may have kept a reference, which must not hold the prefetch slot.
         delivery.release();
     }
@@ -65,6 +75,9 @@ where
         let Ok(_slot) = self.slots.acquire().await else {
             return Outcome::Interrupted;
         };
+        if !delivery.lease().is_held(Instant::now()) {
+            return Outcome::Interrupted;
+        }
         let mut handler = pin!(async {
             match (self.handler)(Arc::clone(delivery)).await {
                 Ok(()) => Outcome::Done,
@@ -99,7 +112,8 @@ async fn renew_until_lost(delivery: &Delivery) {
         let left = lease.saturating_sub(renewed_at.elapsed());
         match timeout(left, delivery.extend_lease(lease)).await {
             Ok(Ok(_)) => renewed_at = sent_at,
-            Ok(Err(error)) if error.retryable() => {}
+            // The handler's own nack may be waiting for its answer.
+            Ok(Err(error)) if error.retryable() || delivery.lease().is_nacked() => {}
             Ok(Err(_)) | Err(_) => break,
         }
     }
@@ -109,4 +123,11 @@ async fn renew_until_lost(delivery: &Delivery) {
     }
 }
 
+fn log(delivery: &Delivery, event: &'static str, cause: impl Display) {
+    let (queue, id, attempt) = (delivery.queue(), delivery.id(), delivery.attempt());
+    let detail = format_args!("queue {queue:?}, message {id}, attempt {attempt}: {cause}");
+    delivery.source().handle().log.write(event, detail);
+}
+
+const CANCELLED: &str = "the handler was cancelled";
 const PANICKED: &str = "the handler panicked";

@@ -33,7 +33,8 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// If the broker refuses a renewal, or none succeeds before the lease ends, another consumer may
 /// have the message. The worker then cancels the handler by dropping its future. If a settlement
-/// fails, the broker redelivers the message, so handlers must tolerate duplicates.
+/// fails, the broker redelivers the message, so handlers must tolerate duplicates. The worker
+/// [logs](crate::ClientBuilder::log) these failures, and those of handlers.
 ///
 /// Renewals run on the handler's task, so move blocking work to `tokio::task::spawn_blocking`. A
 /// handler that settles its message should return that call's error, or the worker acknowledges it.
@@ -164,6 +165,10 @@ impl Worker {
             }
         };
 
+        if let Err(error) = &result {
+            let detail = format!("queue {:?}: {error}", subscription.queue());
+            subscription.log().write("the worker has stopped", detail);
+        }
         subscription.drain();
         jobs.slots.close();
         let drain = async {

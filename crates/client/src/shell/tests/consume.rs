@@ -63,7 +63,7 @@ async fn a_delivery_is_read_as_it_was_sent() {
         second.leased_at_ms(),
         second.lease_expires_at_ms(),
     );
-    assert_eq!(times, (10, 20, 30));
+    assert_eq!(times, (10, 20, 600_020));
 }
 
 #[tokio::test]
@@ -90,6 +90,25 @@ async fn concurrent_acks_share_a_frame_and_one_credit_grant() {
     }
     assert_eq!(granted, 4);
     assert!(frames <= 2, "{frames} frames for a prefetch of 4");
+}
+
+#[tokio::test]
+async fn a_batch_does_not_ack_a_message_that_was_delivered_again() {
+    let (client, mut peer, _network) = connect().await;
+    let (mut subscription, request_id) = subscribe(&client, &mut peer, 10_000).await;
+    peer.deliver(request_id, 0..2).await;
+    let batch = subscription.next_batch(2).await.unwrap();
+    // These make the client sweep its table of leases.
+    peer.deliver(request_id, 2..1_100).await;
+    drop(subscription.next_batch(2_000).await.unwrap());
+    peer.deliver(request_id, 0..1).await;
+    let _again = subscription.next().await.unwrap().unwrap();
+    let consumer = client.consumer();
+    let (_, ids) = tokio::join!(consumer.ack_batch(&batch), answer_acks(&mut peer));
+    assert_eq!(ids, [[0; 16], id(1)]);
+    for result in consumer.ack_batch(&batch).await {
+        assert_eq!(result.unwrap_err().code(), Some(ErrorCode::MessageNotFound));
+    }
 }
 
 #[tokio::test]
@@ -131,12 +150,13 @@ async fn a_starved_reader_triggers_a_grant_of_due_credit() {
 async fn nacks_and_extensions_carry_their_arguments() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
-    peer.deliver(request_id, 0..1).await;
+    peer.deliver(request_id, 0..2).await;
     let delivery = subscription.next().await.unwrap().unwrap();
+    let other = subscription.next().await.unwrap().unwrap();
     let settling = tokio::spawn(async move {
         let until = delivery.extend_lease(Duration::from_secs(5)).await;
         let nacked = delivery.nack("broken").await;
-        let retried = delivery.retry_after(Duration::from_secs(2), "busy").await;
+        let retried = other.retry_after(Duration::from_secs(2), "busy").await;
         (until, nacked, retried)
     });
 

@@ -1,0 +1,130 @@
+//! Tells the deliveries of one message apart. A settlement names only the message, so the broker
+//! could apply a late one to a later delivery.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tanda_wire::fila::ErrorCode;
+use tanda_wire::fila::delivery::DeliveryBatch;
+use tokio::time::Instant;
+
+use crate::error::RequestError;
+use crate::message::whole_ms;
+use crate::shell::job::SettleKind;
+
+const SWEEP_LEN_MIN: usize = 1024;
+
+/// What the client knows about the lease of one delivery.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    received_at: Instant,
+    /// The time from `received_at` to the end of the lease.
+    length_ms: AtomicU64,
+    is_ended: AtomicBool,
+    /// A nack may have reached the broker, so no other request may be sent.
+    is_nacked: AtomicBool,
+}
+
+impl Lease {
+    fn new(length_ms: u64, received_at: Instant) -> Self {
+        Self {
+            received_at,
+            length_ms: length_ms.into(),
+            is_ended: false.into(),
+            is_nacked: false.into(),
+        }
+    }
+
+    pub(crate) fn ended() -> Arc<Self> {
+        Arc::new(Self::new(0, Instant::now()))
+    }
+
+    /// The error of a request that the lease does not permit.
+    pub(crate) fn lost() -> RequestError {
+        RequestError::from_code(ErrorCode::MessageNotFound)
+    }
+
+    pub(crate) fn is_held(&self, now: Instant) -> bool {
+        let length = Duration::from_millis(self.length_ms.load(SeqCst));
+        !self.is_ended.load(SeqCst) && now - self.received_at < length
+    }
+
+    pub(crate) fn is_nacked(&self) -> bool {
+        self.is_nacked.load(SeqCst)
+    }
+
+    /// Returns whether a request may start.
+    pub(crate) fn begin(&self, kind: SettleKind) -> bool {
+        self.is_held(Instant::now()) && !self.is_nacked.fetch_or(kind == SettleKind::Nack, SeqCst)
+    }
+
+    /// Whether a request that has started may be sent, or sent again.
+    pub(crate) fn permits(&self, kind: SettleKind, now: Instant) -> bool {
+        self.is_held(now) && (kind == SettleKind::Nack || !self.is_nacked())
+    }
+
+    /// Records the broker's answer to a request.
+    pub(crate) fn on_answer(&self, kind: SettleKind, result: &Result<u64, RequestError>) {
+        let is_ended = match result {
+            Ok(_) => kind != SettleKind::Extend,
+            Err(error) => error.code() == Some(ErrorCode::MessageNotFound),
+        };
+        self.is_ended.fetch_or(is_ended, SeqCst);
+    }
+
+    pub(crate) fn on_nack_failed(&self, error: &RequestError) {
+        self.is_nacked.store(error.outcome_unknown(), SeqCst);
+    }
+
+    /// Records an extension that the broker applied between `start` and now. `reported_ms` is the
+    /// whole length of the lease on the broker's clock, which may have been adjusted.
+    pub(crate) fn on_extended(&self, start: Instant, by: Duration, reported_ms: u64) {
+        let length_ms = |at: Instant| whole_ms((at - self.received_at).saturating_add(by));
+        let length_ms = reported_ms
+            .max(length_ms(start))
+            .min(length_ms(Instant::now()));
+        self.length_ms.store(length_ms, SeqCst);
+    }
+}
+
+/// The latest lease of each message that a client has received, on any of its connections.
+#[derive(Debug, Default)]
+pub(crate) struct LeaseTable(Mutex<Entries>);
+
+#[derive(Debug, Default)]
+struct Entries {
+    latest: HashMap<(Arc<str>, u128), Weak<Lease>>,
+    sweep_len: usize,
+}
+
+impl LeaseTable {
+    /// Returns the leases of a `Delivery` body up to its first malformed message, and ends those of
+    /// the messages' previous deliveries.
+    pub(crate) fn add(&self, queue: &Arc<str>, body: &[u8]) -> Vec<Arc<Lease>> {
+        let now = Instant::now();
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if entries.latest.len() >= entries.sweep_len {
+            entries.latest.retain(|_, lease| lease.strong_count() > 0);
+            let sweep_len = SWEEP_LEN_MIN.max(2 * entries.latest.len());
+            entries.sweep_len = sweep_len;
+            // A sweep visits the whole capacity.
+            entries.latest.shrink_to(4 * sweep_len);
+        }
+        let messages = DeliveryBatch::decode_header(body).into_iter().flatten();
+        let leases = messages.map_while(Result::ok).map(|message| {
+            let meta = message.meta;
+            // Only the difference of the broker's times is used, so the clocks need not agree.
+            let length_ms = meta.lease_expires_at_ms.saturating_sub(meta.leased_at_ms);
+            let lease = Arc::new(Lease::new(length_ms, now));
+            let key = (Arc::clone(queue), u128::from_ne_bytes(meta.message_id));
+            let previous = entries.latest.insert(key, Arc::downgrade(&lease));
+            if let Some(previous) = previous.and_then(|it| it.upgrade()) {
+                previous.is_ended.store(true, SeqCst);
+            }
+            lease
+        });
+        leases.collect()
+    }
+}
