@@ -157,3 +157,11 @@ def test_closing_during_a_reconnect_is_prompt_and_leaks_nothing(
     finally:
         status = driver.stop()
     assert status == 0
+
+
+def test_an_outage_is_logged(connect, fire_proxy):
+    connect.fire(fire_proxy.port)
+    fire_proxy.cut()
+    connect.driver.logged("reconnecting")
+    connect.driver.logged("reconnected")
+    assert "guest" not in "".join(connect.driver.log)

@@ -226,6 +226,7 @@ class Connector:
             for proxy in self._proxies:
                 proxy.close()
             self.driver.events.clear()
+            self.driver.log.clear()
 
     def _start(self, kind: type[C], options: Json) -> C:
         client = kind(self.driver, **(self._options | options))

@@ -7,13 +7,14 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import threading
 from contextlib import suppress
 from typing import Any
 
 from .broker import CARGO_TARGET, ROOT
 from .certificates import Certificates
-from .checks import QUIET_S, TIMEOUT_S, Json, has
+from .checks import QUIET_S, TIMEOUT_S, Json, has, until
 
 BUILT = ROOT / "target/sdk"
 COMMANDS = {
@@ -70,6 +71,7 @@ class Driver:
     def __init__(self, sdk: str, certificates: Certificates) -> None:
         self.sdk = sdk
         self.events: list[Json] = []
+        self.log: list[str] = []
         self._ids = itertools.count(1)
         self._pending: dict[int, Reply] = {}
         command = COMMANDS[sdk]
@@ -79,11 +81,13 @@ class Driver:
             command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             env=os.environ | (trust if sdk in WEBSOCKET_ONLY else {}),
             # A group of its own, so that `stop` also reaches a browser.
             start_new_session=True,
         )
         threading.Thread(target=self._read, daemon=True).start()
+        threading.Thread(target=self._read_log, daemon=True).start()
         # The answer to an unknown command shows that the driver has started, which takes a browser long.
         self.call("unknown").future.result(6 * TIMEOUT_S)
 
@@ -105,6 +109,12 @@ class Driver:
         wanted = (fields | {"event": event}).items()
         return [it for it in self.events if wanted <= it.items()]
 
+    def logged(self, *texts: str) -> list[str]:
+        """Waits for lines of standard error that contain all of `texts`, and returns them."""
+        return until(
+            lambda: [line for line in self.log if all(it in line for it in texts)], f"the SDK logs {texts}"
+        )
+
     def stop(self) -> int | None:
         """Ends the input, and returns the exit status, or None if the driver had to be killed."""
         assert self.process.stdin
@@ -116,6 +126,13 @@ class Driver:
             os.killpg(self.process.pid, signal.SIGKILL)
             self.process.wait()
             return None
+
+    def _read_log(self) -> None:
+        assert self.process.stderr
+        with self.process.stderr as lines:
+            for line in lines:
+                self.log.append(text := line.decode(errors="replace"))
+                sys.stderr.write(text)
 
     def _read(self) -> None:
         assert self.process.stdout

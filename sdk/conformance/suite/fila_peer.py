@@ -27,6 +27,8 @@ class Op(IntEnum):
     CREDIT = 0x15
     ACK = 0x17
     ACK_RESULT = 0x18
+    NACK = 0x19
+    NACK_RESULT = 0x1A
     UNASSIGNED = 0x70
     ERROR = 0xFE
 
@@ -135,13 +137,22 @@ class FilaPeer(ExitStack):
 
 
 def ack_elsewhere(broker: Broker, queue: str, message_id: str) -> None:
+    settle_elsewhere(broker, Op.ACK, string(queue) + uuid.UUID(message_id).bytes)
+
+
+def requeue_elsewhere(broker: Broker, queue: str, message_id: str) -> None:
+    at_once = string("tanda:requeue") + b"\1" + bytes(8)
+    settle_elsewhere(broker, Op.NACK, string(queue) + uuid.UUID(message_id).bytes + at_once)
+
+
+def settle_elsewhere(broker: Broker, op: Op, item: bytes) -> None:
     """Ends a lease without the knowledge of the client that holds it."""
     with socket.create_connection(("127.0.0.1", broker.ports["fila"])) as stream:
         connection = FilaConnection(stream)
         connection.send(Op.HANDSHAKE, 0, b"\0\1\1" + string(API_KEY) + bytes(4))
         connection.expect(Op.HANDSHAKE_OK)
-        connection.send(Op.ACK, 1, b"\0\0\0\1" + string(queue) + uuid.UUID(message_id).bytes)
-        assert connection.expect(Op.ACK_RESULT).body == b"\0\0\0\1\0", "the message was not leased"
+        connection.send(op, 1, b"\0\0\0\1" + item)
+        assert connection.expect(Op(op + 1)).body == b"\0\0\0\1\0", "the message was not leased"
 
 
 def read_exactly(stream: socket.socket, size: int) -> bytes:
