@@ -1,6 +1,7 @@
 // The main flows of the UI, against a real broker. The tests run in order and share one page.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, afterEach, test } from "node:test";
@@ -127,6 +128,67 @@ test("a dry run moves nothing, and the redrive moves what it reported", async ()
   assert.deepEqual([await depth("work"), await depth("dead")], [2, 1]);
 });
 
+/** Publishes a message and rejects it. @param {string} queue */
+async function deadLetter(queue) {
+  await publish(queue, "failed");
+  const reject = { count: 1, ackmode: "reject_requeue_false", encoding: "auto" };
+  await broker.api("POST", `${queuePath(queue)}/get`, reject);
+}
+
+/** Redrives from a queue's tab, which must offer one message. @param {string} queue */
+async function redriveOne(queue, destination = "") {
+  await ui.go("queues", "/", queue, "redrive");
+  await ui.heading(queue);
+  await page.getByLabel("Destination").fill(destination);
+  await ui.button("Dry run").click();
+  await ui.button("Redrive").waitFor();
+  const latest = page.locator("article").first();
+  await latest.getByText("1 message would move").waitFor();
+  await ui.act("Redrive");
+  await latest.filter({ hasText: "1 message moved" }).getByText("done").waitFor();
+}
+
+test("a Fila queue's tab redrives its dead-letter queue, and no live message", async () => {
+  await once(broker.spawn("queue", "create", "hooks", "--max-attempts", "1"), "exit");
+  await broker.api("PUT", queuePath("spare"), { durable: true });
+  await deadLetter("hooks");
+  for (const payload of ["live 1", "live 2"]) await publish("hooks", payload);
+  await redriveOne("hooks", "spare");
+  await page.getByText("hooks.dlq holds 0 dead letters").waitFor();
+  assert.deepEqual(await Promise.all(["hooks", "spare"].map(depth)), [2, 1]);
+});
+
+test("a shared dead-letter target gives up only the dead letters in question", async () => {
+  const queues = ["shop-a", "shop-b", "parked", "review"];
+  for (const it of queues) await broker.api("PUT", queuePath(it), { durable: true });
+  await broker.api("POST", "/api/bindings/%2F/e/amq.fanout/q/parked", {});
+  const definition = { "dead-letter-exchange": "amq.fanout" };
+  await broker.api("PUT", "/api/policies/%2F/shops", { pattern: "^shop-", definition });
+  await publish("parked", "live");
+  for (const it of ["shop-b", "shop-a"]) await deadLetter(it);
+  await publish("shop-a", "live");
+  while ((await depth("parked")) < 3) {
+    // Dead letters move after the reply.
+  }
+  await redriveOne("shop-a");
+  assert.deepEqual(await Promise.all(queues.map(depth)), [2, 0, 2, 0]);
+  await redriveOne("parked", "review");
+  assert.deepEqual(await Promise.all(queues.map(depth)), [2, 0, 1, 1]);
+});
+
+test("a queue without dead letters offers none of its messages", async () => {
+  await publish("many-102", "live");
+  await ui.go("queues", "/", "many-102", "redrive");
+  await page.getByText("many-102 has no dead-letter queue.").waitFor();
+  await ui.button("Search the whole queue").click();
+  await ui.button("Dry run").click();
+  await page.getByText("1 skipped: they are not dead letters").waitFor();
+  await page.getByLabel("Destination").fill("spare");
+  await ui.button("Dry run").click();
+  await page.getByRole("alert").getByText("may hold live messages").waitFor();
+  assert.equal(await ui.button("Redrive").count(), 0);
+});
+
 test("the route tester follows a binding that is added and removed", async () => {
   await ui.go("exchanges");
   await ui.link("amq.topic").click();
@@ -207,6 +269,8 @@ test("a restricted user sees only what it may do, until its password changes", a
   await ui.link("work").click();
   await ui.link("Messages").click();
   await page.getByText("retry 1").waitFor();
+  await ui.link("Redrive").click();
+  await page.getByText("that you may read").waitFor();
   for (const hidden of [
     ui.link("Users"),
     ui.link("Policies"),

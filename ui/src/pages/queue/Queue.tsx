@@ -16,7 +16,7 @@ import { Publish } from "../Publish";
 import { Activity, useSamples } from "./Activity";
 import { Findings } from "./Findings";
 import { Messages } from "./Messages";
-import { Redrive } from "./Redrive";
+import { RedriveTab } from "./RedriveTab";
 import { Settings } from "./Settings";
 
 export type QueueId = { vhost: string; name: string };
@@ -60,7 +60,7 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
             />
             {tab === "" && <Activity queue={queue} samples={samples} mayInspect={mayInspect} />}
             {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
-            {tab === "redrive" && <Redrive queue={id} />}
+            {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
             {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
             {tab === "settings" && <Settings queue={queue} mayInspect={mayInspect} />}
           </>

@@ -1,5 +1,6 @@
 // Moves dead letters back. A redrive can start only from the result of its dry run.
 
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { messageOf, type Schemas, send } from "../../api/client";
 import { refresh, useApi } from "../../api/polling";
@@ -11,6 +12,7 @@ import { Empty, Failure, Loaded } from "../../components/status";
 import { toast } from "../../components/toast";
 import { Badge, Bar, Link, Prose, Time, type Tone } from "../../components/values";
 import * as format from "../../format";
+import { originFilter, type Source } from "./deadLetters";
 import type { QueueId } from "./Queue";
 
 type Job = Schemas["Job"];
@@ -20,15 +22,24 @@ const JOBS = "/api/tanda/vhosts/{vhost}/queues/{name}/redrives";
 const JOB = "/api/tanda/vhosts/{vhost}/queues/{name}/redrives/{id}";
 const TONES: Record<string, Tone> = { running: "info", done: "ok", failed: "critical" };
 
-function requestOf(values: Values) {
+/** The queue whose dead letters move, if the source's other messages must be excluded. */
+function originOf(values: Values, { name, kind, origins }: Source): string | undefined {
+  if (kind !== "self") return origins[0];
+  // With a destination and no filter, the broker would move live messages too.
+  if (!values.text("origin") && !values.text("to")) return undefined;
+  const origin = values.text("origin") || (origins.length === 1 && origins[0]);
+  if (origin && origin !== name) return origin;
+  throw new Error(`${name} may hold live messages. Name another queue under “Dead-lettered by”.`);
+}
+
+function requestOf(values: Values, origin: string | undefined) {
   const text = (name: string) => values.text(name) || undefined;
-  const header = text("header");
   return {
     filter: {
       contains: text("payload"),
       fairness_key: text("fairness_key"),
       reason: text("reason"),
-      header: header ? [header] : [],
+      header: [text("header"), origin && originFilter(origin)].filter((it) => it !== undefined),
     },
     count: values.number("count"),
     rate: values.number("rate"),
@@ -36,13 +47,16 @@ function requestOf(values: Values) {
   };
 }
 
-export function Redrive({ queue }: { queue: QueueId }) {
+export function Redrive(props: { vhost: string; source: Source; children: ComponentChildren }) {
+  const { vhost, source } = props;
+  const queue = { vhost, name: source.name };
   const list = useApi(JOBS, queue, { everyMs: 1000 });
-  const [tried, setTried] = useState<{ id: string; request: Request }>();
+  const [tried, setTried] = useState<{ id: string; request: Request; origin?: string }>();
   const { busy, error, onSubmit } = useSubmit(async (values) => {
-    const request = requestOf(values);
+    const origin = originOf(values, source);
+    const request = requestOf(values, origin);
     const body = { ...request, rate: undefined, dry_run: true };
-    setTried({ request, id: (await send("post", JOBS, queue, { body })).id });
+    setTried({ request, origin, id: (await send("post", JOBS, queue, { body })).id });
     refresh();
   });
   const start = (job: Job) =>
@@ -61,7 +75,8 @@ export function Redrive({ queue }: { queue: QueueId }) {
         primary
       >
         <p>
-          The messages leave <strong>{queue.name}</strong>, and consumers receive them again.
+          The dead letters {tried.origin && `of ${tried.origin} `}leave{" "}
+          <strong>{queue.name}</strong>, and consumers receive them again.
         </p>
       </Action>
     );
@@ -69,6 +84,7 @@ export function Redrive({ queue }: { queue: QueueId }) {
     <div class="columns">
       <Card title="Move dead letters back">
         <form class="stack" onSubmit={onSubmit} onInput={() => setTried(undefined)}>
+          {props.children}
           <p class="muted">Every field is optional. A dry run shows what would move.</p>
           <div class="fields">
             <Input name="payload" label="Payload contains" />
@@ -82,6 +98,9 @@ export function Redrive({ queue }: { queue: QueueId }) {
             <Input name="count" label="Maximum count" type="number" placeholder="all" />
             <Input name="rate" label="Messages per second" type="number" placeholder="no limit" />
           </div>
+          {source.kind === "self" && (
+            <Input name="origin" label="Dead-lettered by" placeholder="any queue" />
+          )}
           <Input
             name="to"
             label="Destination"
@@ -137,7 +156,8 @@ function Progress({ job, queue }: { job: Job; queue: QueueId }) {
       ))}
       {job.skipped_reasons.map((it) => (
         <p key={it.reason + it.queue} class="muted">
-          {format.count(it.count)} skipped: <Prose text={it.message} />
+          {format.count(it.count)} skipped:{" "}
+          <Prose text={it.reason === "no_destination" ? "they are not dead letters" : it.message} />
         </p>
       ))}
       <Failure message={job.error ?? undefined} />
