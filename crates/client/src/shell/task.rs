@@ -350,7 +350,10 @@ impl<D: Dial, V: Drive> Task<D, V> {
             match opened {
                 Ok((link, connection)) => {
                     self.driver.attach(connection);
-                    log.write("reconnected", format_args!("{attempt} attempts had failed"));
+                    log.write(
+                        "reconnected",
+                        format_args!("attempt {}", attempt.saturating_add(1)),
+                    );
                     self.report(ConnectionState::Connected);
                     return Some(link);
                 }
