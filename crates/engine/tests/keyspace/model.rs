@@ -44,6 +44,9 @@ pub(crate) struct Model {
     keys: BTreeMap<String, Key>,
     waits: Vec<Wait>,
     versions_gone: u64,
+    /// The version that the store gave to the key of this step. A new value starts above deleted
+    /// collections too, whose versions the model does not count; the caller checks that.
+    pub(crate) version_given: u64,
     tokens: u64,
     made: u64,
     /// This step's replies, by request token.
@@ -490,7 +493,7 @@ impl Model {
         let mut key = self.keys.remove(name).unwrap();
         if let Body::Value(_, version) = &mut key.body {
             self.versions_gone = self.versions_gone.max(*version);
-            *version = self.versions_gone + 1;
+            *version = self.version_given.max(self.versions_gone + 1);
         }
         self.keys.insert(to.to_owned(), key);
         self.serve_items(to);
@@ -506,7 +509,8 @@ impl Model {
         };
         let found = before.as_ref().map_or(0, |(_, version)| *version);
         let conflict = Err(format!("{:?}", KvError::VersionConflict { found }));
-        let next = before.as_ref().map_or(self.versions_gone, |(_, it)| *it) + 1;
+        let first = self.version_given.max(self.versions_gone + 1);
+        let next = before.as_ref().map_or(first, |(_, it)| it + 1);
         match write {
             KvWrite::SetValue {
                 value,

@@ -1,6 +1,8 @@
 //! Random histories: every reply matches the model, also after a restart from the log or from a
 //! snapshot taken in slices between commands.
 
+use std::collections::BTreeMap;
+
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
@@ -210,6 +212,8 @@ struct Run {
     random: Random,
     capture: Option<Capture>,
     asked: Vec<ReplyTo>,
+    /// The highest version that each name has had.
+    versions: BTreeMap<Box<str>, u64>,
     /// Number of restarts from a snapshot.
     captured: u32,
 }
@@ -256,13 +260,33 @@ impl Run {
             8 if self.random.chance(30) => self.restart(),
             _ => {
                 let op = self.random.op();
-                let reply = self.world.ask(1, op.clone());
+                let reply = self.ask(&op);
                 self.asked.push(reply);
                 self.model.now = self.world.now;
                 self.model.ask(reply.token, &op);
                 self.compare(&format!("{op:?}"));
             }
         }
+    }
+
+    /// Sends a command, and checks that a write gives no name a version that it has had.
+    fn ask(&mut self, op: &KvOp) -> ReplyTo {
+        let name = match op {
+            KvOp::Write {
+                write: KvWrite::Rename { to },
+                ..
+            } => to,
+            KvOp::Write { key, .. } | KvOp::Pop { key, .. } | KvOp::Acquire { key, .. } => key,
+            _ => return self.world.ask(1, op.clone()),
+        };
+        let before = self.world.version(name);
+        let reply = self.world.ask(1, op.clone());
+        if let Some(version) = self.world.version(name) {
+            let highest = self.versions.insert(name.clone(), version).max(before);
+            assert!(Some(version) == before || Some(version) > highest, "{op:?}");
+            self.model.version_given = version;
+        }
+        reply
     }
 
     fn restart(&mut self) {
@@ -313,6 +337,7 @@ fn random_histories_match_the_model() {
             random: Random(SplitMix64::seed_from_u64(seed.into())),
             capture: None,
             asked: Vec::new(),
+            versions: BTreeMap::new(),
             captured: 0,
         };
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {

@@ -253,10 +253,10 @@ fn keys_expire_on_time() {
     assert_eq!(w.write("n", KvWrite::Persist), bool(false));
     w.go(1_000);
     assert_eq!(w.read("n", KvRead::Counter), Ok(KvReply::Integer(2)));
-    // An expired key can be replaced by one of another type.
+    // An expired key can be replaced by one of another type, with a higher version.
     w.did("n", KvWrite::Expire { ttl_ms: 1 });
     w.now += 1;
-    assert_eq!(w.write("n", set("a")), Ok(KvReply::Version(2)));
+    assert_eq!(w.write("n", set("a")), Ok(KvReply::Version(7)));
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Key-value test harness: an engine with an in-memory journal and a manual clock.
 
-use std::sync::Arc;
-
+use tanda_engine::typed::{Action, Command, Inspection, Token};
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, ContentRead,
     Datum, DatumForm, Engine, EngineConfig, Event, IndexRange, Journal, KeyScan, KvError, KvInput,
@@ -203,6 +202,26 @@ impl World {
         self.does(KvOp::Read { key, read })
     }
 
+    /// A field of the result of a read in the published dialect; `None` without the key.
+    pub(crate) fn inspect(&mut self, key: &str, read: Inspection, field: &str) -> Option<Token> {
+        let (key, action) = (key.into(), Action::Inspect(read));
+        let result = match self.does(KvOp::Typed(Box::new(Command::Key { key, action }))) {
+            Ok(KvReply::Document(result)) => result,
+            Err(KvError::NotFound) => return None,
+            other => panic!("{other:?}"),
+        };
+        let is_other = |it: &&Token| !matches!(it, Token::Name(name) if name == field);
+        result.tokens().iter().skip_while(is_other).nth(1).cloned()
+    }
+
+    /// The version of a key of any kind.
+    pub(crate) fn version(&mut self, key: &str) -> Option<u64> {
+        match self.inspect(key, Inspection::Memory, "version")? {
+            Token::Unsigned(version) => Some(version),
+            other => panic!("{other:?}"),
+        }
+    }
+
     pub(crate) fn cancel(&mut self, reply: ReplyTo) {
         self.request(Request::Conn(
             reply.conn,
@@ -382,6 +401,5 @@ pub(crate) fn item(outcome: &Outcome) -> String {
 }
 
 pub(crate) fn text(datum: &Datum) -> String {
-    let bytes: &Arc<[u8]> = &datum.bytes;
-    String::from_utf8(bytes.to_vec()).unwrap()
+    String::from_utf8(datum.bytes.to_vec()).unwrap()
 }

@@ -64,10 +64,7 @@ impl Keyspace {
         self.retire_version(step, id);
         self.record_change(step, id, Change::Renamed { name: to.clone() });
         // An earlier key under the new name may have had any version up to the highest retired one.
-        let version = match key_type == KeyType::Value {
-            true => self.store.counters.version.saturating_add(1),
-            false => self.unused_version(),
-        };
+        let version = self.unused_version();
         self.record_change(step, id, Change::Version { version });
         self.serve_all(step, &to);
         self.serve_lock(step, key);

@@ -69,10 +69,9 @@ impl Keyspace {
         Ok(KvReply::Version(version))
     }
 
-    /// The next version, never one that a deleted value had.
+    /// The next version, never one that a deleted key of any kind had.
     fn next_version(&self, before: Option<u64>) -> u64 {
-        let before = before.unwrap_or(self.store.counters.version);
-        before.saturating_add(1)
+        before.map_or_else(|| self.unused_version(), |it| it.saturating_add(1))
     }
 
     pub(crate) fn value_swap(
