@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ahash::RandomState;
 use tanda_base::{Lsn, Millis};
 
+use crate::blob::Blob;
 use crate::datum::{Datum, DatumForm, KeyType};
 use crate::list::List;
 use crate::member::Member;
@@ -20,6 +21,7 @@ const ENTRY: usize = 40;
 #[derive(Debug)]
 pub(crate) enum Body {
     Value(Datum),
+    Blob(Box<Blob>),
     Counter(i64),
     Map(Box<Map>),
     List(Box<List>),
@@ -74,7 +76,7 @@ impl Body {
 
     pub(crate) const fn storage(&self) -> KeyType {
         match self {
-            Self::Value(_) => KeyType::Value,
+            Self::Value(_) | Self::Blob(_) => KeyType::Value,
             Self::Counter(_) => KeyType::Counter,
             Self::Map(_) => KeyType::Map,
             Self::List(_) => KeyType::List,
@@ -87,7 +89,7 @@ impl Body {
     /// Number of fields, items or members; 1 for scalars.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Value(_) | Self::Counter(_) | Self::Lock { .. } => 1,
+            Self::Value(_) | Self::Blob(_) | Self::Counter(_) | Self::Lock { .. } => 1,
             Self::Map(map) => map.fields.len(),
             Self::List(list) => list.len(),
             Self::Set(set) => set.members.len(),
@@ -99,6 +101,7 @@ impl Body {
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
             Self::Value(datum) => datum.memory_bytes(),
+            Self::Blob(_) => size_of::<Blob>(),
             Self::Counter(_) | Self::Lock { .. } => 0,
             Self::Map(map) => map.bytes,
             Self::List(list) => list.memory_bytes(),
@@ -110,7 +113,7 @@ impl Body {
     /// Removes one element, for incremental cleanup. Returns false if there is none.
     pub(crate) fn shrink(&mut self) -> bool {
         match self {
-            Self::Value(_) | Self::Counter(_) | Self::Lock { .. } => false,
+            Self::Value(_) | Self::Blob(_) | Self::Counter(_) | Self::Lock { .. } => false,
             Self::Map(map) => map.fields.pop_last().is_some(),
             Self::List(list) => list.shrink(),
             Self::Set(set) => set.members.pop_last().is_some(),
@@ -120,7 +123,7 @@ impl Body {
 
     pub(crate) fn assert_invariants(&self) {
         match self {
-            Self::Value(_) | Self::Counter(_) | Self::Lock { .. } => {}
+            Self::Value(_) | Self::Blob(_) | Self::Counter(_) | Self::Lock { .. } => {}
             Self::Map(map) => {
                 let bytes = map.fields.iter().map(|(name, it)| map_bytes(name, it));
                 assert_eq!(bytes.sum::<usize>(), map.bytes, "bytes of fields");
@@ -197,6 +200,7 @@ impl Key {
         match (&self.declaration, &self.body) {
             (Some(declaration), _) => declaration.data_type,
             (None, Body::Value(datum)) => datum.data_type(),
+            (None, Body::Blob(_)) => DataType::BinaryString,
             (None, Body::Counter(_)) => DataType::AtomicCounter,
             (None, Body::Map(_)) => DataType::Hashmap,
             (None, Body::List(_)) => DataType::List,

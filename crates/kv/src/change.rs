@@ -85,6 +85,11 @@ pub(crate) enum Change {
         version: u64,
     },
     Declared(Box<Declaration>),
+    /// The value consists of the chunks in another key.
+    Blob {
+        chunks_id: u64,
+        size: u64,
+    },
 }
 
 /// Monotonic counters of a keyspace.
@@ -150,6 +155,7 @@ impl Change {
             Self::Counters(_) => 18,
             Self::Version { .. } => 19,
             Self::Declared(_) => 20,
+            Self::Blob { .. } => 21,
         }
     }
 
@@ -204,6 +210,10 @@ impl Change {
             }
             Self::Lock { token: number } | Self::Version { version: number } => {
                 put_varint(out, *number);
+            }
+            Self::Blob { chunks_id, size } => {
+                put_varint(out, *chunks_id);
+                put_varint(out, *size);
             }
             Self::Counters(counters) => {
                 put_varint(out, counters.id);
@@ -305,6 +315,10 @@ impl Change {
                 version: reader.varint()?,
             },
             20 => Self::Declared(Box::new(Declaration::decode(reader)?)),
+            21 => Self::Blob {
+                chunks_id: reader.varint()?,
+                size: reader.varint()?,
+            },
             tag => return Err(reader.problem(&format!("change {tag} of a key is unknown"))),
         })
     }
@@ -457,6 +471,13 @@ mod tests {
             ),
             (Change::Version { version: 4 }, vec![19, 7, 4]),
             (
+                Change::Blob {
+                    chunks_id: 6,
+                    size: 5,
+                },
+                vec![21, 7, 6, 5],
+            ),
+            (
                 Change::Value {
                     version: 1,
                     datum: Datum::typed(DataType::Integer, b"5"),
@@ -493,7 +514,7 @@ mod tests {
     fn malformed_changes_are_rejected() {
         for bytes in [
             &[0, 0][..],
-            &[21, 0],
+            &[22, 0],
             &[5, 0, 1, 143, 0],
             &[16, 0, 0, 2, 255, 15],
             &[1, 0, 8, 0, 0, 0],

@@ -1,10 +1,10 @@
 //! Payloads and key types.
 
 use core::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::shared_bytes::SharedBytes;
 use crate::typed::DataType;
 
 /// The encoding of a [`Datum`].
@@ -31,7 +31,7 @@ impl DatumForm {
 }
 
 /// One payload. Clones share the bytes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Datum {
     /// The encoding.
     pub form: DatumForm,
@@ -39,7 +39,7 @@ pub struct Datum {
     pub tag: Option<DataType>,
     /// The bytes.
     #[serde(with = "tanda_base::as_bytes")]
-    pub bytes: Arc<[u8]>,
+    pub bytes: SharedBytes,
 }
 
 impl Datum {
@@ -112,7 +112,7 @@ impl Datum {
 
 impl fmt::Debug for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = self.bytes.get(..64).unwrap_or(&self.bytes);
+        let bytes = self.bytes.slice(0..64);
         write!(f, "{:?}(\"{}\")", self.form, bytes.escape_ascii())
     }
 }

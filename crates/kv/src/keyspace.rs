@@ -41,6 +41,7 @@ pub(crate) struct Step<'a> {
     has_changes: bool,
     /// False while disk or memory is full.
     may_add: bool,
+    pub(crate) may_keep_chunks: bool,
     keys_max: u32,
     /// Ids of the keys that the record changes, and whether it sets their version.
     touched: Vec<(u64, bool)>,
@@ -62,6 +63,7 @@ impl<'a> Step<'a> {
             has_changes: false,
             may_add: cx.may_add,
             wall_offset: cx.wall_offset,
+            may_keep_chunks: cx.may_keep_chunks,
             keys_max: cx.keys_max,
             touched: Vec::new(),
             frees_names: false,
@@ -146,8 +148,13 @@ impl Keyspace {
         found.map_or(self.deleted_lsn, |key| key.written)
     }
 
-    /// Appends a change to the record and applies it.
+    /// Appends a change to the record and applies it. The chunks of a blob end with its value.
     pub(crate) fn record_change(&mut self, step: &mut Step<'_>, id: u64, change: Change) {
+        if matches!(change, Change::Value { .. } | Change::Deleted)
+            && let Some(chunks) = self.store.chunks_of(id)
+        {
+            self.record_change(step, chunks.id, Change::Deleted);
+        }
         change.encode(id, step.record);
         step.has_changes = true;
         step.frees_names |= matches!(change, Change::Deleted | Change::Renamed { .. });
@@ -171,7 +178,7 @@ impl Keyspace {
             // A value's version changes only with its payload, unless the command says otherwise.
             if let Some((id, false)) = step.touched.get(at).copied()
                 && let Some(key) = self.store.keys.get(id)
-                && !matches!(key.body, Body::Value(_))
+                && key.body.storage() != KeyType::Value
             {
                 self.raise_version(step, id);
             }
@@ -209,7 +216,7 @@ impl Keyspace {
             return Err(KvError::Storage);
         }
         let max = step.keys_max;
-        if is_new && self.store.keys.len() >= max as usize {
+        if is_new && self.store.count() >= max as usize {
             return Err(KvError::TooManyKeys { max });
         }
         Ok(())
@@ -283,7 +290,7 @@ impl Keyspace {
             return;
         };
         let version = key.version;
-        if !matches!(key.body, Body::Value(_)) {
+        if key.body.storage() != KeyType::Value {
             if version > self.store.retired_version {
                 self.record_change(step, 0, Change::Version { version });
             }

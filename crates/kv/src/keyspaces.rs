@@ -39,6 +39,8 @@ pub struct Context<'a> {
     pub wall_offset: WallOffset,
     /// False while disk or memory is full; commands that need space then fail.
     pub may_add: bool,
+    /// False while a node of the cluster may be unable to read a blob that stays in chunks.
+    pub may_keep_chunks: bool,
     /// Maximum keys per virtual host.
     pub keys_max: u32,
     /// The broker's queues and exchanges.
@@ -226,7 +228,8 @@ impl Keyspaces {
     /// Ends recovery and builds the name index and timers. `end` is the end of the log.
     ///
     /// # Errors
-    /// Two keys have the same name or a collection is empty, which an intact log never causes.
+    /// Two keys have the same name, a collection is empty or a blob is incomplete, which an intact
+    /// log never causes.
     pub fn start(&mut self, end: Lsn) -> Result<(), ReplayError> {
         (self.is_live, self.start) = (true, end);
         for (vhost, space) in &mut self.spaces {
@@ -279,7 +282,7 @@ impl Keyspaces {
     #[must_use]
     pub fn count(&self, vhost: VhostId) -> usize {
         let space = self.spaces.get(&vhost);
-        space.map_or(0, |space| space.store.keys.len())
+        space.map_or(0, |space| space.store.count())
     }
 
     /// Checks indexes, timers and memory accounting against the keys.

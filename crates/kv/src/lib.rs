@@ -18,6 +18,7 @@
 //!   in the same record.
 //! - [`typed`] builds the data types of the published Amaquet dialect on the same keys.
 
+mod blob;
 mod body;
 mod change;
 mod commands;
@@ -29,6 +30,7 @@ mod list;
 mod member;
 mod op;
 mod ranking;
+mod shared_bytes;
 mod snapshot;
 mod store;
 pub mod typed;
@@ -40,4 +42,5 @@ pub use op::{
     AddedPart, Condition, IndexRange, KeyFilter, KeyScan, KvError, KvOp, KvRead, KvReply,
     KvRequest, KvWrite, ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
 };
+pub use shared_bytes::SharedBytes;
 pub use snapshot::SnapshotCursor;

@@ -190,6 +190,10 @@ fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
             version,
             datum: datum.clone(),
         },
+        Body::Blob(blob) => Change::Blob {
+            chunks_id: blob.chunks_id,
+            size: blob.size,
+        },
         Body::Counter(value) => Change::Counter { value: *value },
         Body::Lock { token } => Change::Lock { token: *token },
         Body::List(list) => {
@@ -205,7 +209,7 @@ fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
 fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
     let id = key.id;
     match &key.body {
-        Body::Value(_) | Body::Counter(_) | Body::Lock { .. } => {}
+        Body::Value(_) | Body::Blob(_) | Body::Counter(_) | Body::Lock { .. } => {}
         Body::Map(map) => {
             let after = match part {
                 Part::Fields(field) => Excluded(&**field),

@@ -7,9 +7,10 @@ use ahash::RandomState;
 use tanda_base::Lsn;
 use tanda_base::collections::IncrementalTable;
 
+use crate::blob::{self, Blob};
 use crate::body::{Body, Key, NEVER};
 use crate::change::{Change, Counters};
-use crate::datum::KeyType;
+use crate::datum::{Datum, KeyType};
 use crate::id_map::IdMap;
 use crate::typed::Namespace;
 
@@ -32,6 +33,8 @@ pub(crate) struct Store {
     last_found: Cell<Option<u64>>,
     /// Expiry times with key ids.
     timers: BTreeSet<(u64, u64)>,
+    /// The ids of the keys that have the chunks of blobs.
+    chunk_maps: BTreeSet<u64>,
     is_live: bool,
     hasher: RandomState,
     bytes: usize,
@@ -48,6 +51,7 @@ impl Store {
             index: IncrementalTable::new(),
             last_found: Cell::new(None),
             timers: BTreeSet::new(),
+            chunk_maps: BTreeSet::new(),
             is_live: false,
             hasher: hasher.clone(),
             bytes: 0,
@@ -57,6 +61,30 @@ impl Store {
 
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The number of keys, in which a blob counts once.
+    pub(crate) fn count(&self) -> usize {
+        self.keys.len() - self.chunk_maps.len()
+    }
+
+    /// The payload of a key that is a value.
+    pub(crate) fn value(&self, key: &Key) -> Option<Datum> {
+        if let Body::Value(datum) = &key.body {
+            Some(datum.clone())
+        } else if let Body::Blob(blob) = &key.body {
+            blob.datum(&self.keys)
+        } else {
+            None
+        }
+    }
+
+    /// The hidden key with the chunks of the key `id`, if that is a blob.
+    pub(crate) fn chunks_of(&self, id: u64) -> Option<&Key> {
+        let Body::Blob(blob) = &self.keys.get(id)?.body else {
+            return None;
+        };
+        self.keys.get(blob.chunks_id)
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Key> {
@@ -89,7 +117,8 @@ impl Store {
         }
     }
 
-    /// After salvage: removes empty collections and all but the newest key of each name.
+    /// After salvage: removes empty collections, incomplete blobs, and all but the newest key of
+    /// each name.
     pub(crate) fn repair(&mut self) {
         let mut newest = BTreeMap::new();
         let mut invalid = Vec::new();
@@ -103,11 +132,21 @@ impl Store {
         for id in invalid {
             self.remove(id);
         }
+        for id in self.damaged_blobs() {
+            self.remove(id);
+        }
     }
 
-    /// Ends recovery. Fails on duplicate names or empty collections, which an intact log never has.
+    fn damaged_blobs(&self) -> Vec<u64> {
+        blob::damaged(&self.keys, self.chunk_maps.clone())
+    }
+
+    /// Ends recovery. Fails on what [`Self::repair`] removes, which an intact log never has.
     pub(crate) fn start(&mut self) -> Result<(), String> {
         self.is_live = true;
+        if let Some(id) = self.damaged_blobs().first() {
+            return Err(format!("key {id} is part of an incomplete blob"));
+        }
         let ids: Vec<u64> = self.keys.iter().map(|(id, _)| id).collect();
         for id in ids {
             let Some(key) = self.keys.get(id) else {
@@ -191,7 +230,13 @@ impl Store {
                     key.version = version;
                 }
             }
-            Change::Declared(it) => self.update(id, |key| key.declaration = Some(it)),
+            Change::Declared(it) => {
+                match it.state.namespace() == Namespace::Chunks && self.keys.get(id).is_some() {
+                    true => self.chunk_maps.insert(id),
+                    false => self.chunk_maps.remove(&id),
+                };
+                self.update(id, |key| key.declaration = Some(it));
+            }
             change @ Change::Value { version, .. } => self.update(id, |key| {
                 key.version = version;
                 apply_to(&mut key.body, change);
@@ -202,6 +247,7 @@ impl Store {
                 self.update(id, |key| apply_to(&mut key.body, change));
             }
             change @ (Change::Counter { .. }
+            | Change::Blob { .. }
             | Change::Field { .. }
             | Change::FieldRemoved { .. }
             | Change::Items { .. }
@@ -246,6 +292,7 @@ impl Store {
         self.remove_from_index(id);
         if let Some(key) = self.keys.remove(id) {
             self.bytes -= key.memory_bytes();
+            self.chunk_maps.remove(&id);
             self.defer_drop(key.body);
         }
     }
@@ -314,6 +361,7 @@ impl Store {
         }
         if self.is_live {
             assert_eq!(self.index.len(), self.keys.len(), "keys in the index");
+            assert!(self.damaged_blobs().is_empty(), "blobs and their chunks");
         }
         let timed = self.keys.iter().filter(|(_, key)| key.expires_at != NEVER);
         assert!(!self.is_live || timed.count() == self.timers.len());
@@ -322,7 +370,12 @@ impl Store {
 
 fn apply_to(body: &mut Body, change: Change) {
     match (body, change) {
-        (Body::Value(value), Change::Value { datum, .. }) => *value = datum,
+        (body @ (Body::Value(_) | Body::Blob(_)), Change::Value { datum, .. }) => {
+            *body = Body::Value(datum)
+        }
+        (body @ Body::Value(_), Change::Blob { chunks_id, size }) => {
+            *body = Body::Blob(Box::new(Blob::new(chunks_id, size)));
+        }
         (Body::Counter(counter), Change::Counter { value }) => *counter = value,
         (Body::Map(map), Change::Field { field, datum }) => map.set(field, datum),
         (Body::Map(map), Change::FieldRemoved { field }) => map.remove(&field),

@@ -121,6 +121,7 @@ impl Engine {
             now: cx.now,
             wall_offset: self.config.wall_offset,
             may_add: !self.space.is_full,
+            may_keep_chunks: self.config.cluster_version >= 2,
             keys_max: self.config.limits.keys_max,
             objects: &Catalog {
                 queues: &self.state.queues,

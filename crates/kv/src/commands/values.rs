@@ -13,12 +13,9 @@ use crate::typed::{Declaration, Lease, State};
 impl Keyspace {
     fn value(&self, now: Millis, key: &str) -> Result<Option<VersionedDatum>, KvError> {
         let found = self.find_typed(now, key, KeyType::Value)?;
-        let Some((Body::Value(datum), version)) = found.map(|key| (&key.body, key.version)) else {
-            return Ok(None);
-        };
-        Ok(Some(VersionedDatum {
-            value: datum.clone(),
-            version,
+        Ok(found.and_then(|key| {
+            let (value, version) = (self.store.value(key)?, key.version);
+            Some(VersionedDatum { value, version })
         }))
     }
 

@@ -47,6 +47,8 @@ pub(crate) enum State {
         sequence: u64,
     },
     Upload(Box<Upload>),
+    /// The chunks of a committed blob.
+    Chunks,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -86,6 +88,7 @@ pub(crate) enum Namespace {
     Keys,
     Markers,
     Uploads,
+    Chunks,
 }
 
 impl Declaration {
@@ -118,6 +121,8 @@ impl State {
             Namespace::Markers
         } else if matches!(self, Self::Upload(_)) {
             Namespace::Uploads
+        } else if matches!(self, Self::Chunks) {
+            Namespace::Chunks
         } else {
             Namespace::Keys
         }
@@ -200,6 +205,7 @@ mod tests {
             (State::Typed(DataType::Integer), &[1, 3]),
             (State::Capacity(300), &[2, 0xac, 2]),
             (State::Closed, &[3]),
+            (State::Chunks, &[13]),
             (State::Sequence(7), &[4, 7]),
             (State::Stream { last, length: 3 }, &[5, 1, 2, 3]),
             (State::Name("g".into()), &[6, 1, b'g']),

@@ -9,7 +9,7 @@ use super::{
     Action, Arguments, Content, DataType, Declaration, Detail, Document, Done, Expiry, Inspection,
     Namespace, Object, Precondition, Right, Rights, State, done, invalid, is_read,
 };
-use crate::body::{Body, Key, NEVER};
+use crate::body::{Key, NEVER};
 use crate::change::Change;
 use crate::commands::ReplyBudget;
 use crate::datum::{Datum, DatumForm, KeyType};
@@ -309,7 +309,7 @@ impl<'s> Keys<'_, 's> {
                 && match key.namespace() {
                     Namespace::Keys => true,
                     Namespace::Markers => self.find(&key.name).is_some_and(|it| it.id == key.id),
-                    Namespace::Uploads => false,
+                    Namespace::Uploads | Namespace::Chunks => false,
                 }
         };
         loop {
@@ -371,7 +371,8 @@ fn inspect(target: &mut Target<'_, '_>, inspection: Inspection) -> Done {
             type: type_name,
             version: version,
             access_count: 0_u64,
-            approx_bytes: target.key().map_or(key.len(), Key::memory_bytes),
+            approx_bytes: target.key().map_or(key.len(), Key::memory_bytes)
+                + target.space.store.chunks_of(found.id).map_or(0, Key::memory_bytes),
             compressed: false,
         }),
         Inspection::Get => match found.data_type.get()(target)? {
@@ -383,20 +384,20 @@ fn inspect(target: &mut Target<'_, '_>, inspection: Inspection) -> Done {
             object => Ok(object),
         },
         Inspection::BlobRead { offset, length } => {
-            let blob = target.key().ok().and_then(|key| {
-                let Body::Value(value) = &key.body else {
-                    return None;
-                };
-                (value.form == DatumForm::Bytes).then_some(&value.bytes)
-            });
+            let blob = target
+                .key()
+                .ok()
+                .and_then(|it| target.space.store.value(it));
+            let blob = blob.filter(|it| it.form == DatumForm::Bytes);
             let found = KeyType::Other(found.data_type);
             let blob = blob.ok_or(KvError::WrongType { found })?;
-            let size = blob.len();
-            let Some(rest) = usize::try_from(offset).ok().and_then(|at| blob.get(at..)) else {
+            let size = blob.bytes.len();
+            let Some(start) = usize::try_from(offset).ok().filter(|it| *it <= size) else {
                 return invalid(format!("the offset {offset} is beyond the size {size}"));
             };
-            let part = usize::try_from(length).ok().and_then(|it| rest.get(..it));
-            let data = Document::plain(&Datum::new(DatumForm::Bytes, part.unwrap_or(rest)));
+            let end = usize::try_from(length).map_or(size, |it| start.saturating_add(it));
+            let bytes = blob.bytes.slice(start..end);
+            let data = Document::plain(&Datum { bytes, ..blob });
             done(object! { key: key, version: version, offset: offset, size: size, data: data })
         }
     }

@@ -10,7 +10,8 @@ use super::{
     Content, DataType, Declaration, Done, Expiry, Namespace, Right, State, UploadStep, done,
     invalid,
 };
-use crate::body::{Body, Map};
+use crate::blob::Blob;
+use crate::body::{Body, Map, NEVER};
 use crate::change::Change;
 use crate::datum::{Datum, DatumForm};
 use crate::object;
@@ -18,6 +19,8 @@ use crate::op::{KeyFilter, KvError};
 
 const IDLE_MS: u64 = 600_000;
 const CHUNKS_MAX: usize = 65_536;
+/// A smaller blob becomes an ordinary value, which needs no second key.
+const CHUNKED_BYTES_MIN: u64 = 4 << 10;
 
 pub(super) struct Uploads<'a, 's> {
     pub(super) keys: Keys<'a, 's>,
@@ -147,11 +150,41 @@ impl Uploads<'_, '_> {
         // A client can repeat a refused commit at no cost, so it must not copy the blob.
         let found = (self.keys).check_put(&key, DataType::BinaryString, precondition, rights)?;
         (self.keys.space).check_capacity(self.keys.step, found.is_none())?;
-        let (_, _, chunks) = self.find()?;
-        let chunks: Vec<&[u8]> = chunks.fields().values().map(|it| &*it.bytes).collect();
-        let content = Content::Value(Datum::new(DatumForm::Bytes, &chunks.concat()));
+        let keeps_chunks = total >= CHUNKED_BYTES_MIN && self.keys.step.may_keep_chunks;
+        let copied: Vec<&[u8]> = match keeps_chunks {
+            true => Vec::new(),
+            false => self
+                .find()?
+                .2
+                .fields()
+                .values()
+                .map(|it| &*it.bytes)
+                .collect(),
+        };
+        let content = Content::Value(Datum::new(DatumForm::Bytes, &copied.concat()));
         let reply = self.keys.put(&key, content, expiry, precondition, rights)?;
-        self.keys.space.discard(self.keys.step, id);
+        // An expiry in the past leaves no value.
+        let stored = self.keys.space.find(self.keys.step.now, &key);
+        match stored.filter(|it| keeps_chunks && matches!(it.body, Body::Value(_))) {
+            Some(value) => self.attach(value.id, &Blob::new(id, total)),
+            None => self.keys.space.discard(self.keys.step, id),
+        }
         Ok(reply)
+    }
+
+    /// Turns the upload into the chunks of the value `id`, which frees the upload's ID.
+    fn attach(
+        &mut self,
+        id: u64,
+        &Blob {
+            chunks_id, size, ..
+        }: &Blob,
+    ) {
+        let Keys { space, step, .. } = &mut self.keys;
+        let name = chunks_id.to_string().into();
+        space.set_state(step, chunks_id, State::Chunks);
+        space.record_change(step, chunks_id, Change::Renamed { name });
+        space.record_change(step, chunks_id, Change::Expires { expires_at: NEVER });
+        space.record_change(step, id, Change::Blob { chunks_id, size });
     }
 }

@@ -208,7 +208,7 @@ fn entries(reply: KvReply, offset: usize) -> Vec<StoredEntry> {
 }
 
 fn entry(name: Option<String>, datum: &Datum) -> StoredEntry {
-    let shown = datum.bytes.get(..VALUE_BYTES_MAX).unwrap_or(&datum.bytes);
+    let shown = &*datum.bytes.slice(0..VALUE_BYTES_MAX);
     let text = || String::from_utf8_lossy(shown).into_owned();
     let (encoding, value) = match datum.form {
         DatumForm::Json => ("json", text()),

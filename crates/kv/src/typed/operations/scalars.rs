@@ -24,10 +24,12 @@ pub(crate) fn new_json(_options: &Arguments) -> Initial {
 }
 
 pub(crate) fn get(target: &mut Target<'_, '_>) -> Done {
-    let (value, size) = (target.value()?, target.value()?.bytes.len());
+    let value = target.space.store.value(target.key()?);
+    let value = value.ok_or(KvError::NotFound)?;
+    let size = value.bytes.len();
     match value.form == DatumForm::Bytes && size > INLINE_BYTES_MAX {
         true => done(object! { chunked: true, size: size, read_command: "BLOB_READ" }),
-        false => done(Document::plain(value)),
+        false => done(Document::plain(&value)),
     }
 }
 

@@ -3,7 +3,7 @@
 use tanda_engine::Millis;
 
 use super::line::{Connection, field, number, objects, text, text_in};
-use super::{Cx, Pending};
+use super::{Cx, Pending, blobs};
 use crate::failure::Check;
 use crate::history::amaquet::{Amaquet, Granted, Presence};
 use crate::invariants::amaquet as invariant;
@@ -44,7 +44,7 @@ fn on_result(line: &mut Connection, asked: Pending, result: &str, cx: &mut Cx<'_
             written.floor = written.floor.max(*number);
         }
         Pending::Get { key, floor } => {
-            let found = field(result, "value").and_then(|it| number(it.text(), "data"));
+            let found = blobs::number_in(result);
             read_value(amaquet, key, *floor, found.ok_or_else(missing)?)?;
         }
         Pending::WriteRegister { key, value } => amaquet.register(key).on_written(*value),

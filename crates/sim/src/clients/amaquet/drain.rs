@@ -89,8 +89,9 @@ pub(super) fn on_answer(
     steps.pop();
     match (&step, result) {
         (Step::Value(key), found) => {
-            let found = found.and_then(|it| field(it, "value"));
-            let found = found.and_then(|it| number(it.text(), "data")).unwrap_or(0);
+            let found = found
+                .map_or(Some(0), super::blobs::number_in)
+                .ok_or_else(bad)?;
             let floor = amaquet.written.get(key).map_or(0, |it| it.floor);
             answers::read_value(amaquet, key, floor, found)
         }

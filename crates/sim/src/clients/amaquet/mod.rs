@@ -5,6 +5,7 @@
 //! client's earlier connection may still arrive.
 
 mod answers;
+mod blobs;
 mod drain;
 mod line;
 mod published;

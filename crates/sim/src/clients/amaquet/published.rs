@@ -2,13 +2,13 @@
 //! and lists of Tanda's dialect, so the responses are translated and checked like theirs.
 
 use super::line::{Connection, field, number, text};
-use super::{Pending, cancel, fresh};
+use super::{Pending, blobs, cancel, fresh};
 use crate::history::amaquet::{Amaquet, DECLARED_COUNTERS, DECLARED_LIST, Presence};
 use crate::random::Random;
 
 pub(super) fn act(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     let [multiset, event_log] = DECLARED_COUNTERS;
-    match random.below(12) {
+    match random.below(13) {
         0..=1 => {
             let key = random.pick(&[multiset, event_log, DECLARED_LIST]).copied();
             // Each key is named after its type.
@@ -33,6 +33,7 @@ pub(super) fn act(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Ran
             let (list, waits) = (DECLARED_LIST, true);
             operate(line, Pending::Pop { list, waits }, list, "DEQUEUE", "");
         }
+        11 => blobs::upload(line, amaquet),
         _ => cancel(line, random),
     }
 }
@@ -47,6 +48,9 @@ pub(super) fn translate(asked: &Pending, answer: Result<String, String>) -> Resu
         (Pending::Pop { .. }, Ok(result)) if field(&result, "value").is_some() => {
             let item = text(&result, "value").unwrap_or_default();
             Ok(format!(r#"{{"value":{}}}"#, super::payload(&item)))
+        }
+        (Pending::Set { .. }, Ok(results)) if !blobs::is_committed(&results) => {
+            Err("INTERNAL".to_owned())
         }
         (_, Ok(result)) => Ok(result),
         (asked, Err(code)) => Err(match (asked, code.as_str()) {
