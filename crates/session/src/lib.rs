@@ -46,7 +46,7 @@ mod unacked;
 
 pub use lifecycle::Lifecycle;
 pub use permits::Permits;
-pub use session::{Buffers, Session};
+pub use session::{Buffers, Session, Work};
 
 /// The earlier of two deadlines, where `None` is never. It runs after every read, where the minimum
 /// of a flattened array costs 2.5% of a connection's time.

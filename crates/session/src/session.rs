@@ -37,6 +37,17 @@ pub struct Buffers {
     pub delivery_bytes: usize,
 }
 
+/// A call that the driver is about to make.
+#[derive(Clone, Copy, Debug)]
+pub enum Work<'a> {
+    /// [`Session::on_bytes`] with this input.
+    Bytes(&'a [u8]),
+    /// [`Session::on_event`] with this event.
+    Event(&'a Event),
+    /// [`Session::on_written`] with this count.
+    Written(usize),
+}
+
 /// The state of one connection. It uses no I/O, clock or threads; the module describes how to drive
 /// it.
 pub trait Session {
@@ -63,6 +74,13 @@ pub trait Session {
 
     /// Reports that `bytes` of the output were written.
     fn on_written(&mut self, bytes: usize);
+
+    /// Whether the call may take longer than the size of its argument suggests, so that it should
+    /// not share a thread with other connections.
+    #[must_use]
+    fn is_long(&self, _work: Work<'_>) -> bool {
+        false
+    }
 
     /// Runs the work that is due at `now`.
     fn on_timer(&mut self, now: Millis);

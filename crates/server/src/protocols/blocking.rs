@@ -1,11 +1,23 @@
-//! Thresholds for encoding and decoding work that would block other tasks for too long.
+//! Encoding and decoding work that would block other tasks for too long.
 
 use tanda_engine::{AdminReply, Event, QueueEvent, WatchEvent};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::block_in_place;
 
 /// Input and contents above this size are converted with `block_in_place`.
 pub(super) const LONG_INPUT_BYTES: usize = 4 << 20;
 /// Responses with more items are encoded with `block_in_place`.
 const LONG_ANSWER_ITEMS: usize = 16 << 10;
+
+/// Runs `work`. If it is long, another thread serves the other connections meanwhile.
+pub(super) fn run(is_long: bool, work: impl FnOnce()) {
+    // A program may embed the broker in a runtime that has no other thread.
+    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        block_in_place(work);
+    } else {
+        work();
+    }
+}
 
 pub(super) fn is_long(event: &Event) -> bool {
     // Amaquet validates a whole payload before it sends the first piece.

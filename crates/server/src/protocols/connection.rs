@@ -18,19 +18,18 @@ use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_engine::{Event, Millis, Request};
 use tanda_session::{
-    Buffers, Session, earlier,
+    Buffers, Session, Work, earlier,
     login::{Authentication, LoginError},
 };
 use tokio::{
     sync::watch,
-    task::block_in_place,
     time::{Instant, Sleep, sleep_until},
 };
 
 use self::{broadcasts::Broadcasts, waiting::Woken};
 use super::{
     admission::Reservation,
-    blocking::{LONG_INPUT_BYTES, is_long},
+    blocking::{self, LONG_INPUT_BYTES},
     input::Input,
     login::{self, LoginCheck},
     memory::Share,
@@ -255,12 +254,8 @@ impl<P: Protocol> Connection<P> {
         for mut event in self.events.drain(..) {
             event.convert_to_wall_time(self.service.clock.engine_wall_offset());
             let session = &mut self.session;
-            if is_long(&event) {
-                // Let another thread serve other connections meanwhile.
-                block_in_place(|| session.on_event(now, event));
-            } else {
-                session.on_event(now, event);
-            }
+            let is_long = blocking::is_long(&event) || session.is_long(Work::Event(&event));
+            blocking::run(is_long, || session.on_event(now, event));
         }
         // An event may just have opened a virtual host that is already deleted.
         self.check_deleted_vhosts(now);
@@ -318,11 +313,9 @@ impl<P: Protocol> Connection<P> {
     /// Passes the buffered input to the session.
     fn decode(&mut self, now: Millis) {
         self.check_principals(now);
-        if self.input.len() > LONG_INPUT_BYTES {
-            block_in_place(|| self.session.on_bytes(now, self.input.bytes()));
-        } else {
-            self.session.on_bytes(now, self.input.bytes());
-        }
+        let input = self.input.bytes();
+        let is_long = input.len() > LONG_INPUT_BYTES || self.session.is_long(Work::Bytes(input));
+        blocking::run(is_long, || self.session.on_bytes(now, input));
         self.undecoded = !self.session.wants_input();
         // An alarm can last indefinitely, so frames blocked by it are dropped unconfirmed when the
         // peer disconnects.

@@ -3,9 +3,10 @@
 use std::io;
 
 use bytes::Buf;
-use tanda_session::Session;
+use tanda_session::{Session, Work};
 use tokio::time::Instant;
 
+use super::blocking;
 use crate::listen::Stream;
 
 #[derive(Debug, Default)]
@@ -39,7 +40,8 @@ impl Output {
                 Ok(Some(0)) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(Some(count)) => {
                     session.output().advance(count);
-                    session.on_written(count);
+                    let is_long = session.is_long(Work::Written(count));
+                    blocking::run(is_long, || session.on_written(count));
                     *sent_bytes += count as u64;
                     wrote = true;
                 }

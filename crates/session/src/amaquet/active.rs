@@ -115,6 +115,11 @@ impl Active {
         slot.entry.as_mut()
     }
 
+    pub(super) fn call(&self, token: u32) -> Option<&Call> {
+        let slot = self.slots.get(self.index_of(token)?)?;
+        slot.entry.as_ref().map(|it| &it.call)
+    }
+
     pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
         let slot = self.slot(token)?;
         let entry = slot.entry.take()?;
@@ -145,12 +150,17 @@ impl Active {
     }
 
     fn slot(&mut self, token: u32) -> Option<&mut Slot> {
+        let index = self.index_of(token)?;
+        self.slots.get_mut(index)
+    }
+
+    fn index_of(&self, token: u32) -> Option<usize> {
         let (generation, index) = split(token);
-        let slot = self.slots.get_mut(usize::from(index))?;
+        let slot = self.slots.get(usize::from(index))?;
         // The highest bit marks subscription tokens.
         let is_same =
             token & CONSUMER_BIT == 0 && (slot.generation ^ generation) & (u16::MAX >> 1) == 0;
-        is_same.then_some(slot)
+        is_same.then_some(usize::from(index))
     }
 
     /// Panics if the counters are inconsistent.

@@ -13,12 +13,12 @@ use tanda_wire::amaquet::{ErrorCode, Split};
 use super::active::Active;
 use super::outbound::Asked;
 use super::subs::Subs;
-use super::{AmaquetSession, State, Vhost, published};
+use super::{AmaquetSession, State, Vhost, long_work, published};
 use crate::audit::AuditEvent;
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
-use crate::{Buffers, Session};
+use crate::{Buffers, Session, Work};
 
 impl Session for AmaquetSession {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
@@ -76,6 +76,10 @@ impl Session for AmaquetSession {
         self.link.report_drained();
         self.link.outbound.on_idle();
         self.update_frame_timer();
+    }
+
+    fn is_long(&self, work: Work<'_>) -> bool {
+        long_work::is_long(self, work)
     }
 
     fn on_timer(&mut self, now: Millis) {

@@ -226,7 +226,7 @@ impl Link {
 }
 
 /// An event's approximate memory use.
-fn memory_bytes(event: &Event) -> usize {
+pub(super) fn memory_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
         Event::Queue(_, QueueEvent::Got(result)) => {

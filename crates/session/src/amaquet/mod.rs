@@ -56,6 +56,7 @@ mod input;
 mod key_ops;
 mod key_replies;
 mod link;
+mod long_work;
 mod message;
 mod on_pubsub;
 mod on_queue;

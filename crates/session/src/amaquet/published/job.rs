@@ -17,6 +17,7 @@ use super::render;
 use crate::amaquet::active::{Entry, Stop, Wait};
 use crate::amaquet::claims::Reserved;
 use crate::amaquet::command::{Admitted, Call};
+use crate::amaquet::events::memory_bytes;
 use crate::amaquet::key_replies::stop_failure;
 use crate::amaquet::link::Link;
 use crate::amaquet::outbound::Asked;
@@ -41,6 +42,8 @@ struct Job {
     vhost: VhostId,
     deadline: Millis,
     is_large_read: bool,
+    /// The size of the request and of the replies so far, which any later step may use.
+    received_bytes: usize,
     batch: Option<Batch>,
     /// Why the command was cancelled during one of its steps, if it was.
     stopped: Option<Stop>,
@@ -72,6 +75,7 @@ pub(in crate::amaquet) fn on_command(
         vhost: link.vhost()?,
         deadline: (link.now).after_ms(DEADLINE_MS.min(link.config.limits.max_wait_ms)),
         is_large_read: false,
+        received_bytes: payload.len(),
         batch: None,
         stopped: None,
     };
@@ -110,6 +114,7 @@ pub(in crate::amaquet) fn resume(
         fallback,
     } = *suspended;
     job.stopped = job.stopped.or(stopped);
+    job.received_bytes += reply.as_ref().map_or(0, memory_bytes);
     let flow = match reply {
         Ok(Event::Kv {
             result: Err(KvError::Cancelled),
@@ -283,6 +288,11 @@ impl Suspended {
 
     pub(in crate::amaquet) const fn is_batch(&self) -> bool {
         self.job.batch.is_some()
+    }
+
+    /// About the most that the next step parses and writes, apart from its reply.
+    pub(in crate::amaquet) const fn json_bytes(&self) -> usize {
+        self.job.received_bytes + self.held_bytes()
     }
 
     pub(in crate::amaquet) const fn held_bytes(&self) -> usize {

@@ -4,6 +4,7 @@
 mod concurrency;
 mod frames;
 mod keys;
+mod long_work;
 mod permissions;
 mod queues;
 mod subscriptions;
@@ -117,6 +118,13 @@ impl Peer {
             input: BytesMut::new(),
             now: START,
         }
+    }
+
+    fn published() -> Self {
+        Self::with(AmaquetConfig {
+            dialect: Dialect::Published,
+            ..config()
+        })
     }
 
     /// An open connection that is registered with the engine.

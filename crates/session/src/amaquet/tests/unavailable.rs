@@ -13,7 +13,7 @@ use crate::test_keys::Keys;
 
 const GET: &str = r#"{"command":"counter.get","key":"a"}"#;
 
-fn token(peer: &mut Peer) -> u32 {
+pub(super) fn token(peer: &mut Peer) -> u32 {
     let requests = core::iter::from_fn(|| peer.session.next_request());
     requests
         .filter_map(|it| it.reply_to())
@@ -62,22 +62,25 @@ fn only_a_command_without_effect_invites_a_retry() {
 }
 
 /// Starts a published command, and answers for the store.
-fn start(command: &str, args: &str, reply: KvReply) -> Peer {
-    let mut peer = Peer::with(AmaquetConfig {
-        dialect: Dialect::Published,
-        ..config()
-    });
+pub(super) fn start(command: &str, args: &str, reply: KvReply) -> Peer {
+    let mut peer = Peer::published();
     peer.ask(7, &format!(r#"{{"command":"{command}","args":{args}}}"#));
-    let (token, vhost, result) = (token(&mut peer), VhostId::DEFAULT, Ok(reply));
-    peer.event(Event::Kv {
-        token,
-        vhost,
-        result,
-    });
+    let event = kv_event(&mut peer, reply);
+    peer.event(event);
     peer
 }
 
-fn object(data_type: DataType, id: u64, detail: Detail) -> KvReply {
+/// The store's reply to the last request.
+pub(super) fn kv_event(peer: &mut Peer, reply: KvReply) -> Event {
+    let (token, vhost, result) = (token(peer), VhostId::DEFAULT, Ok(reply));
+    Event::Kv {
+        token,
+        vhost,
+        result,
+    }
+}
+
+pub(super) fn object(data_type: DataType, id: u64, detail: Detail) -> KvReply {
     KvReply::Object(Box::new(Object {
         data_type,
         id,
@@ -85,7 +88,7 @@ fn object(data_type: DataType, id: u64, detail: Detail) -> KvReply {
     }))
 }
 
-fn operate(operation: &str, data_type: DataType, detail: Detail) -> Peer {
+pub(super) fn operate(operation: &str, data_type: DataType, detail: Detail) -> Peer {
     let args = r#"{"id":"m","available_at_ms":1,"value":{"type":"integer","value":1}}"#;
     let args = format!(r#"{{"key":"q","operation":"{operation}","args":{args}}}"#);
     start("OP", &args, object(data_type, 1, detail))
