@@ -52,7 +52,7 @@ pub struct Memory {
     pub restricted: bool,
 }
 
-/// One cause of waiting. The texts are finished sentences, with commands between backticks.
+/// One cause of waiting, in finished sentences. Only in `advice` do backticks mark commands.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Finding {

@@ -21,7 +21,8 @@ export function Banners() {
         <Notice
           key={[alert.resource, alert.vhost, alert.queue].join()}
           tone={["memory_share", "peer"].includes(alert.resource) ? "warning" : "critical"}
-          title={<Prose text={alert.cause} />}
+          // In the name of a virtual host or queue, a backtick marks no command.
+          title={alert.vhost ? alert.cause : <Prose text={alert.cause} />}
         >
           <p>
             <Prose text={alert.advice} />{" "}

@@ -40,7 +40,7 @@ pub(crate) fn cause(restriction: &Restriction) -> String {
         ),
     };
     let (used, limit) = (Size(restriction.bytes), Size(restriction.limit_bytes));
-    format!("{user} uses {used} of `memory.limit` ({limit}), more than its share. {effect}")
+    format!("{user} uses {used} of memory.limit ({limit}), more than its share. {effect}")
 }
 
 /// What to do, without knowing what the memory holds.

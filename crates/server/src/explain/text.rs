@@ -5,12 +5,13 @@ use tanda_text::escape_controls;
 /// Longer text is cut in a sentence.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Text in double quotes, without control characters or the backticks that mark a command.
+/// Text in double quotes, without control characters. It must not go into a finding's advice,
+/// where backticks mark a command.
 pub(super) fn quoted(text: &str) -> String {
     let kept = text.get(..text.floor_char_boundary(TEXT_BYTES_MAX));
     let kept = kept.unwrap_or_default();
     let more = if kept.len() < text.len() { "..." } else { "" };
-    let escaped = escape_controls(kept).replace('`', "\\u{60}");
+    let escaped = escape_controls(kept);
     format!("\"{escaped}\"{more}")
 }
 
@@ -98,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn quoted_text_is_bounded_and_cannot_pose_as_a_command() {
-        assert_eq!(quoted("`a`\x1b"), r#""\u{60}a\u{60}\u{1b}""#);
+    fn quoted_text_is_bounded_and_keeps_all_but_control_characters() {
+        assert_eq!(quoted("`a`\x1b"), r#""`a`\u{1b}""#);
         assert_eq!(quoted(&"ü".repeat(9999)).len(), TEXT_BYTES_MAX + 5);
     }
 }

@@ -36,15 +36,14 @@ export function Findings({ queue, message }: { queue: QueueId; message?: string 
   );
 }
 
+/** Backticks mark commands only in the advice, because the other sentences quote clients' text. */
 function Finding({ finding, queue }: { finding: Schemas["Finding"]; queue: QueueId }) {
   const { cause, ends, advice, object } = finding;
   const [headline = "", ...details] = cause.split(/(?<=\.) (?=[A-Z])/);
   const target = object && routeOf(object, queue);
   return (
-    <Notice tone={TONES[finding.severity] ?? "info"} title={<Prose text={headline} />}>
-      <p>
-        <Prose text={[...details, ends].join(" ")} />
-      </p>
+    <Notice tone={TONES[finding.severity] ?? "info"} title={headline}>
+      <p>{[...details, ends].join(" ")}</p>
       {(advice || target) && (
         <p class="muted">
           {advice && <Prose text={advice} />}{" "}
