@@ -50,7 +50,7 @@ mod storage_full;
 mod throttle_keys;
 mod throttle_restarts;
 mod throttle_stats;
-mod throttles;
+pub(crate) mod throttles;
 mod transactions;
 mod undelivered;
 mod users;

@@ -4,6 +4,8 @@ use tanda_engine::manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueu
 use tanda_engine::{AdminCall, DeadLetterReason, EngineConfig, Settlement, VhostId};
 
 use crate::harness::{CONN, Harness, Msg, delivered_ids};
+use crate::scenarios::broker::Broker;
+use crate::scenarios::throttles::{by_header, by_key, of, patient, per};
 
 fn ask<C: AdminCall>(h: &mut Harness, call: C) -> C::Reply {
     C::from_reply(h.admin(call.into_request())).unwrap()
@@ -96,4 +98,26 @@ fn expired_and_rejected_messages_are_counted() {
         sample(&mut h, "q.dlq").readings()[Counter::Enqueue].total,
         1
     );
+}
+
+#[test]
+fn the_oldest_message_may_wait_for_any_kind_of_throttle() {
+    let api = || per("api", 1, 60_000);
+    for throttle in [api(), by_key(api()), by_header(api(), "to")] {
+        for ttl_ms in [None, Some(50_000)] {
+            let mut b = Broker::with(patient("jobs"));
+            b.throttled("w", "jobs", Some(2), std::slice::from_ref(&throttle));
+            let to = |to, name| Msg {
+                ttl_ms,
+                ..of(to, name).header("to", to)
+            };
+            b.send(&[to("x", "a"), to("x", "b")]);
+            let oldest_at = Some(b.now());
+            assert_eq!(sample(&mut b.h, "jobs").oldest_at, oldest_at);
+            // The consumer has no credit for the last one, which stays ready.
+            b.advance(1_000);
+            b.send(&[to("x", "c"), to("y", "d"), to("z", "e")]);
+            assert_eq!(sample(&mut b.h, "jobs").oldest_at, oldest_at);
+        }
+    }
 }

@@ -1,8 +1,12 @@
 //! Topology limits and a full disk.
 
-use tanda_engine::{AdminRequest, EngineConfig, ExchangeSpec, Limits, TopologyCode};
+use tanda_engine::{
+    AdminReply, AdminRequest, DeclareQueue, EngineConfig, ExchangeSpec, Limits, QueueSpec,
+    TopologyCode, VhostId,
+};
 
-use crate::topology::world::{World, durable};
+use crate::topology::vhosts::create;
+use crate::topology::world::{World, binding, durable};
 
 #[test]
 fn topology_limits_reject_additions() {
@@ -82,4 +86,66 @@ fn full_storage_rejects_topology_additions() {
     assert_eq!(w.unbind("x", "q1", "k", &[]), Ok(()));
     assert_eq!(w.delete("x", false), Ok(()));
     assert!(w.exchanges().is_empty());
+}
+
+#[test]
+fn a_virtual_host_leaves_queues_exchanges_and_bindings_to_the_others() {
+    let kinds: [fn(&mut World, VhostId, String) -> bool; 4] = [
+        |w, vhost, name| {
+            w.declare(ExchangeSpec {
+                vhost,
+                ..durable(&name, "direct")
+            })
+            .is_ok()
+        },
+        |w, vhost, name| {
+            let mut spec = binding("amq.direct", "amq.fanout", &name, &[]);
+            spec.vhost = vhost;
+            w.ask(AdminRequest::Bind(spec)).is_ok()
+        },
+        |w, vhost, name| {
+            let spec = Box::new(QueueSpec {
+                vhost,
+                name,
+                ..QueueSpec::default()
+            });
+            matches!(
+                w.h.admin(AdminRequest::CreateQueue(spec)),
+                AdminReply::Created(Ok(_))
+            )
+        },
+        |w, vhost, name| {
+            let spec = Box::new(DeclareQueue {
+                vhost,
+                name,
+                durable: true,
+                ..DeclareQueue::default()
+            });
+            matches!(
+                w.h.admin(AdminRequest::DeclareQueue(spec)),
+                AdminReply::QueueDeclared(Ok(_))
+            )
+        },
+    ];
+    for add in kinds {
+        let limits = Limits {
+            queues_max: 40,
+            exchanges_max: 40,
+            bindings_max: 40,
+            ..Limits::default()
+        };
+        let mut w = World::with(EngineConfig {
+            limits,
+            ..EngineConfig::default()
+        });
+        let [first, second, quiet] = ["first", "second", "quiet"].map(|it| create(&mut w, it));
+        for leaky in [first, second] {
+            assert!(!(0..40).all(|n| add(&mut w, leaky, format!("n{n}"))));
+        }
+        w.h.restart(0);
+        assert!(!add(&mut w, first, "more".to_owned()));
+        assert!(add(&mut w, quiet, "more".to_owned()));
+        let late = create(&mut w, "late");
+        assert!(add(&mut w, late, "more".to_owned()));
+    }
 }

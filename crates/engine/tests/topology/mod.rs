@@ -20,6 +20,7 @@ mod queues_of_vhosts;
 mod random;
 mod restarts;
 mod routing;
+mod throttles;
 mod vhosts;
 mod watches;
 mod world;
