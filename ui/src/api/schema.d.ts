@@ -3573,7 +3573,9 @@ export interface paths {
         };
         get: {
             parameters: {
-                query?: never;
+                query?: {
+                    vhost?: string;
+                };
                 header?: never;
                 path: {
                     name: string;
@@ -5584,6 +5586,14 @@ export interface components {
             unacknowledged: number;
             unroutable_rate: number;
         };
+        ScopedThrottle: {
+            declaring_subscribers: number;
+            key: components["schemas"]["KeyPart"][];
+            limits: components["schemas"]["ThrottleLimit"][];
+            missing: components["schemas"]["MissingThrottleKey"];
+            name: string;
+            vhost: string | null;
+        };
         Script: {
             bytes: number;
             sha256: string;
@@ -5667,7 +5677,7 @@ export interface components {
         };
         ThrottleList: {
             next_cursor: string | null;
-            throttles: components["schemas"]["Throttle"][];
+            throttles: components["schemas"]["ScopedThrottle"][];
         };
         ThrottleState: {
             active_buckets: number;
@@ -5675,7 +5685,7 @@ export interface components {
             buckets_at_limit: number;
             queue_count: number;
             queues: string[];
-            throttle: components["schemas"]["Throttle"];
+            throttle: components["schemas"]["ScopedThrottle"];
             waiting: number;
         };
         TopicPermission: {

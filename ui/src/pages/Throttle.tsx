@@ -7,8 +7,8 @@ import { Badge, Bar, Count, Stat } from "../components/values";
 import * as format from "../format";
 import { keyText, limitText } from "./Throttles";
 
-export function Throttle({ name }: { name: string }) {
-  const state = useApi("/api/tanda/throttles/{name}", { name });
+export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
+  const state = useApi("/api/tanda/throttles/{name}", { name }, { query: { vhost } });
   const throttle = state.data?.throttle;
   const each = throttle?.key.length ? ` for each value of ${keyText(throttle.key)}` : "";
   const subtitle = throttle && `At most ${throttle.limits.map(limitText).join(" and ")}${each}.`;

@@ -28,9 +28,15 @@ export function Throttles() {
           {({ throttles }) => (
             <Table
               rows={throttles}
-              rowKey={(it) => it.name}
+              rowKey={(it) => JSON.stringify([it.vhost, it.name])}
               columns={[
-                { label: "Name", cell: (it) => <Link to={["throttles", it.name]} /> },
+                {
+                  label: "Name",
+                  cell: (it) => (
+                    <Link to={["throttles", ...(it.vhost ? [it.vhost] : []), it.name]} />
+                  ),
+                },
+                { label: "Virtual host", cell: (it) => it.vhost ?? "all" },
                 { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },
                 { label: "Key", minor: true, cell: (it) => keyText(it.key) || "–" },
                 {

@@ -63,7 +63,10 @@ const SECTIONS: Section[] = [
     label: "Throttles",
     icon: "throttle",
     needs: "can_monitor",
-    page: (name) => (name ? <Throttle name={name} /> : <Throttles />),
+    page: (first, name) => {
+      if (name) return <Throttle vhost={first} name={name} />;
+      return first ? <Throttle name={first} /> : <Throttles />;
+    },
   },
   {
     path: "store",

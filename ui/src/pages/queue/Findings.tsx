@@ -59,7 +59,7 @@ function routeOf({ kind, name }: Schemas["Object"], queue: QueueId): string[] | 
     queue: name === queue.name ? undefined : ["queues", queue.vhost, name],
     exchange: ["exchanges", queue.vhost, name || "amq.default"],
     connection: ["connections", name],
-    throttle: ["throttles", name],
+    throttle: ["throttles", queue.vhost, name],
     policy: ["policies"],
     redrive: ["queues", queue.vhost, queue.name, "redrive"],
   };
