@@ -14,7 +14,7 @@ use crate::{
     note::note,
     output::Output,
     table::grouped,
-    target::{Target, TargetArgs},
+    target::{Protocol, Target, TargetArgs},
     timestamps,
 };
 
@@ -179,7 +179,7 @@ fn print(args: &BenchArgs, target: &Target, results: Measurements) -> Result<(),
     out.line(format_args!(
         "{messages} messages of {size} bytes in batches of {}, one connection to {}",
         grouped(u64::from(args.batch)),
-        target.addr()
+        target.address(Protocol::Fila)
     ))?;
     let rates = [
         ("sent", results.send),

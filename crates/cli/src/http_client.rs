@@ -3,7 +3,7 @@
 //! Each request has its own connection, timeout and size limit. It uses hyper, which the server
 //! already links.
 
-use std::{fmt, io, time::Duration};
+use std::{fmt, io, sync::Arc, time::Duration};
 use tanda_api::RabbitError;
 
 use bytes::Bytes;
@@ -33,6 +33,7 @@ use crate::{
     credentials::HOW_TO_GIVE,
     failure::{Failure, IS_IT_RUNNING},
     login::Credentials,
+    target::Guard,
 };
 
 /// Covers connecting and the response. The server's own timeout is 10 s.
@@ -44,6 +45,7 @@ pub(crate) struct HttpClient {
     address: HttpAddress,
     credentials: Option<Credentials>,
     tls: Option<Tls>,
+    guard: Option<Arc<Guard>>,
     /// Covers connecting and the response.
     pub(crate) timeout: Duration,
 }
@@ -51,9 +53,9 @@ pub(crate) struct HttpClient {
 /// A parsed HTTP address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HttpAddress {
-    is_encrypted: bool,
+    pub(crate) is_encrypted: bool,
     /// `host:port`.
-    authority: String,
+    pub(crate) authority: String,
 }
 
 impl HttpAddress {
@@ -83,10 +85,6 @@ impl HttpAddress {
         Ok((address, endpoint.userinfo))
     }
 
-    pub(crate) const fn is_encrypted(&self) -> bool {
-        self.is_encrypted
-    }
-
     fn host(&self) -> &str {
         let host = self.authority.rsplit_once(':');
         host.map_or(self.authority.as_str(), |(host, _)| host)
@@ -94,16 +92,27 @@ impl HttpAddress {
 }
 
 impl HttpClient {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         address: HttpAddress,
         credentials: Option<Credentials>,
         tls: Option<Tls>,
+        guard: Option<Guard>,
     ) -> Self {
         Self {
             address,
             credentials,
             tls,
+            guard: guard.map(Arc::new),
             timeout: TIMEOUT,
+        }
+    }
+
+    /// Fails if the address may belong to another broker than the user named. Every request does
+    /// this, so a command calls it only before it changes something over another protocol.
+    pub(crate) async fn check_broker(&self) -> Result<(), Failure> {
+        match &self.guard {
+            Some(guard) => guard.check().await,
+            None => Ok(()),
         }
     }
 
@@ -156,6 +165,7 @@ impl HttpClient {
         path: &str,
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
+        self.check_broker().await?;
         let begun = timeout(self.timeout, self.begin(Method::GET, path, None));
         let (response, connection) = begun
             .await
@@ -217,7 +227,8 @@ impl HttpClient {
         Err(refusal(status, &value))
     }
 
-    async fn fetch(
+    /// Returns the response, whatever its status and format.
+    pub(crate) async fn fetch(
         &self,
         method: Method,
         path: &str,
@@ -229,6 +240,7 @@ impl HttpClient {
                 "a name on the command line is empty; check for an unset variable".to_owned(),
             ));
         }
+        self.check_broker().await?;
         timeout(self.timeout, self.exchange(method, path, request_body))
             .await
             .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
@@ -426,10 +438,7 @@ mod tests {
         ];
         for (url, is_encrypted, host) in urls {
             let (address, _) = HttpAddress::parse(url).unwrap();
-            assert_eq!(
-                (address.is_encrypted(), address.host()),
-                (is_encrypted, host)
-            );
+            assert_eq!((address.is_encrypted, address.host()), (is_encrypted, host));
         }
         let bad = [
             "",
@@ -450,7 +459,7 @@ mod tests {
     async fn a_stalled_download_times_out() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, _) = HttpAddress::parse(&listener.local_addr().unwrap().to_string()).unwrap();
-        let mut client = HttpClient::new(address, None, None);
+        let mut client = HttpClient::new(address, None, None, None);
         client.timeout = Duration::from_secs(1);
         // Returns the stream, so that the connection stays open.
         let server = async {

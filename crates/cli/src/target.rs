@@ -1,6 +1,13 @@
 //! Connection flags: which broker a command uses, how it logs in, and the output format.
+//!
+//! Every connection passes a [`Guard`] first.
 
-use std::env;
+mod addresses;
+mod guard;
+mod legacy;
+mod listener;
+
+use std::{env, sync::Arc};
 
 use clap::Args;
 use tanda_client::{Client, ReconnectPolicy, Tls};
@@ -14,12 +21,9 @@ use crate::{
     login::{Credentials, FireLogin, LoginArgs},
     note::note,
 };
-
-const ADDR_ENV: &str = "TANDA_ADDR";
-const ADDR_DEFAULT: &str = "127.0.0.1:5555";
-const ADDR_DEFAULT_TLS: &str = "127.0.0.1:5556";
-const HTTP_ENV: &str = "TANDA_HTTP";
-const HTTP_DEFAULT: &str = "http://127.0.0.1:15672";
+pub(crate) use addresses::Protocol;
+use addresses::{Addresses, Source};
+pub(crate) use guard::Guard;
 
 /// Flags of every command that connects to a broker; they may come before or after the subcommand.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -51,10 +55,7 @@ pub(crate) struct TargetArgs {
 /// Resolved connection settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
-    addr: String,
-    http: String,
-    /// `addr` was chosen more explicitly than `http`, which may therefore be another broker.
-    is_fila_only: bool,
+    addresses: Arc<Addresses>,
     /// Set until a command takes it. Connecting fails while it is still set.
     vhost: Option<String>,
     key: KeyArgs,
@@ -85,21 +86,25 @@ impl TargetArgs {
 
     /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, before: Self) -> Target {
+        self.with_address(before, Protocol::Fila, None)
+    }
+
+    /// Like [`Self::or`], for a command with an address flag of its own.
+    pub(crate) fn with_address(
+        self,
+        before: Self,
+        protocol: Protocol,
+        flag: Option<String>,
+    ) -> Target {
         let encryption = self.tls.or(before.tls);
-        let (listener_env, addr_default) = if encryption.is_enabled() {
-            ("TANDA_FILA_TLS", ADDR_DEFAULT_TLS)
-        } else {
-            ("TANDA_FILA", ADDR_DEFAULT)
-        };
-        let (addr, http) = (self.addr.or(before.addr), self.http.or(before.http));
-        let is_fila_flag_only = addr.is_some() && http.is_none();
-        let addr = addr.or_else(|| variable(ADDR_ENV));
-        let addr = addr.or_else(|| variable(listener_env));
-        let http = http.or_else(|| variable(HTTP_ENV));
+        let mut addresses = Addresses::from_variables(encryption.is_enabled(), variable);
+        addresses.apply_flag(Protocol::Fila, Source::FlagBefore, before.addr);
+        addresses.apply_flag(Protocol::Http, Source::FlagBefore, before.http);
+        addresses.apply_flag(Protocol::Fila, Source::FlagAfter, self.addr);
+        addresses.apply_flag(Protocol::Http, Source::FlagAfter, self.http);
+        addresses.apply_flag(protocol, Source::FlagAfter, flag);
         Target {
-            is_fila_only: is_fila_flag_only || (addr.is_some() && http.is_none()),
-            addr: addr.unwrap_or_else(|| addr_default.to_owned()),
-            http: http.unwrap_or_else(|| HTTP_DEFAULT.to_owned()),
+            addresses: Arc::new(addresses),
             vhost: self.vhost.or(before.vhost),
             key: self.key.or(before.key),
             login: self.login.or(before.login),
@@ -125,7 +130,8 @@ impl Target {
 
     /// Whether the command logs in as a user, which Fila does not support.
     pub(crate) fn is_user(&self) -> bool {
-        let in_url = Endpoint::parse(&self.http).is_ok_and(|url| url.userinfo.is_some());
+        let in_url =
+            Endpoint::parse(&self.address(Protocol::Http)).is_ok_and(|url| url.userinfo.is_some());
         self.login.is_given() || (!self.key.is_given() && (in_url || self.login.has_user()))
     }
 
@@ -176,8 +182,8 @@ impl Target {
             WhenLost::Fail => ReconnectPolicy::never(),
             WhenLost::Reconnect => ReconnectPolicy::default(),
         };
-        let nodes = self
-            .addr
+        let nodes = self.address(Protocol::Fila);
+        let nodes = nodes
             .split(',')
             .map(|it| self.address_for("Fila", it.trim()));
         let addr = nodes.collect::<Result<Vec<_>, _>>()?.join(",");
@@ -190,6 +196,7 @@ impl Target {
         if self.encryption.is_enabled() {
             builder = builder.tls(self.encryption.load()?);
         }
+        Guard::new(self, Protocol::Fila, None).check().await?;
         builder.connect().await.map_err(|source| Failure::Connect {
             addr,
             has_key,
@@ -223,18 +230,6 @@ impl Target {
         Ok(FireLogin::GuestThenKey)
     }
 
-    /// Builds an HTTP API client for a command that must not reach another broker than `--addr`.
-    pub(crate) fn http_of_same_broker(&self) -> Result<HttpClient, Failure> {
-        if self.is_fila_only {
-            return Err(Failure::Usage(format!(
-                "this command uses the HTTP API, but only the Fila address {} is given; pass \
-                 --http URL or set {HTTP_ENV}",
-                redact_url(&self.addr)
-            )));
-        }
-        self.http()
-    }
-
     /// Builds an HTTP API client. May prompt for a password, so call it once per command.
     pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
         self.http_with(|userinfo| self.login.credentials(&self.key, userinfo))
@@ -245,12 +240,12 @@ impl Target {
     pub(crate) async fn http_if_available(
         &mut self,
     ) -> Result<Option<(HttpClient, Option<String>)>, Failure> {
-        if self.is_fila_only {
+        let needs_http = self.vhost.is_some() || self.login.is_given();
+        if self.addresses.prefer_fila() && !needs_http {
             return Ok(None);
         }
         let vhost = self.take_vhost();
         let api = self.http()?;
-        let needs_http = vhost.is_some() || self.login.is_given();
         let is_available = needs_http || api.status("/api/tanda/health").await.is_ok();
         Ok(is_available.then_some((api, vhost)))
     }
@@ -272,19 +267,23 @@ impl Target {
             let text = "--vhost cannot be used: this command applies to the whole broker";
             return Err(Failure::Usage(text.to_owned()));
         }
-        let (address, userinfo) = HttpAddress::parse(&self.http).map_err(Failure::Usage)?;
-        let tls = match address.is_encrypted() {
+        let url = self.address(Protocol::Http);
+        let (address, userinfo) = HttpAddress::parse(&url).map_err(Failure::Usage)?;
+        let tls = match address.is_encrypted {
             true => Some(self.encryption.load()?),
             false => None,
         };
-        Ok(HttpClient::new(address, credentials(userinfo)?, tls))
+        let credentials = credentials(userinfo)?;
+        let guard = Guard::new(self, Protocol::Http, credentials.clone());
+        Ok(HttpClient::new(address, credentials, tls, Some(guard)))
     }
 
     pub(crate) fn http_url(&self) -> String {
-        redact_url(&self.http).into_owned()
+        redact_url(&self.address(Protocol::Http)).into_owned()
     }
 
-    pub(crate) fn addr(&self) -> &str {
-        &self.addr
+    /// The address as given. Connect to it only after a [`Guard`] has checked it.
+    pub(crate) fn address(&self, protocol: Protocol) -> String {
+        self.addresses.of(protocol).text
     }
 }

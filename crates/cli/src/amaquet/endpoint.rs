@@ -11,12 +11,9 @@ use tanda_client::{
 use crate::{
     credentials::HOW_TO_GIVE,
     failure::{Failure, IS_IT_RUNNING},
-    target::{Target, TargetArgs, variable},
+    target::{Guard, Protocol, Target, TargetArgs, variable},
 };
 
-const ADDR_ENV: &str = "TANDA_AMAQUET";
-const ADDR_DEFAULT: &str = "127.0.0.1:7272";
-const ADDR_DEFAULT_TLS: &str = "127.0.0.1:7273";
 const NODE_KEY_ENV: &str = "TANDA_AMAQUET_NODE_KEY";
 const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's address with \
      --amaquet, or omit --tls and the flags that imply it";
@@ -43,14 +40,11 @@ pub(super) struct Endpoint {
 
 impl EndpointArgs {
     pub(super) fn or(self, before: TargetArgs) -> Result<Endpoint, Failure> {
-        let target = self.target.or(before);
-        let addr_default = match target.is_encrypted() {
-            true => ADDR_DEFAULT_TLS,
-            false => ADDR_DEFAULT,
-        };
-        let addr = self.amaquet.or_else(|| variable(ADDR_ENV));
+        let target = self
+            .target
+            .with_address(before, Protocol::Amaquet, self.amaquet);
         Ok(Endpoint {
-            addr: target.address_for("Amaquet", addr.as_deref().unwrap_or(addr_default))?,
+            addr: target.address_for("Amaquet", &target.address(Protocol::Amaquet))?,
             node_key: self.node_key.or_else(|| variable(NODE_KEY_ENV)),
             target,
         })
@@ -74,6 +68,9 @@ impl Endpoint {
         if self.target.is_encrypted() {
             builder = builder.tls(self.target.tls()?);
         }
+        Guard::new(&self.target, Protocol::Amaquet, None)
+            .check()
+            .await?;
         let connected = builder.connect().await;
         connected.map_err(|error| Failure::Refused(self.explain(has_key, &error)))
     }
@@ -132,7 +129,7 @@ fn remedy(error: &ConnectError) -> Option<String> {
         return Some(text.to_owned());
     }
     error.retryable().then(|| {
-        format!("{IS_IT_RUNNING} --amaquet HOST:PORT (or {ADDR_ENV}) sets another address")
+        format!("{IS_IT_RUNNING} --amaquet HOST:PORT (or TANDA_AMAQUET) sets another address")
     })
 }
 

@@ -121,10 +121,7 @@ pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(
 
 async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
     let (target, node) = (args.target.or(before), args.node);
-    let (api, path) = (
-        target.http_of_same_broker()?,
-        format!("{PATH}/nodes/{node}/drain"),
-    );
+    let (api, path) = (target.http()?, format!("{PATH}/nodes/{node}/drain"));
     let sentence = if args.cancel {
         api.delete(&path).await?;
         format!("node {node} may lead again")
@@ -139,7 +136,7 @@ async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
 async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
     let (mut target, node) = (args.target.or(before), args.node);
     let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
-    let api = target.http_of_same_broker()?;
+    let api = target.http()?;
     // Only the broker knows the default virtual host.
     let found = api.read(&queue).await?;
     let vhost = found.get("vhost").and_then(|it| it.as_str());
@@ -167,13 +164,13 @@ async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), 
     let pause_ms = pause.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
     let body = SetRebalancing { mode, pause_ms };
     let path = format!("{PATH}/rebalancing");
-    target.http_of_same_broker()?.put(&path, &body).await?;
+    target.http()?.put(&path, &body).await?;
     done(target.json, &json!(body), &sentence)
 }
 
 async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     let (target, node) = (args.target.or(before), args.node);
-    let api = target.http_of_same_broker()?;
+    let api = target.http()?;
     args.confirm.ask(
         &format!("remove node {node}"),
         &format!("Permanently remove node {node} from the cluster?"),
@@ -194,7 +191,7 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn finalize(args: FinalizeArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let api = target.http_of_same_broker()?;
+    let api = target.http()?;
     let cluster: Cluster = decode(&api.read(PATH).await?)?;
     let version = cluster.newest_version();
     let sentence = if version > cluster.version {

@@ -17,7 +17,7 @@ use crate::{
 };
 
 pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure> {
-    let api = target.http_of_same_broker()?;
+    let api = target.http()?;
     let mut response = api.read(super::PATH).await?;
     let cluster: Cluster = decode(&response)?;
     let placement: Option<Placement> = from_leader(&api, &cluster, "queues").await;

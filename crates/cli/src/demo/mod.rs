@@ -66,6 +66,7 @@ pub(crate) async fn run(args: DemoArgs, before: TargetArgs) -> Result<(), Failur
     let mut stop = StopSignals::listen()?;
     let client = target.connect().await?;
     let http = target.http()?;
+    http.check_broker().await?;
     create_queues(&client).await?;
     let exchange = create_exchange(&http).await?;
     announce(&target)?;

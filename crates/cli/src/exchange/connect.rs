@@ -11,11 +11,8 @@ use crate::{
     failure::{Failure, IS_IT_RUNNING},
     http_client::segment,
     login::{Credentials, FireLogin},
-    target::{TargetArgs, variable},
+    target::{Guard, Protocol, TargetArgs},
 };
-
-const URL_ENV: &str = "TANDA_FIREMQ";
-const URL_DEFAULT: &str = "fire://127.0.0.1:5673";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ConnectionArgs {
@@ -35,6 +32,7 @@ pub(super) struct Connection {
 }
 
 pub(super) struct Connector {
+    guard: Guard,
     builder: FireClientBuilder,
     /// Tried when the broker refuses `builder`. An unreadable key is an error only then.
     fallback: Option<Result<FireClientBuilder, Failure>>,
@@ -50,18 +48,20 @@ impl ConnectionArgs {
 
     /// Reads the credentials, which may prompt for a password.
     pub(super) fn connector(self, before: TargetArgs) -> Result<Connector, Failure> {
-        let given = self.firemq.or_else(|| variable(URL_ENV));
-        let given = given.as_deref().unwrap_or(URL_DEFAULT);
-        let shown = redact_url(given);
-        let mut target = self.target.or(before);
-        let endpoint = Endpoint::parse(given)
+        let target = self
+            .target
+            .with_address(before, Protocol::FireMq, self.firemq);
+        let given = target.address(Protocol::FireMq);
+        let shown = redact_url(&given);
+        let endpoint = Endpoint::parse(&given)
             .map_err(|error| Failure::Usage(format!("cannot use {shown}: {error}")))?;
         let scheme = match endpoint.scheme.as_deref() {
             None | Some("tcp") if target.is_encrypted() => "fires",
             None | Some("tcp") => "fire",
             Some(scheme) => scheme,
         };
-        let vhost = target.take_vhost();
+        // The guard needs the virtual host too.
+        let vhost = target.clone().take_vhost();
         let builder = |credentials| {
             let url = url(scheme, &endpoint, credentials, vhost.clone());
             let builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
@@ -75,6 +75,7 @@ impl ConnectionArgs {
             FireLogin::GuestThenKey => (None, target.api_key().transpose()),
         };
         Ok(Connector {
+            guard: Guard::new(&target, Protocol::FireMq, credentials.clone()),
             builder: builder(credentials)?,
             fallback: key.map(|key| builder(Some(Credentials::Key(key?)))),
             address: shown.into_owned(),
@@ -86,11 +87,13 @@ impl ConnectionArgs {
 impl Connector {
     pub(super) async fn connect(self) -> Result<Connection, Failure> {
         let Self {
+            guard,
             builder,
             fallback,
             address,
             json,
         } = self;
+        guard.check().await?;
         let connected = match (builder.connect().await, fallback) {
             (Err(ConnectError::Refused(_)), Some(fallback)) => fallback?.connect().await,
             (connected, _) => connected,

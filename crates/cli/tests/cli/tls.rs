@@ -90,6 +90,10 @@ fn fila_and_http_commands_use_tls() {
         format!("queue explain q --ca ca.pem {http}"),
         format!("queue list {fila} --ca ca.pem --server-name broker.example"),
         format!("amaquet server.ping {amaquet} --ca ca.pem"),
+        // The flag before the command has the lower precedence, so its address is checked.
+        format!("{http} queue explain q --ca ca.pem {fila}"),
+        format!("{http} queue explain q --ca ca.pem --addr {}", broker.addr),
+        format!("{fila} queue list --ca ca.pem {http}"),
     ] {
         let ran = files.run(&line);
         assert_eq!(ran.code, 0, "{line}: {ran:?}");

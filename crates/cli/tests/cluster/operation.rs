@@ -7,7 +7,11 @@ use super::{
     harness::{Cluster, wait_for},
     status::get,
 };
-use crate::cli::{amqp_peer::AmqpPeer, broker::Broker};
+use crate::cli::{
+    amqp_peer::AmqpPeer,
+    broker::Broker,
+    other_broker::{Release, forward},
+};
 
 const QUORUM_CRITICAL: &str = "/api/health/checks/node-is-quorum-critical";
 
@@ -27,6 +31,14 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         "consume jobs --ack --count 1 --raw --addr {seeds}"
     ));
     assert_eq!(consumed.trim(), "hello");
+    // The HTTP address is this node's, and the Fila address another's.
+    for release in [Release::Current, Release::WithoutIdentity] {
+        let fila = forward(cluster.node(leader).address("fila"), release);
+        let http = forward(node.address("http"), release);
+        node.ok(&format!(
+            "--http {http} queue purge jobs --yes --addr {fila}"
+        ));
+    }
 
     let mut consumer = amqp(&cluster, followers[1]);
     consumer.consume("jobs", false).unwrap();

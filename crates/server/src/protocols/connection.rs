@@ -16,6 +16,7 @@ mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
+use tanda_api::identity;
 use tanda_engine::{Event, Millis, Request};
 use tanda_session::{
     Buffers, Session, Work, earlier,
@@ -227,9 +228,24 @@ impl<P: Protocol> Connection<P> {
             Some(count) => {
                 self.presence.received_bytes += count as u64;
                 self.read_at = self.woke_at;
-                self.decode(now);
+                let is_first = self.presence.received_bytes == self.input.len() as u64;
+                if !is_first || !identity::REQUEST.starts_with(self.input.bytes()) {
+                    self.decode(now);
+                } else if self.input.len() == identity::REQUEST.len() {
+                    return self.send_identity();
+                }
             }
         }
+        Ok(())
+    }
+
+    /// Answers [`identity::REQUEST`] and ends the connection. An unused socket accepts a short line
+    /// in one write.
+    fn send_identity(&mut self) -> io::Result<()> {
+        let mut line = serde_json::to_vec(&self.service.shard.identity())?;
+        line.push(b'\n');
+        self.stream.try_write(&line)?;
+        self.session.close();
         Ok(())
     }
 

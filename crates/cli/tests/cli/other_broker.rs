@@ -1,0 +1,237 @@
+//! A command acts only on the broker that the user named. No test here uses a default address.
+
+use std::{
+    fs,
+    io::{self, Read, Write},
+    net::{Shutdown, TcpListener, TcpStream},
+    sync::{Arc, Mutex},
+    thread,
+};
+
+use tanda_api::identity;
+
+use super::broker::{Broker, CommandOutput, new_dir, run, tanda};
+
+const VARIABLES: [&str; 4] = ["TANDA_ADDR", "TANDA_HTTP", "TANDA_FIREMQ", "TANDA_AMAQUET"];
+const LISTENERS: [&str; 4] = ["fila", "http", "firemq", "amaquet"];
+const KEY: &str = "a-bootstrap-key-of-sufficient-length-0123456789";
+
+/// The commands that connect to no broker.
+const OFFLINE: [&str; 7] = [
+    "serve",
+    "check-config",
+    "doctor",
+    "restore",
+    "repair",
+    "completions",
+    "cluster force-recover",
+];
+
+/// Arguments for commands whose usage line does not suffice, or that have several ways to connect.
+const ARGUMENTS: &[(&str, &[&str])] = &[
+    ("acl set", &["1 admin:q"]),
+    ("amaquet", &["server.ping", ""]),
+    ("backup", &["new-file"]),
+    ("cluster rebalance pause", &["1s"]),
+    ("connection close", &["c"]),
+    ("consume", &["q", "q --ack", "q --vhost v"]),
+    ("health", &["", "--probe"]),
+    ("key create", &["k", "k --user u --password p"]),
+    ("policy set", &["p q --max-length 1"]),
+    ("queue delete", &["q", "q --vhost v"]),
+    ("queue list", &["", "--vhost v"]),
+    ("queue update", &["q --max-attempts 1"]),
+    ("quota clear", &["user u"]),
+    ("quota set", &["user u --max-connections 1"]),
+    ("quota show", &["user u"]),
+    ("vhost update", &["v --description d"]),
+];
+
+#[test]
+fn no_command_uses_an_address_of_another_broker() {
+    let (named, other) = (Mock::start(), Mock::start());
+    let directory = new_dir();
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("1"), "{}").unwrap();
+    let (lines, mut wrong) = (command_lines(""), Vec::new());
+    assert!(lines.len() > 60, "{lines:?}");
+    for line in lines {
+        let address = &named.address;
+        for line in [
+            format!("{line} --addr {address}"),
+            format!("--http {address} {line}"),
+        ] {
+            let mut command = tanda();
+            command
+                .args(line.split_whitespace())
+                .current_dir(&directory);
+            command.envs(VARIABLES.map(|name| (name, &other.address)));
+            if !line.contains("--password") {
+                command.env("TANDA_API_KEY", KEY);
+            }
+            let ran = run(command, b"server.ping\n");
+            assert_eq!(other.take_requests(), [""; 0], "{line}");
+            if named.take_requests().is_empty() && !is_refused(&ran) {
+                wrong.push(format!("{line}: {}", ran.err));
+            }
+        }
+    }
+    fs::remove_dir_all(directory).unwrap();
+    assert!(
+        wrong.is_empty(),
+        "add these to ARGUMENTS or OFFLINE: {wrong:#?}"
+    );
+}
+
+#[test]
+fn forwarded_ports_work_only_if_they_lead_to_the_named_broker() {
+    for options in [&[][..], &["--auth-bootstrap-apikey", KEY]] {
+        let brokers = [(); 2].map(|()| Broker::start_with(new_dir(), options));
+        for release in [Release::Current, Release::WithoutIdentity] {
+            let [own, other] = brokers
+                .each_ref()
+                .map(|broker| LISTENERS.map(|name| forward(broker.address(name), release)));
+            let run_with = |line: String| {
+                let mut command = tanda();
+                command.args(line.split_whitespace());
+                command.envs(VARIABLES.iter().zip(&own));
+                command.envs(options.last().map(|key| ("TANDA_API_KEY", key)));
+                run(command, b"")
+            };
+            for (line, named) in [
+                ("vhost list --addr", 0),
+                ("config list --http", 1),
+                ("exchange declare x --addr", 0),
+                ("amaquet server.ping --http", 1),
+            ] {
+                let ran = run_with(format!("{line} {}", own[named]));
+                assert_eq!(ran.code, 0, "{release:?} {line}: {ran:?}");
+                let ran = run_with(format!("{line} {}", other[named]));
+                assert!(is_refused(&ran), "{release:?} {line}: {ran:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn every_node_of_a_list_is_checked_and_a_refusal_precedes_all_changes() {
+    let (named, other) = (Broker::start(), Broker::start());
+    for line in [
+        format!("demo --addr {}", named.addr),
+        format!("vhost add v --addr {},{}", other.addr, named.addr),
+        format!("--http {} vhost add v --addr {}", other.http, named.addr),
+    ] {
+        let ran = other.run(&line);
+        assert!(is_refused(&ran), "{line}: {ran:?}");
+    }
+    assert!(!named.ok("queue list").contains("demo"));
+    // A bound socket that does not listen refuses connections.
+    let down = tokio::net::TcpSocket::new_v4().unwrap();
+    down.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let line = format!("vhost add v --addr {}", down.local_addr().unwrap());
+    assert_eq!(other.run(&line).code, 1);
+    other.ok(&format!("{line},{}", other.addr));
+}
+
+fn is_refused(ran: &CommandOutput) -> bool {
+    ran.code == 2 && ran.err.contains("names another broker")
+}
+
+/// Every command below `path`, as the help lists them, with `1` for each required value.
+fn command_lines(path: &str) -> Vec<String> {
+    if OFFLINE.contains(&path) || path.ends_with("help") {
+        return Vec::new();
+    }
+    let mut command = tanda();
+    command.args(path.split_whitespace()).arg("-h");
+    let help = run(command, b"").out;
+    if let Some((_, list)) = help.split_once("\nCommands:\n") {
+        let entries = list.lines().map_while(|it| it.strip_prefix("  "));
+        let names = entries.filter_map(|it| it.split(' ').next().filter(|it| !it.is_empty()));
+        return names
+            .flat_map(|name| command_lines(format!("{path} {name}").trim()))
+            .collect();
+    }
+    let yes = if help.contains("--yes") { "--yes" } else { "" };
+    if let Some((_, all)) = ARGUMENTS.iter().find(|it| it.0 == path) {
+        return all.iter().map(|it| format!("{path} {it} {yes}")).collect();
+    }
+    let usage = help.lines().find_map(|it| it.strip_prefix("Usage: tanda "));
+    let required = usage.unwrap().split(' ').filter(|it| !it.starts_with('['));
+    let words = required.map(|it| if it.starts_with('<') { "1" } else { it });
+    vec![words.chain([yes]).collect::<Vec<_>>().join(" ")]
+}
+
+/// Reports an identity for all protocols on one port, and records every other request.
+struct Mock {
+    address: String,
+    requests: Arc<Mutex<Vec<String>>>,
+}
+
+impl Mock {
+    fn start() -> Self {
+        let requests = Arc::<Mutex<Vec<String>>>::default();
+        let recorded = Arc::clone(&requests);
+        let address = serve(move |mut client, first| {
+            if !asks_identity(first) {
+                recorded
+                    .lock()
+                    .unwrap()
+                    .push(first.escape_ascii().to_string());
+                return Ok(());
+            }
+            if first != identity::REQUEST {
+                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
+            }
+            let id = client.local_addr()?;
+            writeln!(client, r#"{{"instance_id": "{id}"}}"#)
+        });
+        Self { address, requests }
+    }
+
+    fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut self.requests.lock().unwrap())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    Current,
+    /// Like 0.1.1.
+    WithoutIdentity,
+}
+
+/// Forwards a new port to `address`.
+pub(crate) fn forward(address: String, release: Release) -> String {
+    serve(move |mut client, first| {
+        if release == Release::WithoutIdentity && asks_identity(first) {
+            return client.write_all(b"HTTP/1.1 404 Not Found\r\n\r\n");
+        }
+        let mut broker = TcpStream::connect(&address)?;
+        broker.write_all(first)?;
+        for (mut from, mut to) in [(client.try_clone()?, broker.try_clone()?), (broker, client)] {
+            thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Write)));
+        }
+        Ok(())
+    })
+}
+
+/// Whether a connection asks for the identity, and sends no credentials.
+fn asks_identity(first: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(first);
+    first == identity::REQUEST || text.contains(identity::PATH) && !text.contains("authorization")
+}
+
+/// Passes each connection of a new port, and its first bytes, to `handle`. Returns the address.
+fn serve(handle: impl Fn(TcpStream, &[u8]) -> io::Result<()> + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let mut first = [0; 4096];
+            let count = client.read(&mut first).unwrap_or(0);
+            drop(handle(client, &first[..count]));
+        }
+    });
+    address
+}
