@@ -62,6 +62,29 @@ test("a queue named <script> is created, published to, explained and browsed", a
   assert.equal(await depth(SCRIPT), 1);
 });
 
+test("backticks in a name do not mark a command in an explanation", async () => {
+  const [name, exchange] = ["expiring", "`tanda x`"];
+  const segment = encodeURIComponent(exchange);
+  await broker.api("PUT", `/api/exchanges/%2F/${segment}`, { type: "fanout" });
+  await broker.api("PUT", queuePath("expired"), { durable: true });
+  await broker.api("POST", `/api/bindings/%2F/e/${segment}/q/expired`, {});
+  await broker.api("PUT", queuePath(name), {
+    durable: true,
+    arguments: { "x-message-ttl": 0, "x-dead-letter-exchange": exchange },
+  });
+  await publish(name, "x");
+  const previous = page.url();
+  await ui.link("Queues").first().click();
+  await ui.link(name).click();
+  const explanation = ui.region("Explanation");
+  await explanation.getByText(/^Show all/).click();
+  await explanation.getByText(`"${exchange}"`).waitFor();
+  assert.equal(await explanation.locator("code", { hasText: /^tanda x$/ }).count(), 0);
+  await page.goto(previous);
+  await ui.heading(SCRIPT);
+  for (const queue of [name, "expired"]) await broker.api("DELETE", queuePath(queue));
+});
+
 test("a page of another origin cannot write with the session", async (context) => {
   // Another port is the same site, so the browser does attach the cookie.
   const server = createServer((_, response) => response.end("<html></html>"));
