@@ -119,6 +119,7 @@ pub use api::topology::{
 pub use api::watch::{WatchSpec, WatchedMessage};
 pub use leader::Engine;
 pub use leader::cleanup::Garbage;
+pub use leader::policy::preview::PolicyPreview;
 pub use leader::publish::key_hash::idempotency_hash;
 pub use leader::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};

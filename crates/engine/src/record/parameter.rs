@@ -5,13 +5,17 @@ use bytes::Bytes;
 
 use super::reader::Reader;
 use super::{Kind, begin, put_long, put_short};
+use crate::manage::policy::{PolicyEntry, QueueTypes};
 use crate::{
-    ApplyTo, Millis, ParameterKey, Policy, QueueId, QueueKind, Quota, ReplayError, Resource,
-    VhostId, VhostMetadata,
+    ApplyTo, Millis, ParameterKey, Policy, PolicyKind, QueueId, QueueKind, Quota, ReplayError,
+    Resource, VhostId, VhostMetadata,
 };
 
 const HAS_VHOST: u8 = 1;
 const HAS_VALUE: u8 = 2;
+/// The bits of a policy's queue types.
+const CLASSIC: u8 = 1;
+const QUORUM: u8 = 2;
 
 /// A parameter was set, or cleared with `None`.
 #[derive(Clone, Debug)]
@@ -51,28 +55,48 @@ impl ParameterRecord {
         if key.is_quota() && value.as_ref().is_some_and(|it| decode_quota(it).is_none()) {
             return Err(reader.problem("a quota is malformed or has an unknown limit"));
         }
+        let policy = value.as_ref().filter(|_| PolicyKind::of(&key).is_some());
+        if policy.is_some_and(|it| decode_policy(&key, it).is_none()) {
+            return Err(reader.problem("a policy is malformed or has an unknown queue type"));
+        }
         Ok(Self { key, value })
     }
 }
 
-pub(crate) fn encode_policy(policy: &Policy) -> Bytes {
+pub(crate) fn encode_policy(entry: &PolicyEntry) -> Bytes {
+    let policy = &entry.policy;
     let mut out = Vec::new();
     put_short(&mut out, policy.pattern.as_bytes());
     put_short(&mut out, policy.apply_to.name().as_bytes());
     out.extend_from_slice(&policy.priority.to_be_bytes());
     put_long(&mut out, &policy.definition);
+    if let Some(types) = entry.queue_types {
+        out.push(u8::from(types.classic) * CLASSIC + u8::from(types.quorum) * QUORUM);
+    }
     out.into()
 }
 
-pub(crate) fn decode_policy(name: &str, value: &Bytes) -> Option<Policy> {
-    let mut reader = Reader::new(value);
-    Some(Policy {
-        name: name.to_owned(),
+pub(crate) fn decode_policy(key: &ParameterKey, value: &Bytes) -> Option<PolicyEntry> {
+    let (kind, mut reader) = (PolicyKind::of(key)?, Reader::new(value));
+    let policy = Policy {
+        name: key.name.clone(),
         pattern: reader.short().ok()?.to_owned(),
         apply_to: ApplyTo::from_name(reader.short().ok()?)?,
         priority: reader.u64().ok()?.cast_signed(),
         definition: value.slice_ref(reader.long_bytes().ok()?),
-    })
+    };
+    let mut entry = PolicyEntry::new(kind, policy);
+    if reader.has_more() {
+        let bits = reader
+            .u8()
+            .ok()
+            .filter(|it| it & !(CLASSIC | QUORUM) == 0)?;
+        entry.queue_types = Some(QueueTypes {
+            classic: bits & CLASSIC != 0,
+            quorum: bits & QUORUM != 0,
+        });
+    }
+    Some(entry)
 }
 
 pub(crate) fn encode_metadata(metadata: &VhostMetadata) -> Bytes {

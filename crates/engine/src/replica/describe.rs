@@ -89,8 +89,8 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
 }
 
 fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
-    let windows = parameters.policies().filter_map(|(_, kind, policy)| {
-        Definition::parse(&policy.definition, kind)
+    let windows = parameters.policies().filter_map(|(_, it)| {
+        Definition::parse(&it.policy.definition, it.kind)
             .ok()?
             .dedup_window_ms
     });

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::manage::policy::PolicyEntry;
 use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy, decode_quota};
-use crate::{ParameterKey, Policy, PolicyKind, Quota, VhostId, VhostMetadata};
+use crate::{ParameterKey, Quota, VhostId, VhostMetadata};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 160;
@@ -50,11 +51,14 @@ impl Parameters {
         self.values.iter().filter(|(key, _)| key.vhost.is_some())
     }
 
-    pub(crate) fn policies(&self) -> impl Iterator<Item = (VhostId, PolicyKind, Policy)> {
-        self.values.iter().filter_map(|(key, value)| {
-            let (vhost, kind) = (key.vhost?, PolicyKind::of(key)?);
-            Some((vhost, kind, decode_policy(&key.name, value)?))
-        })
+    pub(crate) fn policies(&self) -> impl Iterator<Item = (VhostId, PolicyEntry)> {
+        let all = self.values.iter();
+        all.filter_map(|(key, value)| Some((key.vhost?, decode_policy(key, value)?)))
+    }
+
+    pub(crate) fn policies_of(&self, vhost: VhostId) -> impl Iterator<Item = PolicyEntry> {
+        self.of(Some(vhost))
+            .filter_map(|(key, value)| decode_policy(key, value))
     }
 
     pub(super) fn quotas(&self) -> impl Iterator<Item = (&ParameterKey, Quota)> {

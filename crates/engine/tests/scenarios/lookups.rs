@@ -7,9 +7,9 @@ use tanda_engine::{
 
 use crate::harness::{CONN, Harness};
 
-const DATA: GroupId = GroupId(1);
+pub(super) const DATA: GroupId = GroupId(1);
 
-fn engine(group: GroupId) -> Harness {
+pub(super) fn engine(group: GroupId) -> Harness {
     Harness::with_config(EngineConfig {
         is_replicated: true,
         has_groups: true,
@@ -32,7 +32,11 @@ fn of_group(reply: AdminReply) -> GroupReply {
 }
 
 /// Returns whether the meta group answers at once. Without `data`, its calls fail.
-fn is_answered(meta: &mut Harness, mut data: Option<&mut Harness>, request: AdminRequest) -> bool {
+pub(super) fn is_answered(
+    meta: &mut Harness,
+    mut data: Option<&mut Harness>,
+    request: AdminRequest,
+) -> bool {
     let mut out = handle(
         meta,
         ReplyTo {

@@ -182,6 +182,7 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Policy(request) => matches!(
             request,
             policy::Request::ListPolicies(_)
+                | policy::Request::ListPolicyEntries(_)
                 | policy::Request::ListVhostMetadata(_)
                 | policy::Request::ListParameters(_)
         ),

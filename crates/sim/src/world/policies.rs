@@ -2,8 +2,9 @@
 //!
 //! The limits are too high to be reached, so every other invariant must hold unchanged while the
 //! queues rebuild their expiry indexes, measure their backlogs and start or stop paging.
+//! An import also has limits of zero, which lose messages if they ever apply.
 
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_engine::manage::policy::{ClearPolicy, PolicyEntry, QueueTypes, SetPolicies, SetPolicy};
 use tanda_engine::{AdminCall, AdminRequest, ApplyTo, Policy, PolicyKind, VhostId};
 use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
@@ -53,6 +54,10 @@ impl PolicyOperator {
             priority: random.below(2).cast_signed(),
             definition: definition.into(),
         };
+        if random.one_in(3) {
+            let entries = import(kind, policy)?;
+            return Some(SetPolicies { vhost, entries }.into_request());
+        }
         Some(
             SetPolicy {
                 vhost,
@@ -62,4 +67,30 @@ impl PolicyOperator {
             .into_request(),
         )
     }
+}
+
+/// Adds two policies that would empty every queue: one that a later entry overrides, and one that
+/// matches no queue type.
+fn import(kind: PolicyKind, policy: Policy) -> Option<Vec<PolicyEntry>> {
+    let catch_all = |name: &str, priority, key: &str, value| {
+        let mut definition = Vec::new();
+        TableWriter::new(&mut definition)
+            .value(ShortStr::new(key.as_bytes()).ok()?, &Value::I64(value));
+        let policy = Policy {
+            name: name.to_owned(),
+            priority,
+            definition: definition.into(),
+            ..Policy::default()
+        };
+        Some(PolicyEntry::new(kind, policy))
+    };
+    Some(vec![
+        catch_all("overridden", -2, "max-length", 0)?,
+        PolicyEntry {
+            queue_types: Some(QueueTypes::default()),
+            ..catch_all("unmatched", 2, "max-length", 0)?
+        },
+        catch_all("overriding", -1, "queue-version", 2)?,
+        PolicyEntry::new(kind, policy),
+    ])
 }

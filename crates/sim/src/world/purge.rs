@@ -1,7 +1,7 @@
 //! An operator that purges queues through the HTTP API.
 
 use tanda_engine::manage::Reply;
-use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicy};
+use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicies, SetPolicy};
 use tanda_engine::manage::quotas::ChangeQuota;
 use tanda_engine::{AdminCall, AdminReply, AdminRequest, Millis, VhostId};
 
@@ -127,7 +127,7 @@ fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
         return Ok(purged.ok());
     }
     if let AdminReply::Manage(reply) = reply.as_ref()
-        && let Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(_)) = **reply
+        && let Reply::Policy(SetPolicy(Ok(_)) | SetPolicies(Ok(_)) | ClearPolicy(_)) = **reply
     {
         return Ok(None);
     }

@@ -1,6 +1,11 @@
 //! Policies and other parameters.
 
+pub use crate::api::parameter::name_set::NameSet;
+pub use crate::api::parameter::policy::{PolicyEntry, QueueTypes};
 use crate::{ParameterKey, Policy, PolicyKind, TopologyError, VhostId, VhostInfo, VhostMetadata};
+
+/// The most policies and parameters of one virtual host, and the most global parameters.
+pub const SCOPE_PARAMETERS_MAX: usize = 1_000;
 
 family! { Policy:
     /// Creates or replaces a policy. The reply says whether it is new, and is sent once the policy
@@ -63,15 +68,29 @@ family! { Policy:
         /// `None` selects the global parameters.
         vhost: Option<VhostId>,
     } -> Vec<(ParameterKey, String)>;
+
+    /// Creates or replaces policies of one virtual host: all or none, also across a crash. The
+    /// reply says whether one is new, and is sent once they apply. Needs cluster version 2.
+    SetPolicies {
+        /// The virtual host.
+        vhost: VhostId,
+        /// Of two entries with one kind and name, the later applies.
+        entries: Vec<PolicyEntry>,
+    } -> Result<bool, TopologyError>;
+
+    /// Lists the policies of both kinds, each kind by name. Needs cluster version 2.
+    ListPolicyEntries {
+        /// The virtual host.
+        vhost: VhostId,
+    } -> Vec<PolicyEntry>;
 }
 
 impl Reply {
     pub(super) fn weight_bytes(&self) -> usize {
+        let weight = |it: &Policy| it.name.len() + it.pattern.len() + it.definition.len();
         match self {
-            Self::ListPolicies(all) => all
-                .iter()
-                .map(|(_, it)| it.name.len() + it.pattern.len() + it.definition.len())
-                .sum(),
+            Self::ListPolicies(all) => all.iter().map(|(_, it)| weight(it)).sum(),
+            Self::ListPolicyEntries(all) => all.iter().map(|it| weight(&it.policy)).sum(),
             Self::ListVhostMetadata(all) => all
                 .iter()
                 .map(|(vhost, it)| vhost.name.len() + it.description.len())
@@ -80,6 +99,7 @@ impl Reply {
                 all.iter().map(|(key, it)| key.name.len() + it.len()).sum()
             }
             Self::SetPolicy(_)
+            | Self::SetPolicies(_)
             | Self::ClearPolicy(_)
             | Self::SetVhostMetadata(_)
             | Self::SetParameter(_)

@@ -1,6 +1,7 @@
 //! Parameters: policies, quotas, virtual host metadata and values that the engine only stores.
 
 pub(crate) mod definition;
+pub(crate) mod name_set;
 pub(crate) mod pattern;
 pub(crate) mod policy;
 

@@ -4,13 +4,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tanda_wire::amqp::Table;
 
 use super::definition::Definition;
 use super::pattern::Pattern;
 use crate::api::policy::arguments::refused;
-use crate::{ParameterKey, TopologyError, VhostId};
+use crate::{ParameterKey, QueueKind, TopologyError, VhostId};
 
 const NAME_BYTES_MAX: usize = 255;
+const STREAM_KEYS: [&str; 3] = [
+    "max-age",
+    "stream-max-segment-size-bytes",
+    "stream-filter-size-bytes",
+];
 
 /// A policy or an operator policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +39,14 @@ impl Policy {
     /// # Errors
     /// The name, the pattern, a key or a value is invalid.
     pub fn check(&self, kind: PolicyKind) -> Result<(), TopologyError> {
-        let (_, definition) = self.compile(kind)?;
-        definition
-            .check_new()
+        self.compile(kind)?;
+        self.check_new_definition(kind)
+    }
+
+    /// The checks that a stored policy may fail. They do not compile the pattern, which is slow.
+    pub(crate) fn check_new_definition(&self, kind: PolicyKind) -> Result<(), TopologyError> {
+        Definition::parse(&self.definition, kind)
+            .and_then(|it| it.check_new())
             .map_err(|problem| self.invalid(kind, problem))
     }
 
@@ -44,6 +55,14 @@ impl Policy {
     pub fn keys_without_effect(&self) -> Vec<&'static str> {
         let definition = Definition::parse(&self.definition, PolicyKind::Regular);
         definition.map(|it| it.unused_keys()).unwrap_or_default()
+    }
+
+    /// Whether the definition has one of these keys.
+    #[must_use]
+    pub fn has_any(&self, keys: &[&str]) -> bool {
+        let table = Table::new(&self.definition).unwrap_or_default();
+        keys.iter()
+            .any(|key| matches!(table.find(key.as_bytes()), Ok(Some(_))))
     }
 
     pub(crate) fn compile(&self, kind: PolicyKind) -> Result<(Pattern, Definition), TopologyError> {
@@ -67,6 +86,84 @@ impl Policy {
     pub(crate) fn invalid(&self, kind: PolicyKind, problem: String) -> TopologyError {
         let kind = kind.component().replace('_', " ");
         refused(format!("invalid {kind} '{}': {problem}", self.name))
+    }
+}
+
+/// A policy with all that a virtual host stores about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyEntry {
+    /// Policy or operator policy.
+    pub kind: PolicyKind,
+    /// The policy.
+    pub policy: Policy,
+    /// The types that the policy can match, of those that `apply_to` selects. `None` stands for
+    /// [`QueueTypes::default_for`].
+    pub queue_types: Option<QueueTypes>,
+}
+
+impl PolicyEntry {
+    /// An entry with the default queue types.
+    #[must_use]
+    pub const fn new(kind: PolicyKind, policy: Policy) -> Self {
+        Self {
+            kind,
+            policy,
+            queue_types: None,
+        }
+    }
+
+    /// What identifies the policy in its virtual host.
+    #[must_use]
+    pub fn id(&self) -> (PolicyKind, &str) {
+        (self.kind, &self.policy.name)
+    }
+
+    /// The types of the queues that the policy can match.
+    #[must_use]
+    pub fn reach(&self) -> QueueTypes {
+        let types = self
+            .queue_types
+            .unwrap_or_else(|| QueueTypes::default_for(&self.policy));
+        types.intersection(self.policy.apply_to.queue_types())
+    }
+}
+
+/// A set of queue types.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueTypes {
+    /// Classic queues, and queues created through Fila.
+    pub classic: bool,
+    /// Quorum queues.
+    pub quorum: bool,
+}
+
+impl QueueTypes {
+    /// Both types, or neither if the policy has a key for streams.
+    #[must_use]
+    pub fn default_for(policy: &Policy) -> Self {
+        let is_for_queues = !policy.has_any(&STREAM_KEYS);
+        Self {
+            classic: is_for_queues,
+            quorum: is_for_queues,
+        }
+    }
+
+    /// Whether the set has this type.
+    #[must_use]
+    pub const fn contains(self, kind: QueueKind) -> bool {
+        match kind {
+            QueueKind::Classic => self.classic,
+            QueueKind::Quorum => self.quorum,
+        }
+    }
+
+    /// The types that are in both sets.
+    #[must_use]
+    pub const fn intersection(self, other: Self) -> Self {
+        Self {
+            classic: self.classic && other.classic,
+            quorum: self.quorum && other.quorum,
+        }
     }
 }
 
@@ -141,6 +238,24 @@ impl ApplyTo {
             Self::QuorumQueues => "quorum_queues",
             Self::Streams => "streams",
         }
+    }
+
+    /// The queue types that the value selects.
+    #[must_use]
+    pub const fn queue_types(self) -> QueueTypes {
+        QueueTypes {
+            classic: matches!(self, Self::All | Self::Queues | Self::ClassicQueues),
+            quorum: matches!(self, Self::All | Self::Queues | Self::QuorumQueues),
+        }
+    }
+
+    /// Whether a policy of this kind can match exchanges.
+    #[must_use]
+    pub const fn selects_exchanges(self, kind: PolicyKind) -> bool {
+        matches!(
+            (self, kind),
+            (Self::All | Self::Exchanges, PolicyKind::Regular)
+        )
     }
 
     /// Parses a value of `apply-to`.

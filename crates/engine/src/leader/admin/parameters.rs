@@ -1,21 +1,21 @@
 //! Validates changes to the parameter store.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::catalog::Decision;
 use crate::api::policy::arguments::refused;
 use crate::leader::Space;
+use crate::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy, encode_quota};
 use crate::state::parameters::Parameters;
 use crate::state::topology::Topology;
-use crate::{
-    ParameterKey, Policy, PolicyKind, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata,
-};
+use crate::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
 
 const NAME_BYTES_MAX: usize = 255;
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// Per virtual host, and for the global parameters, so that one cannot use up the store.
-const SCOPE_PARAMETERS_MAX: usize = 1_000;
 const SCOPE_BYTES_MAX: usize = 2 << 20;
 const PARAMETERS_MAX: usize = 20_000;
 const PARAMETER_BYTES_MAX: usize = 64 << 20;
@@ -30,10 +30,13 @@ pub(crate) struct ParameterAdmin<'a> {
 type Stored = Result<Decision<bool>, TopologyError>;
 
 impl ParameterAdmin<'_> {
-    /// Stores a policy. A full broker accepts it too, since a limit may end the shortage.
-    pub(crate) fn set_policy(&self, vhost: VhostId, kind: PolicyKind, policy: &Policy) -> Stored {
-        policy.check(kind)?;
-        self.put(kind.key(vhost, &policy.name), encode_policy(policy))
+    /// Stores policies. A full broker accepts them too, since a limit may end the shortage.
+    pub(crate) fn set_policies(&self, vhost: VhostId, entries: &[PolicyEntry]) -> Stored {
+        entries
+            .iter()
+            .try_for_each(|it| it.policy.check_new_definition(it.kind))?;
+        let encode = |it: &PolicyEntry| (it.kind.key(vhost, &it.policy.name), encode_policy(it));
+        self.put_all(entries.iter().map(encode).collect())
     }
 
     /// Always succeeds, so that a tenant cannot prevent its quota by filling the store.
@@ -96,21 +99,29 @@ impl ParameterAdmin<'_> {
     }
 
     fn put(&self, key: ParameterKey, value: Bytes) -> Stored {
+        self.put_all([(key, value)].into())
+    }
+
+    /// Stores all of these parameters of one scope, or none.
+    fn put_all(&self, mut values: BTreeMap<ParameterKey, Bytes>) -> Stored {
+        values.retain(|key, value| self.parameters.get(key) != Some(value));
+        let Some(key) = values.keys().next() else {
+            return Ok(Decision::unchanged(false));
+        };
         if (key.vhost).is_some_and(|vhost| self.topology.vhost_name(vhost).is_none()) {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
-        let len = value.len();
+        let len = values.values().map(Bytes::len).max().unwrap_or(0);
         if len > VALUE_BYTES_MAX {
             return Err(refused(format!(
                 "a parameter may have at most {VALUE_BYTES_MAX} bytes, but this one has {len}"
             )));
         }
-        let old = self.parameters.get(&key);
-        if old == Some(&value) {
-            return Ok(Decision::unchanged(false));
-        }
-        let (is_new, growth) = (old.is_none(), len.saturating_sub(old.map_or(0, Bytes::len)));
+        let old = || values.keys().filter_map(|key| self.parameters.get(key));
+        let added = values.len() - old().count();
+        let new_bytes: usize = values.values().map(Bytes::len).sum();
+        let growth = new_bytes.saturating_sub(old().map(Bytes::len).sum());
         let scope = || {
             let counted = self.parameters.of(key.vhost).filter(|it| !it.0.is_quota());
             counted.map(|(_, value)| value.len())
@@ -118,14 +129,9 @@ impl ParameterAdmin<'_> {
         let (count, bytes) = (scope().count(), scope().sum::<usize>());
         let all = self.parameters;
         let limits = [
-            (
-                count,
-                usize::from(is_new),
-                SCOPE_PARAMETERS_MAX,
-                "per virtual host",
-            ),
+            (count, added, SCOPE_PARAMETERS_MAX, "per virtual host"),
             (bytes, growth, SCOPE_BYTES_MAX, "bytes per virtual host"),
-            (all.len(), usize::from(is_new), PARAMETERS_MAX, "in all"),
+            (all.len(), added, PARAMETERS_MAX, "in all"),
             (
                 all.memory_bytes(),
                 growth,
@@ -144,7 +150,10 @@ impl ParameterAdmin<'_> {
             );
             return Err(TopologyError::new(TopologyCode::ResourceError, text));
         }
-        let value = Some(value);
-        Ok(Decision::new([ParameterRecord { key, value }], is_new))
+        let record = |(key, value)| ParameterRecord {
+            key,
+            value: Some(value),
+        };
+        Ok(Decision::new(values.into_iter().map(record), added > 0))
     }
 }

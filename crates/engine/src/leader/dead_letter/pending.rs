@@ -143,6 +143,13 @@ impl Engine {
         while work < PASS_WORK
             && let Some(index) = self.dead_lettering.queues.front().copied()
         {
+            // A target may still have a limit that the new policies remove.
+            let vhost = self.state.queues.get(index).map(|it| it.identity().vhost);
+            if vhost.is_some_and(|it| self.policies.is_walking_in(it)) {
+                self.dead_lettering.queues.rotate_left(1);
+                work += 1;
+                continue;
+            }
             let done = self.retry_next(cx, index);
             match done.or_else(|| self.send_next(cx, index, &mut self.atomic_budget())) {
                 Some(done) => work += done,

@@ -40,6 +40,14 @@ impl Engine {
         };
         let (mut fate, mut targets, mut planned) = (Fate::Stored, Vec::new(), Planned::default());
         for (index, is_return) in queues {
+            // A limit that the new policies remove must not drop the message.
+            if self
+                .policies
+                .is_walking_in(self.state.queues.at(index).identity().vhost)
+            {
+                self.match_queue(cx, index);
+                self.touch(index);
+            }
             if self
                 .remembered(cx, index, Some(idempotency_hash(&key)))
                 .is_some()

@@ -153,9 +153,12 @@ impl Engine {
         let changed = shared.parameters.into_iter().filter(differs);
         changes.extend(changed.map(|(key, value)| (key, Some(value))));
         let vhosts: BTreeSet<_> = changes.iter().filter_map(|(key, _)| key.vhost).collect();
-        for (key, value) in changes {
-            self.commit(cx, ParameterRecord { key, value }.into());
-        }
+        // The next leader must not start with a policy but without the one that overrides it.
+        self.atomically(cx, |engine, cx| {
+            for (key, value) in changes {
+                engine.commit(cx, ParameterRecord { key, value }.into());
+            }
+        });
         for vhost in vhosts {
             self.policies.reload(vhost, &self.state.parameters);
         }

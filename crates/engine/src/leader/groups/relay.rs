@@ -37,6 +37,12 @@ impl Engine {
         let mut fates = Vec::with_capacity(letters.len());
         let mut by_group = BTreeMap::<GroupId, (Vec<usize>, Vec<Arrival>)>::new();
         for (at, letter) in letters.into_iter().enumerate() {
+            // The route may depend on an alternate exchange that a policy is about to set.
+            let is_routed = matches!(letter.address, Address::Exchange { .. });
+            if is_routed && self.policies.is_walking_exchanges(letter.vhost) {
+                fates.push(Fate::Unknown);
+                continue;
+            }
             let (arrival, queues, mut fate) = self.address_letter(cx, letter);
             let mut arrivals = BTreeMap::<GroupId, Arrival>::new();
             for (index, is_return) in queues {
@@ -68,6 +74,8 @@ impl Engine {
         };
         self.groups.relays.open.insert(number, relay);
         for (group, (letters, arrivals)) in by_group {
+            // The targets need the policies under which the source gave up the messages.
+            self.share_with(cx, group);
             self.call(
                 cx,
                 group,

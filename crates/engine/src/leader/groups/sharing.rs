@@ -92,11 +92,12 @@ impl Sharing {
 
 /// Whether a reply reports a change that the data groups must have first.
 pub(super) fn is_shared_change(reply: &AdminReply) -> bool {
-    use policy::Reply::{ClearPolicy, SetPolicy, SetVhostMetadata};
+    use policy::Reply::{ClearPolicy, SetPolicies, SetPolicy, SetVhostMetadata};
     if let AdminReply::Manage(reply) = reply {
         return matches!(
             **reply,
             manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(true) | SetVhostMetadata(Ok(())))
+                | manage::Reply::Policy(SetPolicies(Ok(_)))
                 | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
         );
     }

@@ -1,16 +1,22 @@
 //! Policies and other parameters.
 
 use crate::leader::Cx;
-use crate::manage::policy::{ListPolicies, Reply, Request};
+use crate::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
 use crate::{Engine, ReplyTo};
 
 pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
     let admin = engine.parameter_admin();
     let reply = match request {
-        Request::SetPolicy(it) => match engine.set_policy(cx, to, it.vhost, it.kind, &it.policy) {
-            Ok(()) => return,
-            Err(error) => Reply::SetPolicy(Err(error)),
-        },
+        Request::SetPolicy(it) => {
+            let entries = [PolicyEntry::new(it.kind, it.policy)];
+            return engine.store_policies(cx, to, it.vhost, &entries, Reply::SetPolicy);
+        }
+        Request::SetPolicies(it) => {
+            return engine.store_policies(cx, to, it.vhost, &it.entries, Reply::SetPolicies);
+        }
+        Request::ListPolicyEntries(it) => {
+            Reply::ListPolicyEntries(engine.state.parameters.policies_of(it.vhost).collect())
+        }
         Request::ClearPolicy(it) => {
             match engine.clear_policy(cx, to, it.vhost, it.kind, &it.name) {
                 true => return,
@@ -19,8 +25,8 @@ pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request:
         }
         Request::ListPolicies(ListPolicies { vhost, kind }) => {
             let all = engine.state.parameters.policies();
-            let selected = all.filter(|it| it.1 == kind && vhost.is_none_or(|id| id == it.0));
-            Reply::ListPolicies(selected.map(|(id, _, policy)| (id, policy)).collect())
+            let selected = all.filter(|it| it.1.kind == kind && vhost.is_none_or(|id| id == it.0));
+            Reply::ListPolicies(selected.map(|(id, it)| (id, it.policy)).collect())
         }
         Request::SetVhostMetadata(it) => {
             let decision = admin.set_metadata(it.vhost, &it.metadata);

@@ -5,6 +5,7 @@
 
 mod backlog;
 mod overlay;
+pub(crate) mod preview;
 pub(crate) mod queue;
 mod set;
 
@@ -13,14 +14,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_wire::amqp::Table;
 
-use self::set::{BACKTRACKING_MAX, Compiled, Object, PolicySet};
+use self::set::{Compiled, Object, PolicySet};
 use super::Cx;
 use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::api::parameter::definition::Effect;
-use crate::manage::policy::Reply;
+use crate::manage::policy::{PolicyEntry, Reply};
 use crate::state::parameters::Parameters;
 use crate::state::topology::ALTERNATE;
-use crate::{Engine, Policy, PolicyKind, QueueId, ReplyTo, TopologyError, VhostId};
+use crate::{Engine, PolicyKind, QueueId, ReplyTo, TopologyError, VhostId};
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;
@@ -58,9 +59,9 @@ struct Walk {
 impl Policies {
     pub(super) fn compile(parameters: &Parameters) -> Self {
         let mut all = Self::default();
-        for (vhost, kind, policy) in parameters.policies() {
+        for (vhost, entry) in parameters.policies() {
             // Only valid policies are stored.
-            if let Ok(compiled) = Compiled::new(kind, &policy) {
+            if let Ok(compiled) = Compiled::new(&entry) {
                 all.change(vhost, |set| set.insert(compiled));
             }
         }
@@ -83,8 +84,8 @@ impl Policies {
     /// Compiles the policies of a virtual host again, and starts to apply them.
     pub(super) fn reload(&mut self, vhost: VhostId, parameters: &Parameters) {
         self.on_vhost_deleted(vhost);
-        for (_, kind, policy) in parameters.policies().filter(|it| it.0 == vhost) {
-            if let Ok(compiled) = Compiled::new(kind, &policy) {
+        for entry in parameters.policies_of(vhost) {
+            if let Ok(compiled) = Compiled::new(&entry) {
                 self.change(vhost, |set| set.insert(compiled));
             }
         }
@@ -93,6 +94,18 @@ impl Policies {
 
     pub(super) fn is_walking(&self) -> bool {
         !self.walks.is_empty()
+    }
+
+    /// Whether some objects of a virtual host may still have their former policies.
+    pub(super) fn is_walking_in(&self, vhost: VhostId) -> bool {
+        self.walks.iter().any(|it| it.vhost == vhost)
+    }
+
+    /// The same for its exchanges.
+    pub(super) fn is_walking_exchanges(&self, vhost: VhostId) -> bool {
+        self.walks
+            .iter()
+            .any(|it| it.vhost == vhost && it.exchange.is_some())
     }
 
     fn change(&mut self, vhost: VhostId, change: impl FnOnce(&mut PolicySet)) {
@@ -113,30 +126,34 @@ impl Policies {
 }
 
 impl Engine {
-    /// Stores a policy and starts to apply it; the walk sends the reply.
-    pub(super) fn set_policy(
+    /// Stores policies in one record and starts to apply them; the walk sends the reply.
+    pub(super) fn store_policies(
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
         vhost: VhostId,
-        kind: PolicyKind,
-        policy: &Policy,
-    ) -> Result<(), TopologyError> {
-        let compiled = Compiled::new(kind, policy)?;
-        let set = self.policies.by_vhost.get(&vhost);
-        if set.is_some_and(|set| !set.has_room_for(&compiled)) {
-            let problem = format!(
-                "a virtual host may have {BACKTRACKING_MAX} patterns with look-around, word \
-                 boundaries or back-references; use a simpler pattern"
-            );
-            return Err(policy.invalid(kind, problem));
+        entries: &[PolicyEntry],
+        reply: fn(Result<bool, TopologyError>) -> Reply,
+    ) {
+        let empty = PolicySet::default();
+        let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
+        let checked = set.prepare(entries).and_then(|compiled| {
+            Ok((
+                compiled,
+                self.parameter_admin().set_policies(vhost, entries)?,
+            ))
+        });
+        let (compiled, decision) = match checked {
+            Ok(it) => it,
+            Err(error) => return self.answer(cx, to, reply(Err(error)).into()),
+        };
+        let is_new = self.atomically(cx, |engine, cx| engine.execute(cx, decision));
+        for it in compiled {
+            self.policies.change(vhost, |set| set.insert(it));
         }
-        let decision = self.parameter_admin().set_policy(vhost, kind, policy);
-        let reply = Reply::SetPolicy(Ok(self.try_execute(cx, decision)?));
-        self.policies.change(vhost, |set| set.insert(compiled));
-        self.policies.start_walk(vhost, Some((to, reply)));
+        self.policies
+            .start_walk(vhost, Some((to, reply(Ok(is_new)))));
         self.walk_slice(cx);
-        Ok(())
     }
 
     /// Deletes a policy. If it existed, this returns true and the walk sends the reply.

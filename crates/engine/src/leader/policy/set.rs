@@ -5,21 +5,16 @@ use std::sync::Arc;
 
 use crate::api::parameter::definition::Definition;
 use crate::api::parameter::pattern::Pattern;
-use crate::{AppliedPolicy, ApplyTo, Policy, PolicyKind, QueueKind};
+use crate::api::policy::arguments::refused;
+use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
+use crate::{AppliedPolicy, PolicyKind, QueueKind, TopologyError};
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
-pub(super) const BACKTRACKING_MAX: usize = 16;
+const BACKTRACKING_MAX: usize = 16;
 /// The cost of matching a backtracking pattern, where a linear one costs 1.
 const BACKTRACKING_COST: usize = 64;
 /// Merged definitions that are kept for reuse.
 const MERGED_MAX: usize = 1024;
-
-/// As in RabbitMQ, a policy with one of these keys is meant for streams and matches no queue.
-const STREAM_KEYS: [&str; 3] = [
-    "max-age",
-    "stream-max-segment-size-bytes",
-    "stream-filter-size-bytes",
-];
 
 /// The type of the object to match.
 #[derive(Clone, Copy, Debug)]
@@ -55,36 +50,32 @@ pub(crate) struct Compiled {
     kind: PolicyKind,
     name: Arc<str>,
     priority: i64,
-    apply_to: ApplyTo,
+    queue_types: QueueTypes,
+    selects_exchanges: bool,
     pattern: Pattern,
     definition: Definition,
 }
 
 impl Compiled {
-    pub(super) fn new(kind: PolicyKind, policy: &Policy) -> Result<Self, crate::TopologyError> {
+    pub(super) fn new(entry: &PolicyEntry) -> Result<Self, TopologyError> {
+        let (kind, policy) = (entry.kind, &entry.policy);
         let (pattern, definition) = policy.compile(kind)?;
         Ok(Self {
             kind,
             name: policy.name.as_str().into(),
             priority: policy.priority,
-            apply_to: policy.apply_to,
+            queue_types: entry.reach(),
+            selects_exchanges: policy.apply_to.selects_exchanges(kind),
             pattern,
             definition,
         })
     }
 
-    fn applies_to(&self, object: Object) -> bool {
-        let Object::Queue(kind) = object else {
-            let is_selected = matches!(self.apply_to, ApplyTo::All | ApplyTo::Exchanges);
-            return is_selected && self.kind == PolicyKind::Regular;
-        };
-        let is_selected = match self.apply_to {
-            ApplyTo::All | ApplyTo::Queues => true,
-            ApplyTo::ClassicQueues => kind == QueueKind::Classic,
-            ApplyTo::QuorumQueues => kind == QueueKind::Quorum,
-            ApplyTo::Exchanges | ApplyTo::Streams => false,
-        };
-        is_selected && !STREAM_KEYS.iter().any(|key| self.definition.has(key))
+    const fn applies_to(&self, object: Object) -> bool {
+        match object {
+            Object::Queue(kind) => self.queue_types.contains(kind),
+            Object::Exchange => self.selects_exchanges,
+        }
     }
 }
 
@@ -101,12 +92,32 @@ impl PolicySet {
         self.policies.len()
     }
 
-    /// Whether the limit on backtracking patterns allows this policy.
-    pub(super) fn has_room_for(&self, new: &Compiled) -> bool {
-        let others = self.policies.iter();
-        let others = others.filter(|it| (it.kind, &it.name) != (new.kind, &new.name));
-        !new.pattern.backtracks
-            || others.filter(|it| it.pattern.backtracks).count() < BACKTRACKING_MAX
+    /// Compiles policies, and checks that the set has room for all of them together.
+    pub(super) fn prepare(&self, entries: &[PolicyEntry]) -> Result<Vec<Compiled>, TopologyError> {
+        let count = entries.len();
+        if count > SCOPE_PARAMETERS_MAX {
+            return Err(refused(format!(
+                "a virtual host may have {SCOPE_PARAMETERS_MAX} policies, not {count}; use fewer"
+            )));
+        }
+        let new: Vec<_> = entries
+            .iter()
+            .map(Compiled::new)
+            .collect::<Result<_, _>>()?;
+        let mut backtracks = BTreeMap::new();
+        for it in self.policies.iter().chain(&new) {
+            backtracks.insert((it.kind, &it.name), it.pattern.backtracks);
+        }
+        if backtracks.values().filter(|it| **it).count() > BACKTRACKING_MAX
+            && let Some((last, _)) = entries.iter().zip(&new).rfind(|it| it.1.pattern.backtracks)
+        {
+            let problem = format!(
+                "a virtual host may have {BACKTRACKING_MAX} patterns with look-around, word \
+                 boundaries or back-references; use a simpler pattern"
+            );
+            return Err(last.policy.invalid(last.kind, problem));
+        }
+        Ok(new)
     }
 
     pub(super) fn insert(&mut self, new: Compiled) {

@@ -6,6 +6,7 @@ mod features;
 mod precedence;
 mod random;
 mod store;
+mod together;
 
 use bytes::Bytes;
 use tanda_engine::manage::monitor::SampleQueue;

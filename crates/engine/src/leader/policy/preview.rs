@@ -1,0 +1,40 @@
+//! Evaluates policies without storing them, for dry runs.
+
+use super::overlay::Overlay;
+use super::set::{Object, PolicySet};
+use crate::manage::policy::PolicyEntry;
+use crate::{AppliedPolicy, Defaults, QueueConfig, QueueKind, TopologyError};
+
+/// The policies that a virtual host could have.
+#[derive(Debug)]
+pub struct PolicyPreview(PolicySet);
+
+impl PolicyPreview {
+    /// Compiles all policies of a virtual host.
+    ///
+    /// # Errors
+    /// A policy is invalid, or there are too many.
+    pub fn new(entries: &[PolicyEntry]) -> Result<Self, TopologyError> {
+        let mut set = PolicySet::default();
+        for compiled in set.prepare(entries)? {
+            set.insert(compiled);
+        }
+        Ok(Self(set))
+    }
+
+    /// The names and the merged definition of the policies that a queue would have.
+    pub fn applied(&mut self, name: &str, kind: QueueKind) -> AppliedPolicy {
+        let matched = self.0.find("/", Object::Queue(kind), name, &mut 0);
+        matched.map(|it| it.describe(&[])).unwrap_or_default()
+    }
+
+    /// The effective configuration of a queue with these own settings. Retry delays that no policy
+    /// sets have the built-in defaults.
+    pub fn config(&mut self, name: &str, own: &QueueConfig) -> QueueConfig {
+        let kind = own.amqp.as_ref().map(|it| it.kind).unwrap_or_default();
+        match self.0.find("/", Object::Queue(kind), name, &mut 0) {
+            Some(matched) => Overlay::new(own, matched, &Defaults::default()).config,
+            None => own.clone(),
+        }
+    }
+}
