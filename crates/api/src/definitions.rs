@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{
     Error,
-    policy::{GlobalParameter, Parameter, Policy},
+    policy::{GlobalParameter, Loss, Parameter, Policy},
     queue::{DeliveryDurability, KeyPart, MaxLength, Ordering, Retry, ScriptFailure},
     topology::{Binding, Exchange},
     user::{Permission, TopicPermission},
@@ -113,6 +113,9 @@ pub struct ImportReport {
     pub rejected: Vec<String>,
     /// Entries and fields that are not supported, each with the reason.
     pub skipped: Vec<String>,
+    /// Only in a dry run: the messages that the import's policies would remove.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub losses: Option<Vec<Loss>>,
     /// Present when an entry failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<ImportError>,

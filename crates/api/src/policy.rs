@@ -20,6 +20,10 @@ pub struct Policy {
     /// Of the policies that match, only the one with the highest priority applies.
     pub priority: i64,
     pub definition: Map<String, Value>,
+    /// The queue types, `classic` and `quorum`, that the policy can match within `apply-to`. An
+    /// import from RabbitMQ sets them where RabbitMQ matches other types than Tanda would.
+    #[serde(rename = "queue-types", skip_serializing_if = "Option::is_none")]
+    pub queue_types: Option<Vec<String>>,
 }
 
 /// A runtime parameter of a virtual host.
@@ -32,6 +36,9 @@ pub struct Parameter {
     pub component: String,
     pub name: String,
     pub value: Value,
+    /// Of an operator policy. It is outside `value`, where RabbitMQ refuses unknown fields.
+    #[serde(rename = "queue-types", skip_serializing_if = "Option::is_none")]
+    pub queue_types: Option<Vec<String>>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -62,4 +69,34 @@ pub struct Target {
     pub pending: Vec<String>,
     /// Keys that do not apply to this object, or that one of its arguments overrides.
     pub without_effect: Vec<String>,
+}
+
+/// The response to a dry run of setting or clearing a policy.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PolicyDryRun {
+    pub losses: Vec<Loss>,
+    /// Further queues that would lose messages, and that the client may not see.
+    pub hidden_queues: u64,
+}
+
+/// One way in which a change of policies would remove messages that a queue holds now.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Loss {
+    pub vhost: String,
+    pub queue: String,
+    /// The policy key of the setting that causes the loss, such as `message-ttl`.
+    pub key: String,
+    /// The most messages that the queue would lose in this way.
+    pub messages: u64,
+    /// False if the loss depends on later events, such as messages that stay unconsumed.
+    pub immediate: bool,
+    /// The exchange that would receive the messages; `null` if they would be discarded.
+    pub dead_letter_exchange: Option<String>,
+    /// The queue's policy after the change.
+    pub policy: Option<String>,
+    pub operator_policy: Option<String>,
+    /// The loss in one sentence.
+    pub description: String,
 }

@@ -9,13 +9,14 @@ use std::{
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
-use tanda_api::definitions::ImportReport;
+use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 
 use crate::{
     failure::Failure,
     http_client::{decode, segment},
     note::note,
     output::Output,
+    policy,
     table::grouped,
     target::{Target, TargetArgs},
 };
@@ -38,7 +39,7 @@ pub(crate) enum DefinitionsCommand {
 pub(crate) struct ImportArgs {
     /// JSON definitions file; - reads standard input
     file: PathBuf,
-    /// Report what the import would do, without changing anything
+    /// Report what the import would do and which queues would lose messages, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -67,6 +68,11 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     http.timeout = IMPORT_TIMEOUT;
     let answer = http.ask(&path, &document).await?;
     let report: ImportReport = decode(&answer)?;
+    if args.dry_run && report.losses.is_none() {
+        note(format_args!(
+            "this broker cannot tell which queues would lose messages; upgrade it to find out"
+        ));
+    }
     let mut out = Output::new();
     if target.json {
         out.document(&answer)?;
@@ -82,6 +88,15 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
                 name = name.trim_end_matches('s').replace("policie", "policy");
             }
             out.line(format_args!("{} {name}", grouped(count)))?;
+        }
+        if let Some(losses) = report.losses {
+            policy::losses::print(
+                &mut out,
+                &PolicyDryRun {
+                    losses,
+                    hidden_queues: 0,
+                },
+            )?;
         }
     }
     out.flush()?;

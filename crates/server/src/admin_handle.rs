@@ -82,6 +82,12 @@ impl AdminHandle {
         }
     }
 
+    /// The cluster version in force. A single node always has the newest.
+    pub(crate) fn cluster_version(&self) -> u16 {
+        let view = self.shard.cluster();
+        view.map_or(tanda_engine::CLUSTER_VERSION, |it| it.borrow().version)
+    }
+
     /// Routes replies to their callers. Never returns.
     pub(crate) async fn serve(self, mailbox: Arc<Mailbox>, clock: Clock) {
         let mut events = Vec::new();

@@ -663,6 +663,7 @@ export interface paths {
                         parameters?: {
                             component?: string;
                             name?: string;
+                            "queue-types"?: string[] | null;
                             value?: unknown;
                             vhost?: string | null;
                         }[];
@@ -681,6 +682,7 @@ export interface paths {
                             name?: string;
                             pattern?: string;
                             priority?: number;
+                            "queue-types"?: string[] | null;
                             vhost?: string | null;
                         }[];
                         product_name?: string;
@@ -934,6 +936,7 @@ export interface paths {
                         parameters?: {
                             component?: string;
                             name?: string;
+                            "queue-types"?: string[] | null;
                             value?: unknown;
                             vhost?: string | null;
                         }[];
@@ -952,6 +955,7 @@ export interface paths {
                             name?: string;
                             pattern?: string;
                             priority?: number;
+                            "queue-types"?: string[] | null;
                             vhost?: string | null;
                         }[];
                         product_name?: string;
@@ -1642,6 +1646,7 @@ export interface paths {
                         name?: string;
                         pattern?: string;
                         priority?: number;
+                        "queue-types"?: string[] | null;
                         vhost?: string | null;
                     };
                 };
@@ -1989,6 +1994,7 @@ export interface paths {
                         name?: string;
                         pattern?: string;
                         priority?: number;
+                        "queue-types"?: string[] | null;
                         vhost?: string | null;
                     };
                 };
@@ -2718,6 +2724,7 @@ export interface paths {
                         parameters?: {
                             component?: string;
                             name?: string;
+                            "queue-types"?: string[] | null;
                             value?: unknown;
                             vhost?: string | null;
                         }[];
@@ -2736,6 +2743,7 @@ export interface paths {
                             name?: string;
                             pattern?: string;
                             priority?: number;
+                            "queue-types"?: string[] | null;
                             vhost?: string | null;
                         }[];
                         product_name?: string;
@@ -2961,6 +2969,7 @@ export interface paths {
                         parameters?: {
                             component?: string;
                             name?: string;
+                            "queue-types"?: string[] | null;
                             value?: unknown;
                             vhost?: string | null;
                         }[];
@@ -2979,6 +2988,7 @@ export interface paths {
                             name?: string;
                             pattern?: string;
                             priority?: number;
+                            "queue-types"?: string[] | null;
                             vhost?: string | null;
                         }[];
                         product_name?: string;
@@ -5010,6 +5020,7 @@ export interface components {
             imported: {
                 [key: string]: number;
             };
+            losses?: components["schemas"]["Loss"][] | null;
             reason?: string | null;
             refused: string[];
             skipped: string[];
@@ -5116,6 +5127,17 @@ export interface components {
             segments: number;
             spare_segments: number;
             undurable_bytes: number;
+        };
+        Loss: {
+            dead_letter_exchange: string | null;
+            description: string;
+            immediate: boolean;
+            key: string;
+            messages: number;
+            operator_policy: string | null;
+            policy: string | null;
+            queue: string;
+            vhost: string;
         };
         MaxLength: {
             messages: number;
@@ -5411,6 +5433,7 @@ export interface components {
         Parameter: {
             component: string;
             name: string;
+            "queue-types"?: string[] | null;
             value: unknown;
             vhost?: string | null;
         };
@@ -5444,6 +5467,7 @@ export interface components {
             name: string;
             pattern: string;
             priority: number;
+            "queue-types"?: string[] | null;
             vhost?: string | null;
         };
         Published: {

@@ -1,9 +1,12 @@
 //! `tanda policy`: manages policies and operator policies.
 
 mod definition;
+pub(crate) mod losses;
 mod report;
 
 pub(crate) use definition::parse_ms;
+
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -19,6 +22,9 @@ use crate::{
 };
 use definition::DefinitionArgs;
 
+/// A dry run inspects each affected queue.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
     /// Create or replace a policy, and apply it to the matching queues and exchanges.
@@ -28,7 +34,7 @@ pub(crate) enum PolicyCommand {
     /// Show a policy, and the queues and exchanges that it applies to.
     Show(NameArgs),
     /// Delete a policy.
-    Clear(NameArgs),
+    Clear(ClearArgs),
 }
 
 #[derive(Args, Debug)]
@@ -46,6 +52,9 @@ pub(crate) struct SetArgs {
     /// Of the policies that match a name, only the one with the highest priority applies
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     priority: i64,
+    /// Report which queues would lose messages, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     scope: ScopeArgs,
 }
@@ -54,6 +63,17 @@ pub(crate) struct SetArgs {
 pub(crate) struct NameArgs {
     /// Policy name
     name: String,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ClearArgs {
+    /// Policy name
+    name: String,
+    /// Report which queues would lose messages, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     scope: ScopeArgs,
 }
@@ -84,7 +104,14 @@ pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<()
             let policy = Remote::new(args.name, args.scope, before)?;
             policy.print(&policy.status().await?)
         }
-        PolicyCommand::Clear(args) => Remote::new(args.name, args.scope, before)?.clear().await,
+        PolicyCommand::Clear(args) => {
+            let policy = Remote::new(args.name, args.scope, before)?;
+            if args.dry_run {
+                policy.status().await?;
+                return policy.dry_run("clear", &json!({})).await;
+            }
+            policy.clear().await
+        }
     }
 }
 
@@ -100,6 +127,25 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
         ..Policy::default()
     };
     let policy = Remote::new(args.name, args.scope, before)?;
+    let stored = format!(
+        "/api/{}/{}",
+        collection(policy.is_operator),
+        segment(&policy.vhost)
+    );
+    let stored: Vec<Policy> = decode(&policy.api.read(&stored).await?)?;
+    if let Some(old) = stored
+        .iter()
+        .find(|it| it.name == policy.name && it.queue_types.is_some())
+    {
+        note(format_args!(
+            "this replaces a policy for {} with one for {}; --apply-to selects a queue type",
+            report::objects(old),
+            body.apply_to
+        ));
+    }
+    if args.dry_run {
+        return policy.dry_run("set", &json!(body)).await;
+    }
     let queues = format!(
         "/api/queues/{}?columns=name,{}",
         segment(&policy.vhost),
@@ -138,11 +184,12 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         for mut row in decode::<Vec<Value>>(&api.read(&path).await?)? {
             let it: Policy = decode(&row)?;
             let mark = if is_operator { " (operator)" } else { "" };
+            let objects = report::objects(&it);
             table.row([
                 format!("{}{mark}", it.name),
                 it.vhost.unwrap_or_default(),
                 it.pattern,
-                it.apply_to,
+                objects,
                 it.priority.to_string(),
                 Value::Object(it.definition).to_string(),
             ]);
@@ -205,12 +252,36 @@ impl Remote {
         }
     }
 
-    async fn status(&self) -> Result<Value, Failure> {
+    fn status_path(&self) -> String {
         let (vhost, name) = (segment(&self.vhost), segment(&self.name));
         let collection = collection(self.is_operator);
-        self.api
-            .read(&format!("/api/tanda/vhosts/{vhost}/{collection}/{name}"))
-            .await
+        format!("/api/tanda/vhosts/{vhost}/{collection}/{name}")
+    }
+
+    async fn status(&self) -> Result<Value, Failure> {
+        self.api.read(&self.status_path()).await
+    }
+
+    /// The caller has found the objects in the path, so a 404 means that the route is missing.
+    async fn dry_run(mut self, action: &str, body: &Value) -> Result<(), Failure> {
+        self.api.timeout = DRY_RUN_TIMEOUT;
+        let path = format!("{}/dry-run/{action}", self.status_path());
+        let answer = match self.api.ask(&path, body).await {
+            Err(Failure::NotFound(_)) => {
+                let text = "this broker has no dry run for policies, and nothing was changed; \
+                            upgrade it to 0.1.2 or later";
+                return Err(Failure::Refused(text.to_owned()));
+            }
+            answer => answer?,
+        };
+        let mut out = Output::new();
+        if self.is_json {
+            out.document(&answer)?;
+        } else {
+            out.line("dry run: nothing was changed")?;
+            losses::print(&mut out, &decode(&answer)?)?;
+        }
+        out.flush()
     }
 
     fn print(&self, status: &Value) -> Result<(), Failure> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use tanda_api::policy::{PolicyStatus, Target};
+use tanda_api::policy::{Policy, PolicyStatus, Target};
 
 use crate::table::grouped;
 
@@ -20,7 +20,7 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
     let (pattern, priority) = (&policy.pattern, policy.priority);
     row(
         "matches",
-        format!("{pattern} ({}, priority {priority})", policy.apply_to),
+        format!("{pattern} ({}, priority {priority})", objects(policy)),
     );
     for (key, value) in &policy.definition {
         row("sets", format!("{key} = {value}"));
@@ -50,6 +50,16 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
         row("no effect", format!("{key} on {names}: {reason}"));
     }
     rows
+}
+
+/// `apply-to`, with the queue types that restrict it.
+pub(super) fn objects(policy: &Policy) -> String {
+    let apply_to = &policy.apply_to;
+    match policy.queue_types.as_deref() {
+        None => apply_to.clone(),
+        Some([]) => format!("{apply_to} [queue types: none]"),
+        Some(types) => format!("{apply_to} [queue types: {}]", types.join(", ")),
+    }
 }
 
 /// Warnings for the queues that had another policy in `previous`, a list of queues.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cli::broker::Broker;
+use crate::cli::broker::{Broker, new_dir};
 
 #[track_caller]
 fn assert_has(text: &str, parts: &[&str]) {
@@ -185,4 +185,100 @@ fn definitions_carry_fila_queues_and_policies_to_another_broker() {
     let [own, copy] = configs();
     assert_eq!(own, copy);
     assert_ne!(own, with_policy);
+}
+
+#[test]
+fn a_dry_run_names_the_queues_that_would_lose_messages() {
+    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    broker.ok("queue declare jobs");
+    broker.ok("queue declare empty");
+    broker.ok("send jobs 1 2 3");
+    let losses = |command: &str| {
+        let found = broker.json(&format!("policy {command} --dry-run"));
+        let all = found["losses"].as_array().unwrap().iter();
+        json!(
+            all.map(|it| [&it["key"], &it["messages"], &it["immediate"]])
+                .collect::<Vec<_>>()
+        )
+    };
+    for (flags, expected) in [
+        ("--max-length 1", json!([["max-length", 2, true]])),
+        (
+            "--max-length 1 --operator",
+            json!([["max-length", 2, true]]),
+        ),
+        ("--max-length 3", json!([])),
+        ("--max-length 1 --overflow reject-publish", json!([])),
+        (
+            r#"{"max-length-bytes":1}"#,
+            json!([["max-length-bytes", 3, true]]),
+        ),
+        ("--message-ttl 0s", json!([["message-ttl", 3, true]])),
+        ("--message-ttl 1h", json!([["message-ttl", 3, false]])),
+        (r#"{"expires":1}"#, json!([["expires", 3, false]])),
+        ("--delivery-limit 1", json!([["delivery-limit", 3, false]])),
+    ] {
+        assert_eq!(losses(&format!("set p . {flags}")), expected, "{flags}");
+    }
+    let document =
+        json!({"policies": [{"name": "p", "pattern": "", "definition": {"expires": 1}}]});
+    let tried = broker.ok_with("definitions import - --dry-run", &document.to_string());
+    assert_has(&tried, &[r#"queue "jobs""#, "up to 3 messages"]);
+    assert_eq!(broker.json("policy list"), json!([]));
+    broker.ok("policy set keep jobs --priority 1 --max-length 9 --dead-letter-exchange x");
+    broker.ok("policy set all . --max-length 1");
+    assert_eq!(
+        losses("clear keep"),
+        json!([["max-length", 2, true], ["dead-letter-exchange", 3, false]])
+    );
+    assert_has(
+        &broker.ok("policy clear all --dry-run"),
+        &["no queue would lose"],
+    );
+    assert_eq!(broker.run("policy clear none --dry-run").code, 3);
+    assert_eq!(broker.ok("consume jobs --ack --count 3 --raw"), "1\n2\n3\n");
+}
+
+#[test]
+fn an_import_applies_its_policies_together_and_after_their_routes() {
+    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    broker.ok("queue declare jobs");
+    broker.ok("send jobs 1 2 3");
+    let document = json!({
+        "policies": [
+            {"name": "all", "pattern": "jobs", "definition": {"message-ttl": 0}},
+            {"name": "move", "pattern": "jobs", "priority": 1,
+             "definition": {"dead-letter-exchange": "x"}},
+        ],
+        "operator_policies": [{"name": "cap", "pattern": "jobs", "definition": {"max-length": 1}}],
+        "exchanges": [{"name": "x", "type": "fanout"}],
+        "queues": [{"name": "dead"}],
+        "bindings": [{"source": "x", "destination": "dead"}],
+    });
+    broker.ok_with("definitions import -", &document.to_string());
+    assert_eq!(
+        broker.ok("consume dead --ack --count 2 --raw --wait 30s"),
+        "1\n2\n"
+    );
+    assert_eq!(
+        broker.ok("consume jobs --ack --count 1 --raw --wait 30s"),
+        "3\n"
+    );
+}
+
+#[test]
+fn an_export_preserves_the_reach_of_each_policy() {
+    let (first, second) = (Broker::start(), Broker::start());
+    let policy = json!({"name": "imported", "pattern": "", "definition": {"delivery-limit": 1}});
+    let document =
+        json!({"rabbit_version": "4.2.5", "policies": [policy], "operator_policies": [policy]});
+    first.ok_with("definitions import -", &document.to_string());
+    first.ok("policy set own . --delivery-limit 1");
+    second.ok_with("definitions import -", &first.ok("definitions export"));
+    assert_eq!(first.json("policy list"), second.json("policy list"));
+    for command in ["policy list", "policy show imported --operator"] {
+        assert_has(&second.ok(command), &["queue types: quorum"]);
+    }
+    second.ok("queue declare jobs");
+    assert_eq!(second.json("queue inspect jobs")["policy"], "own");
 }

@@ -19,7 +19,7 @@ use super::{
     load::load_into,
     read,
     report::Report,
-    target::{Target, unanswered},
+    target::{Admin, Target, unanswered},
 };
 use crate::{
     admin_handle::{AdminError, reply_to},
@@ -37,11 +37,13 @@ const NOW: Millis = Millis(0);
 pub(crate) fn dry_run(
     config: &Config,
     current: &Export,
+    cluster_version: u16,
     definitions: Definitions,
 ) -> Result<Report, String> {
     let mut copy = DryRun::of(config)?;
     let current = serde_json::to_vec(current).map_err(|error| error.to_string())?;
     copy.load(read(&current, None)?).map_err(unanswered)?;
+    copy.cluster_version = cluster_version;
     copy.load(definitions).map_err(unanswered)
 }
 
@@ -53,6 +55,7 @@ pub(super) struct DryRun {
     users: Option<Arc<UserTable>>,
     /// Set when the real broker has a data directory, whose objects this engine lacks.
     pub(super) is_incomplete: bool,
+    pub(super) cluster_version: u16,
 }
 
 impl DryRun {
@@ -76,6 +79,7 @@ impl DryRun {
             script_limits,
             users: None,
             is_incomplete: false,
+            cluster_version: tanda_engine::CLUSTER_VERSION,
         })
     }
 
@@ -134,12 +138,18 @@ impl DryRun {
     }
 }
 
-impl Target for DryRun {
+impl Admin for DryRun {
     async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
         let reply = self.handle(call.into_request());
         reply_to::<C>(reply.ok_or(AdminError::Stopped)?)
     }
 
+    fn cluster_version(&self) -> u16 {
+        self.cluster_version
+    }
+}
+
+impl Target for DryRun {
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
         Ok(user.new)
     }

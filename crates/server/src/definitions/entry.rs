@@ -22,7 +22,7 @@ impl From<String> for Rejection {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Entry {
     fields: Object,
     /// Settings that are ignored although the entry is imported.

@@ -9,10 +9,7 @@ use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_engine::{
     Destination, PolicyKind, QueueInfo, QueueKind, QueueOrigin, Subject, VhostId, VhostInfo,
     VhostMetadata, admin_call,
-    manage::{
-        policy::{ListPolicies, ListVhostMetadata},
-        quotas::ListQuotas,
-    },
+    manage::{policy::ListVhostMetadata, quotas::ListQuotas},
 };
 
 use super::{RABBITMQ_VERSION, arguments, fila, global, limits, metadata, policy};
@@ -93,19 +90,12 @@ async fn add_vhost(
 ) -> Result<(), AdminError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
-    let list = |kind| {
-        admin.ask(ListPolicies {
-            vhost: Some(vhost.id),
-            kind,
-        })
-    };
-    for (_, it) in list(PolicyKind::Regular).await? {
-        document.policies.push(policy::to_json(name, &it));
-    }
-    for (_, it) in list(PolicyKind::Operator).await? {
-        document
-            .parameters
-            .push(policy::to_parameter(policy::to_json(name, &it)));
+    for it in policy::store::list(&mut admin.clone(), vhost.id).await? {
+        let json = policy::to_json(name, &it);
+        match it.kind {
+            PolicyKind::Regular => document.policies.push(json),
+            PolicyKind::Operator => document.parameters.push(policy::to_parameter(json)),
+        }
     }
     let subject = Some(Subject::Vhost(vhost.name.as_str().into()));
     for it in admin.ask(ListQuotas { subject }).await? {

@@ -72,5 +72,7 @@ pub(crate) async fn load_file(path: &Path, broker: Broker<'_>) -> Result<(), Str
 }
 
 fn read_file(path: &Path) -> Result<Definitions, String> {
-    read(&fs::read(path).map_err(|error| error.to_string())?, None)
+    let mut definitions = read(&fs::read(path).map_err(|error| error.to_string())?, None)?;
+    definitions.origin.is_startup = true;
+    Ok(definitions)
 }

@@ -65,5 +65,6 @@ pub(crate) fn to_parameter(vhost: Option<&str>, quota: &Quota) -> Parameter {
         component: COMPONENT.to_owned(),
         name: PARAMETER.to_owned(),
         value: json!(to_json(quota)),
+        queue_types: None,
     }
 }

@@ -1,12 +1,13 @@
-//! Applies definitions entry by entry, in an order that never widens access.
+//! Applies definitions in an order that neither widens access nor loses messages.
 
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminCall, BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
-    PermissionError, PolicyKind, QueueSpec, Resource, Subject, TopologyError, VhostId, admin_call,
+    AdminCall, BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions,
+    NewVhostPermissions, PermissionError, QueueSpec, Resource, Subject, TopologyError, VhostId,
+    admin_call,
     manage::{
-        policy::{ListVhostMetadata, SetPolicy, SetVhostMetadata},
+        policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
         quotas::ChangeQuota,
     },
 };
@@ -15,8 +16,13 @@ use super::{
     Broker, Definitions, Failed, InVhost, Item, Queue, ReadUser,
     fila::FilaQueue,
     metadata::MetadataChange,
+    policy::{
+        import::{Origin, PolicyImport},
+        store,
+    },
     refusal::{Outcome, Refusal},
     report::{Report, quote},
+    routes::BrokenRoutes,
     target::Target,
 };
 use crate::admin_handle::AdminError;
@@ -43,6 +49,7 @@ pub(super) async fn load_into(
     let mut import = Import {
         target,
         vhosts: BTreeMap::new(),
+        routes: BrokenRoutes::of(&definitions),
         failed: definitions.failed,
         report: definitions.report,
     };
@@ -59,22 +66,6 @@ pub(super) async fn load_into(
         let outcome = import.change(value).await?;
         import.record("global_parameters", &label, outcome);
     }
-    // Policies come before the topology, so that no new queue receives messages without them.
-    for (list, kind, items) in [
-        (
-            "operator_policies",
-            PolicyKind::Operator,
-            definitions.operator_policies,
-        ),
-        ("policies", PolicyKind::Regular, definitions.policies),
-    ] {
-        let set = |vhost, policy| SetPolicy {
-            vhost,
-            kind,
-            policy,
-        };
-        import.declare(list, items, set).await?;
-    }
     let exchange = |vhost, it| admin_call::DeclareExchange {
         spec: ExchangeSpec { vhost, ..it },
     };
@@ -82,7 +73,7 @@ pub(super) async fn load_into(
         spec: BindingSpec { vhost, ..it },
     };
     import
-        .declare("exchanges", definitions.exchanges, exchange)
+        .declare("exchanges", definitions.exchanges, |it| &it.name, exchange)
         .await?;
     import.queues(definitions.queues).await?;
     for Item { label, value } in lowered {
@@ -91,7 +82,11 @@ pub(super) async fn load_into(
         }
     }
     import
-        .declare("bindings", definitions.bindings, binding)
+        .declare("bindings", definitions.bindings, |it| &it.source, binding)
+        .await?;
+    // A new limit dead-letters a backlog at once, so its route must exist by then.
+    import
+        .policies(definitions.policies, definitions.origin)
         .await?;
     Ok(import.report)
 }
@@ -100,6 +95,7 @@ pub(super) async fn load_into(
 struct Import<'a, T> {
     target: &'a mut T,
     vhosts: BTreeMap<String, VhostId>,
+    routes: BrokenRoutes,
     failed: Failed,
     report: Report,
 }
@@ -264,21 +260,29 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         list: &'static str,
         items: Vec<Item<InVhost<S>>>,
+        exchange_of: fn(&S) -> &String,
         request: impl Fn(VhostId, S) -> C,
     ) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let (vhost, spec) = value;
+            let exchange = Destination::Exchange(exchange_of(&spec).clone());
             let outcome = match self.vhosts.get(&vhost) {
                 None => Err(PermissionError::VhostNotFound.into()),
                 Some(id) => self.change(request(*id, spec)).await?,
             };
-            self.record(list, &label, outcome);
+            if !self.record(list, &label, outcome) {
+                self.routes.add((vhost, exchange));
+            }
         }
         Ok(())
     }
 
     async fn queues(&mut self, items: Vec<Item<InVhost<Queue>>>) -> Result<(), AdminError> {
         for Item { label, value } in items {
+            let name = match &value.1 {
+                Queue::Declared(it) => it.name.clone(),
+                Queue::Fila(it) => it.spec.name.clone(),
+            };
             let outcome = match (self.vhosts.get(&value.0), value.1) {
                 (None, _) => Err(PermissionError::VhostNotFound.into()),
                 (Some(&vhost), Queue::Fila(queue)) => self.fila_queue(vhost, &queue).await?,
@@ -287,7 +291,9 @@ impl<T: Target> Import<'_, T> {
                     self.change(admin_call::DeclareQueue { spec }).await?
                 }
             };
-            self.record("queues", &label, outcome);
+            if !self.record("queues", &label, outcome) {
+                self.routes.add((value.0, Destination::Queue(name)));
+            }
         }
         Ok(())
     }
@@ -320,6 +326,44 @@ impl<T: Target> Import<'_, T> {
             let own = current.own_config.as_deref().unwrap_or(&current.config);
             it.check_same(own).map_err(Refusal::Invalid)
         }))
+    }
+
+    async fn policies(
+        &mut self,
+        items: Vec<Item<InVhost<PolicyEntry>>>,
+        origin: Origin,
+    ) -> Result<(), AdminError> {
+        let mut by_vhost = BTreeMap::<_, Vec<_>>::new();
+        for Item { label, value } in items {
+            let (vhost, value) = value;
+            match self.vhosts.get(&vhost) {
+                Some(id) => by_vhost
+                    .entry((vhost, *id))
+                    .or_default()
+                    .push(Item { label, value }),
+                None => {
+                    _ = self.record(
+                        "policies",
+                        &label,
+                        Err(PermissionError::VhostNotFound.into()),
+                    )
+                }
+            }
+        }
+        for ((vhost, id), items) in by_vhost {
+            let stored = store::list(self.target, id).await?;
+            let mut import = PolicyImport::new(items, &stored, origin, &mut self.report);
+            for Item { label, value } in &self.failed.policies {
+                if value.0.as_ref().is_none_or(|it| *it == vhost) {
+                    import.withhold_for(label, &value.1);
+                    tokio::task::coop::consume_budget().await;
+                }
+            }
+            import.withhold_unrouted(&vhost, &self.routes);
+            let changed = import.store(self.target, id).await?;
+            self.report.policies.insert(vhost, changed);
+        }
+        Ok(())
     }
 
     async fn change<R, E: Into<Refusal>>(

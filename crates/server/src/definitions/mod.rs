@@ -2,8 +2,8 @@
 //! in one JSON document, as RabbitMQ exports and imports them.
 //!
 //! `read` turns a document into [`Definitions`] and `load` applies them. Existing objects stay, so
-//! the same document can be loaded again. A bad entry fails alone, and everything that is not
-//! applied is named in the [`Report`].
+//! the same document can be loaded again. A bad entry fails with those that are unsafe without it,
+//! and everything that is not applied is named in the [`Report`].
 
 mod arguments;
 mod configured;
@@ -21,6 +21,7 @@ pub(crate) mod policy;
 mod read;
 mod refusal;
 mod report;
+mod routes;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -41,13 +42,17 @@ pub(crate) use target::Broker;
 use std::collections::BTreeSet;
 
 use tanda_engine::{
-    BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
-    Policy,
-    manage::{policy::SetParameter, quotas::ChangeQuota},
+    BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
+    NewVhostPermissions,
+    manage::{
+        policy::{PolicyEntry, SetParameter},
+        quotas::ChangeQuota,
+    },
 };
 
 use fila::FilaQueue;
 use metadata::MetadataChange;
+use policy::{import::Origin, scope::Scope};
 
 /// The version of RabbitMQ whose formats Tanda follows.
 pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
@@ -62,10 +67,11 @@ pub(crate) struct Definitions {
     exchanges: Vec<Item<InVhost<ExchangeSpec>>>,
     queues: Vec<Item<InVhost<Queue>>>,
     bindings: Vec<Item<InVhost<BindingSpec>>>,
-    policies: Vec<Item<InVhost<Policy>>>,
-    operator_policies: Vec<Item<InVhost<Policy>>>,
+    /// Policies and operator policies.
+    policies: Vec<Item<InVhost<PolicyEntry>>>,
     global_parameters: Vec<Item<SetParameter>>,
     limits: Vec<Item<ChangeQuota>>,
+    origin: Origin,
     failed: Failed,
     report: Report,
 }
@@ -95,7 +101,8 @@ struct ReadUser {
     password: Option<String>,
 }
 
-/// The failed entries without which a permission would allow more than the document intends.
+/// The failed entries without which a permission or a policy would do more than the document
+/// intends.
 #[derive(Debug, Default)]
 struct Failed {
     users: BTreeSet<String>,
@@ -103,6 +110,10 @@ struct Failed {
     permissions: BTreeSet<(String, String)>,
     /// The user and virtual host of each topic permission. `None` matches any.
     topics: BTreeSet<(Option<String>, Option<String>)>,
+    /// Each policy with its virtual host. `None` matches any.
+    policies: Vec<Item<(Option<String>, Scope)>>,
+    /// The exchanges, the queues and the sources of the bindings that could not be read.
+    topology: Vec<InVhost<Destination>>,
 }
 
 impl Failed {

@@ -1,8 +1,15 @@
 //! Converts policies and operator policies from and to JSON.
 
-use serde_json::json;
+pub(super) mod import;
+mod loss;
+pub(crate) mod preview;
+pub(super) mod reach;
+pub(super) mod scope;
+pub(crate) mod store;
+
+use serde_json::{Value, json};
 use tanda_api::policy::{self, Parameter};
-use tanda_engine::{ApplyTo, Policy, PolicyKind};
+use tanda_engine::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry};
 
 use super::{
     arguments,
@@ -16,29 +23,26 @@ pub(crate) const OPERATOR_COMPONENT: &str = "operator_policy";
 ///
 /// # Errors
 /// If the policy is invalid, or the body has an unknown field.
-pub(crate) fn from_body(name: String, kind: PolicyKind, body: Object) -> Result<Policy, String> {
+pub(crate) fn from_body(
+    name: String,
+    kind: PolicyKind,
+    body: Object,
+) -> Result<PolicyEntry, String> {
     let mut entry = Entry::new(body);
     // The path has them, but some clients send them too.
     entry.take("name");
     entry.take("vhost");
     let policy = read(name, kind, &mut entry)?;
-    entry.deny_unread("pattern, definition, priority and apply-to")?;
+    entry.deny_unread("pattern, definition, priority, apply-to and queue-types")?;
     Ok(policy)
 }
 
-pub(super) fn read(name: String, kind: PolicyKind, entry: &mut Entry) -> Result<Policy, String> {
-    let apply_to = entry.optional_text("apply-to")?.filter(|it| !it.is_empty());
-    let apply_to = apply_to.map_or(Ok(ApplyTo::All), |text| {
-        ApplyTo::from_name(&text.to_ascii_lowercase()).ok_or_else(|| {
-            let known = ApplyTo::ALL.map(ApplyTo::name).join(", ");
-            format!("\"apply-to\" must be one of {known}, not {text:?}")
-        })
-    })?;
-    let mut priority = entry.take("priority").unwrap_or_else(|| 0.into());
-    arguments::whole_floats_to_integers(&mut priority);
-    let number = priority
-        .as_i64()
-        .or_else(|| priority.as_str()?.parse().ok());
+pub(super) fn read(
+    name: String,
+    kind: PolicyKind,
+    entry: &mut Entry,
+) -> Result<PolicyEntry, String> {
+    let (apply_to, priority) = (apply_to(entry)?, priority(entry)?);
     let mut definition = entry.object("definition")?;
     definition
         .values_mut()
@@ -47,15 +51,36 @@ pub(super) fn read(name: String, kind: PolicyKind, entry: &mut Entry) -> Result<
         name,
         pattern: entry.text("pattern")?,
         apply_to,
-        priority: number
-            .ok_or_else(|| format!("\"priority\" must be an integer, not {priority}"))?,
+        priority,
         definition: arguments::encode(&definition)?,
     };
     policy.check(kind).map_err(|error| error.text)?;
-    Ok(policy)
+    Ok(PolicyEntry {
+        kind,
+        policy,
+        queue_types: reach::read(entry)?,
+    })
 }
 
-pub(crate) fn to_json(vhost: Option<&str>, it: &Policy) -> policy::Policy {
+fn apply_to(entry: &mut Entry) -> Result<ApplyTo, String> {
+    let text = entry.optional_text("apply-to")?.filter(|it| !it.is_empty());
+    text.map_or(Ok(ApplyTo::All), |text| {
+        ApplyTo::from_name(&text.to_ascii_lowercase()).ok_or_else(|| {
+            let known = ApplyTo::ALL.map(ApplyTo::name).join(", ");
+            format!("\"apply-to\" must be one of {known}, not {text:?}")
+        })
+    })
+}
+
+fn priority(entry: &mut Entry) -> Result<i64, String> {
+    let mut value = entry.take("priority").unwrap_or_else(|| Value::from(0));
+    arguments::whole_floats_to_integers(&mut value);
+    let number = value.as_i64().or_else(|| value.as_str()?.parse().ok());
+    number.ok_or_else(|| format!("\"priority\" must be an integer, not {value}"))
+}
+
+pub(crate) fn to_json(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Policy {
+    let it = &entry.policy;
     let definition = arguments::decode(&it.definition);
     policy::Policy {
         vhost: vhost.map(str::to_owned),
@@ -64,6 +89,7 @@ pub(crate) fn to_json(vhost: Option<&str>, it: &Policy) -> policy::Policy {
         apply_to: it.apply_to.name().to_owned(),
         priority: it.priority,
         definition: definition.as_object().cloned().unwrap_or_default(),
+        queue_types: entry.queue_types.map(reach::names),
     }
 }
 
@@ -73,6 +99,7 @@ pub(crate) fn to_parameter(it: policy::Policy) -> Parameter {
         vhost: it.vhost,
         component: OPERATOR_COMPONENT.to_owned(),
         name: it.name,
+        queue_types: it.queue_types,
         value: json!({
             "pattern": it.pattern,
             "apply-to": it.apply_to,

@@ -3,7 +3,7 @@
 mod objects;
 
 use serde_json::Value;
-use tanda_engine::{PolicyKind, Subject, manage::quotas::ChangeQuota};
+use tanda_engine::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
 
 use super::{
     Definitions, Failed, Item,
@@ -11,6 +11,7 @@ use super::{
     entry::{Entry, Object, Rejection},
     limits,
     metadata::MetadataChange,
+    policy::{reach::RabbitVersion, scope::Scope},
     report::{Report, quote},
     unsupported,
 };
@@ -59,13 +60,16 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         queues: reader.list("queues", objects::queue),
         bindings: reader.list("bindings", objects::binding),
         policies: reader.list("policies", |it| objects::policy(it, PolicyKind::Regular)),
-        operator_policies: reader.list("parameters", objects::parameter),
-        global_parameters: reader.list("global_parameters", objects::global_parameter),
         ..Definitions::default()
     };
+    definitions.origin.rabbit = RabbitVersion::of(&reader.document);
+    definitions
+        .policies
+        .extend(reader.list("parameters", objects::parameter));
+    definitions.global_parameters = reader.list("global_parameters", objects::global_parameter);
     let operator = |it: &mut Entry| objects::policy(it, PolicyKind::Operator);
     let listed = reader.list("operator_policies", operator);
-    definitions.operator_policies.extend(listed);
+    definitions.policies.extend(listed);
     definitions.vhosts.extend(reader.own_vhost());
     reader.other_keys()?;
     Ok(Definitions {
@@ -104,6 +108,7 @@ impl Reader<'_> {
                 self.vhost_limits(&label, vhost, Some(value));
                 continue;
             }
+            let unread = entry.clone();
             let value = read(&mut entry).and_then(|value| {
                 match (list, name.as_deref()) {
                     ("vhosts", Some(name)) => self.vhost_limits(&label, name, entry.take("limits")),
@@ -125,6 +130,7 @@ impl Reader<'_> {
                 Err(Rejection::Skipped(reason)) => self.report.skipped.add(&label, reason),
                 Err(Rejection::Invalid(reason)) => {
                     self.report.refused.add(&label, reason);
+                    self.note_for_policies(list, &label, unread);
                     if list == "users" {
                         self.failed.users.extend(name);
                     } else if list == "topic_permissions" {
@@ -137,6 +143,33 @@ impl Reader<'_> {
             }
         }
         items
+    }
+
+    /// Keeps what the document's policies need to know about an invalid entry.
+    fn note_for_policies(&mut self, list: &str, label: &str, mut entry: Entry) {
+        // An entry without a name may not be an object, and its virtual host is then unknown.
+        let is_known = entry
+            .peek("name")
+            .or_else(|| entry.peek("source"))
+            .or_else(|| entry.peek("vhost"))
+            .is_some();
+        let vhost = entry.text_or("vhost", "/").ok().filter(|_| is_known);
+        let object = match list {
+            "exchanges" => entry.text("name").map(Destination::Exchange),
+            "bindings" => entry.text("source").map(Destination::Exchange),
+            "queues" => entry.text("name").map(Destination::Queue),
+            "policies" | "operator_policies" | "parameters" => {
+                let kind = if list == "policies" {
+                    PolicyKind::Regular
+                } else {
+                    PolicyKind::Operator
+                };
+                let (label, value) = (label.to_owned(), (vhost, Scope::of_invalid(kind, entry)));
+                return self.failed.policies.push(Item { label, value });
+            }
+            _ => return,
+        };
+        self.failed.topology.extend(vhost.zip(object.ok()));
     }
 
     /// Invalid limits do not fail the virtual host, because all its objects would fail with it.
@@ -200,6 +233,7 @@ impl Reader<'_> {
 
     fn malformed(&mut self, list: &str, label: &str, reason: &str) {
         self.report.refused.add(label, format_args!("it {reason}"));
+        self.note_for_policies(list, label, Entry::default());
         if list == "topic_permissions" {
             self.failed.topics.insert((None, None));
         }

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fmt::Display};
 
 use serde_json::Value;
 use tanda_api::definitions::ImportReport;
+use tanda_engine::manage::policy::PolicyEntry;
 
 /// Maximum number of messages kept per kind; further ones are only counted.
 const MESSAGES_MAX: usize = 10_000;
@@ -19,6 +20,8 @@ pub(crate) struct Report {
     pub(super) skipped: Messages,
     /// Access that the document meant to replace but that is still in force. This fails startup.
     pub(super) stale_access: Messages,
+    /// The policies that changed, by virtual host.
+    pub(crate) policies: BTreeMap<String, Vec<PolicyEntry>>,
 }
 
 impl Report {
@@ -31,6 +34,7 @@ impl Report {
                 .collect(),
             rejected: self.refused.lines(),
             skipped: self.skipped.lines(),
+            losses: None,
             error: None,
             reason: None,
         }

@@ -10,10 +10,25 @@ use crate::{
     users::Authenticator,
 };
 
-/// Receives the requests of an import.
-pub(super) trait Target {
+/// Answers admin requests.
+pub(crate) trait Admin {
     async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError>;
 
+    fn cluster_version(&self) -> u16;
+}
+
+impl Admin for AdminHandle {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
+        Self::ask(self, call).await
+    }
+
+    fn cluster_version(&self) -> u16 {
+        Self::cluster_version(self)
+    }
+}
+
+/// Receives the requests of an import.
+pub(super) trait Target: Admin {
     /// Hashes the user's password.
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError>;
 
@@ -30,11 +45,17 @@ pub(crate) struct Broker<'a> {
     pub(crate) authenticator: &'a Authenticator,
 }
 
-impl Target for Broker<'_> {
+impl Admin for Broker<'_> {
     async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
         self.admin.ask(call).await
     }
 
+    fn cluster_version(&self) -> u16 {
+        self.admin.cluster_version()
+    }
+}
+
+impl Target for Broker<'_> {
     /// A password that the user already has is kept, so that its connections stay open.
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
         let ReadUser { mut new, password } = user;

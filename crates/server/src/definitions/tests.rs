@@ -1,3 +1,5 @@
+mod policies;
+
 use serde_json::{Value, json};
 use tanda_engine::EngineConfig;
 
@@ -248,21 +250,23 @@ fn a_bad_limit_fails_its_user_but_not_its_virtual_host() {
 }
 
 #[test]
-fn a_bad_policy_fails_alone_and_keys_without_effect_are_reported() {
-    let policy = |name, definition| json!({"name": name, "pattern": "", "definition": definition});
-    let operator = |value| json!({"component": "operator_policy", "name": "o", "value": value});
+fn an_unrelated_bad_policy_fails_alone_and_keys_without_effect_are_reported() {
+    let policy =
+        |name, definition| json!({"name": name, "pattern": "^b", "definition": definition});
+    let operator =
+        |name, value| json!({"component": "operator_policy", "name": name, "value": value});
     let report = import(&json!({
         "policies": [
             policy("float", json!({"message-ttl": 6e4})),
             policy("mirrored", json!({"ha-mode": "all"})),
             policy("typo", json!({"max-lenght": 1})),
-            {"name": "no pattern", "definition": {"expires": 1}},
+            {"name": "no pattern", "vhost": "other", "definition": {"expires": 1}},
             {"name": "target", "pattern": "", "apply-to": "queue", "definition": {"expires": 1}},
-            {"name": "priority", "pattern": "", "priority": 0.5, "definition": {"expires": 1}},
+            {"name": "priority", "pattern": "^a", "priority": 0.5, "definition": {"expires": 1}},
         ],
         "parameters": [
-            operator(json!({"pattern": "", "definition": {"max-length": 1}})),
-            operator(json!({"pattern": "", "definition": {"fairness-key": "a"}})),
+            operator("o", json!({"pattern": "", "definition": {"max-length": 1}})),
+            operator("p", json!({"pattern": "", "definition": {"fairness-key": "a"}})),
         ],
     }));
     let imported = json!({"policies": 2, "operator_policies": 1});

@@ -12,7 +12,7 @@ use tanda_api::{
     Error,
     definitions::{Export, ImportError, ImportReport},
 };
-use tanda_engine::VhostInfo;
+use tanda_engine::{VhostInfo, admin_call};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{
@@ -23,7 +23,7 @@ use super::{
     routes::Routes,
     vhosts,
 };
-use crate::definitions::{self, Broker, Definitions, Report};
+use crate::definitions::{self, Broker, Definitions, policy::preview::Proposal};
 
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
@@ -98,7 +98,7 @@ async fn import(
     };
     auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
     Ok(respond(
-        &report,
+        report.json(),
         "some entries were refused; the others were imported",
         error,
     ))
@@ -117,13 +117,33 @@ async fn dry_run(
     let document = read(request, vhost).await?;
     let running = RUNNING.lock().await;
     let current = definitions::export(&state.admin, &state.authenticator.newest()).await?;
+    let admin = state.admin.clone();
     let report = spawn_blocking(move || {
         let _running = running;
-        definitions::dry_run(&state.config, &current, document)
+        definitions::dry_run(
+            &state.config,
+            &current,
+            state.admin.cluster_version(),
+            document,
+        )
     });
     let report = report.await.map_err(|_cancelled| Problem::stopped())?;
+    let (mut report, mut losses) = (report.map_err(bad)?, Vec::new());
+    for vhost in admin.ask(admin_call::ListVhosts {}).await? {
+        if let Some(changed) = report
+            .policies
+            .remove(&vhost.name)
+            .filter(|it| !it.is_empty())
+        {
+            let found = Proposal::Set(changed).losses(&admin, &vhost).await?;
+            losses.extend(found.map_err(|error| bad(error.text))?);
+        }
+    }
     Ok(respond(
-        &report.map_err(bad)?,
+        ImportReport {
+            losses: Some(losses),
+            ..report.json()
+        },
         "an import would refuse some entries",
         ImportError::Object,
     ))
@@ -142,9 +162,12 @@ async fn read(request: Request, vhost: Option<String>) -> Result<Definitions, Pr
 }
 
 /// The report, with status 400 and the message `if_refused` when an entry failed.
-fn respond(report: &Report, if_refused: &str, error: fn(Error) -> ImportError) -> Response {
-    let mut answer = report.json();
-    if report.refused.count() == 0 {
+fn respond(
+    mut answer: ImportReport,
+    if_refused: &str,
+    error: fn(Error) -> ImportError,
+) -> Response {
+    if answer.rejected.is_empty() {
         return Json(answer).into_response();
     }
     answer.reason = Some(format!("{if_refused}: {}", answer.rejected.join("; ")));

@@ -133,7 +133,11 @@ async fn set(
     )?;
     let body: Parameter = object(&body)?;
     match (component.as_str(), body.value) {
-        (OPERATOR_COMPONENT, Value::Object(policy)) => {
+        (OPERATOR_COMPONENT, Value::Object(mut policy)) => {
+            policy.extend(
+                body.queue_types
+                    .map(|it| ("queue-types".to_owned(), it.into())),
+            );
             operator_policies(state, auth)
                 .set(&vhost, name, policy)
                 .await

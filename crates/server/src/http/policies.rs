@@ -8,10 +8,10 @@ use axum::{
     http::StatusCode,
 };
 use serde_json::{Map, Value};
-use tanda_api::policy::{Policy, PolicyStatus, Target};
+use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
 use tanda_engine::{
-    AppliedPolicy, PolicyKind,
-    manage::policy::{ClearPolicy, ListPolicies, SetPolicy},
+    AppliedPolicy, PolicyKind, VhostId, VhostInfo,
+    manage::policy::{ClearPolicy, PolicyEntry},
     manage::routing::SampleExchanges,
 };
 
@@ -25,7 +25,7 @@ use super::{
     users::{no_vhost, put_status},
     vhosts,
 };
-use crate::definitions::policy;
+use crate::definitions::policy::{self, preview::Proposal, store};
 
 type Shared = State<Arc<ApiState>>;
 /// The virtual host and the policy's name.
@@ -60,6 +60,28 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.delete(&path, "Delete a policy", clear);
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
+        // These are routes and not a query parameter, which an older broker would ignore.
+        let try_set = move |state, auth, Path((vhost, name)): Key, body: Bytes| async move {
+            of(state, auth)
+                .try_set(&vhost, name, object(&body)?)
+                .await
+                .map(Json)
+        };
+        let try_clear = move |state, auth, Path((vhost, name)): Key| async move {
+            of(state, auth).try_clear(&vhost, name).await.map(Json)
+        };
+        routes
+            .post(
+                &format!("{path}/dry-run/set"),
+                "Try setting a policy",
+                try_set,
+            )
+            .body::<Policy>();
+        routes.post(
+            &format!("{path}/dry-run/clear"),
+            "Try deleting a policy",
+            try_clear,
+        );
     }
 }
 
@@ -77,13 +99,9 @@ impl Policies {
         let vhosts = vhosts::visible(state, &self.auth, vhost, "ListPolicies").await?;
         let mut all = Vec::new();
         for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
-            let vhost = Some(it.id);
-            let found = state.admin.ask(ListPolicies { vhost, kind }).await?;
-            all.extend(
-                found
-                    .iter()
-                    .map(|(_, one)| policy::to_json(Some(&it.name), one)),
-            );
+            let found = store::list(&mut state.admin.clone(), it.id).await?;
+            let found = found.iter().filter(|one| one.kind == kind);
+            all.extend(found.map(|one| policy::to_json(Some(&it.name), one)));
         }
         Ok(all)
     }
@@ -98,16 +116,9 @@ impl Policies {
         let (state, principal, kind) = (&self.state, &self.auth.principal, self.kind);
         self.auth.check(self.can_read(vhost), "GetPolicy", name)?;
         let info = vhosts::find(state, vhost).await?;
-        let request = ListPolicies {
-            vhost: Some(info.id),
-            kind,
-        };
-        let mut all = state.admin.ask(request).await?.into_iter();
-        let (_, policy) = all
-            .find(|(_, it)| it.name == name)
-            .ok_or_else(|| not_found(name))?;
-        let unused = policy.keys_without_effect();
-        let policy = policy::to_json(Some(vhost), &policy);
+        let entry = self.stored(info.id, name).await?;
+        let unused = entry.policy.keys_without_effect();
+        let policy = policy::to_json(Some(vhost), &entry);
         let keys = policy
             .definition
             .keys()
@@ -142,6 +153,13 @@ impl Policies {
         })
     }
 
+    async fn stored(&self, vhost: VhostId, name: &str) -> Result<PolicyEntry, Problem> {
+        let all = store::list(&mut self.state.admin.clone(), vhost).await?;
+        all.into_iter()
+            .find(|it| it.id() == (self.kind, name))
+            .ok_or_else(|| not_found(name))
+    }
+
     /// An API key that may monitor knows all virtual hosts, but has access only to its own.
     fn can_read(&self, vhost: &str) -> bool {
         let principal = &self.auth.principal;
@@ -158,12 +176,9 @@ impl Policies {
         body: Map<String, Value>,
     ) -> Result<StatusCode, Problem> {
         let (action, object) = self.authorize("Set", vhost, &name)?;
-        let request = SetPolicy {
-            vhost: vhosts::find(&self.state, vhost).await?.id,
-            kind: self.kind,
-            policy: policy::from_body(name, self.kind, body).map_err(bad)?,
-        };
-        let result = self.state.admin.ask(request).await?;
+        let id = vhosts::find(&self.state, vhost).await?.id;
+        let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
+        let result = store::set(&mut self.state.admin.clone(), id, vec![entry]).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
         self.auth.audit_success(&action, &object);
         Ok(put_status(is_new))
@@ -181,6 +196,43 @@ impl Policies {
         }
         self.auth.audit_success(&action, &object);
         Ok(StatusCode::NO_CONTENT)
+    }
+
+    async fn try_set(
+        &self,
+        vhost: &str,
+        name: String,
+        body: Map<String, Value>,
+    ) -> Result<PolicyDryRun, Problem> {
+        self.authorize("Check", vhost, &name)?;
+        let vhost = vhosts::find(&self.state, vhost).await?;
+        let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
+        self.dry_run(&vhost, Proposal::Set(vec![entry])).await
+    }
+
+    async fn try_clear(&self, vhost: &str, name: String) -> Result<PolicyDryRun, Problem> {
+        self.authorize("Check", vhost, &name)?;
+        let vhost = vhosts::find(&self.state, vhost).await?;
+        self.stored(vhost.id, &name).await?;
+        self.dry_run(&vhost, Proposal::Clear(self.kind, name)).await
+    }
+
+    async fn dry_run(
+        &self,
+        vhost: &VhostInfo,
+        proposal: Proposal,
+    ) -> Result<PolicyDryRun, Problem> {
+        let all = proposal.losses(&self.state.admin, vhost).await?;
+        let all = all.map_err(|error| bad(error.text))?.into_iter();
+        let principal = &self.auth.principal;
+        let (losses, mut hidden): (Vec<_>, _) = all.partition(|it| {
+            census::sees_all_queues(principal) || principal.has_any_permission(&it.vhost, &it.queue)
+        });
+        hidden.dedup_by(|a, b| a.queue == b.queue);
+        Ok(PolicyDryRun {
+            losses,
+            hidden_queues: hidden.len() as u64,
+        })
     }
 
     /// Checks a write, and returns its action and object for the audit log.

@@ -114,6 +114,15 @@ fn each_route_admits_exactly_its_tags() {
         ("DELETE policies/none/p", administrator),
         ("PUT operator-policies/own/p", administrator),
         ("DELETE operator-policies/own/p", administrator),
+        ("POST tanda/vhosts/own/policies/p/dry-run/set", policymakers),
+        (
+            "POST tanda/vhosts/other/policies/p/dry-run/clear",
+            administrator,
+        ),
+        (
+            "POST tanda/vhosts/own/operator-policies/p/dry-run/set",
+            administrator,
+        ),
         ("GET parameters/operator_policy/other", monitors),
         ("PUT parameters/operator_policy/own/p", administrator),
         ("DELETE parameters/operator_policy/own/p", administrator),

@@ -116,6 +116,11 @@ function Outcome({ report, isDryRun }: { report: Report; isDryRun: boolean }) {
       <Notice tone={isDryRun ? "info" : "ok"} title={isDryRun ? "Would be imported" : "Imported"}>
         <p>{list.join(", ") || "Nothing"}</p>
       </Notice>
+      {report.losses && report.losses.length > 0 && (
+        <Notice tone="critical" title="Messages would be lost">
+          {lines(report.losses.map((it) => it.description))}
+        </Notice>
+      )}
       {report.refused.length > 0 && (
         <Notice tone="critical" title="Refused">
           {lines(report.refused)}

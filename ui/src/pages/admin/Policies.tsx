@@ -61,7 +61,7 @@ function PolicyTable({ kind, mayEdit }: { kind: Kind; mayEdit: boolean }) {
               { label: "Name", cell: (it) => <span class="name">{it.name}</span> },
               vhostColumn,
               { label: "Pattern", cell: (it) => <code>{it.pattern}</code> },
-              { label: "Applies to", minor: true, cell: (it) => it["apply-to"] },
+              { label: "Applies to", minor: true, cell: appliesTo },
               { label: "Priority", minor: true, cell: (it) => it.priority },
               { label: "Definition", minor: true, cell: (it) => <Pairs of={it.definition} /> },
               mayEdit && {
@@ -86,6 +86,11 @@ function PolicyTable({ kind, mayEdit }: { kind: Kind; mayEdit: boolean }) {
   );
 }
 
+function appliesTo(policy: Policy): string {
+  const types = policy["queue-types"];
+  return policy["apply-to"] + (types ? ` (queue types: ${types.join(", ") || "none"})` : "");
+}
+
 function Edit({ kind, policy }: { kind: Kind; policy?: Policy }) {
   const run = async (values: Values) => {
     const vhost = policy?.vhost ?? values.text("vhost");
@@ -94,6 +99,7 @@ function Edit({ kind, policy }: { kind: Kind; policy?: Policy }) {
       name,
       pattern: values.text("pattern"),
       "apply-to": values.text("apply-to"),
+      "queue-types": policy?.["queue-types"],
       priority: values.number("priority") ?? 0,
       definition: values.object("definition"),
     };
@@ -127,6 +133,7 @@ function Edit({ kind, policy }: { kind: Kind; policy?: Policy }) {
         />
         <Input name="priority" label="Priority" type="number" initial={policy?.priority ?? 0} />
       </div>
+      {policy?.["queue-types"] && <p>Saving keeps the queue types of this policy.</p>}
       <TextArea
         name="definition"
         label="Definition"

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use tanda_engine::{
     BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
-    NewVhostPermissions, PasswordChange, PasswordHash, Policy, PolicyKind, TopicPermissions,
-    VhostId, VhostPermissions, manage::policy::SetParameter,
+    NewVhostPermissions, PasswordChange, PasswordHash, PolicyKind, TopicPermissions, VhostId,
+    VhostPermissions,
+    manage::policy::{PolicyEntry, SetParameter},
 };
 
 use crate::{
@@ -46,16 +47,19 @@ pub(super) fn metadata(entry: &mut Entry) -> MetadataChange {
     })
 }
 
-pub(super) fn policy(entry: &mut Entry, kind: PolicyKind) -> Result<InVhost<Policy>, Rejection> {
-    let policy = policy::read(entry.text("name")?, kind, entry)?;
-    for key in policy.keys_without_effect() {
+pub(super) fn policy(
+    entry: &mut Entry,
+    kind: PolicyKind,
+) -> Result<InVhost<PolicyEntry>, Rejection> {
+    let read = policy::read(entry.text("name")?, kind, entry)?;
+    for key in read.policy.keys_without_effect() {
         entry.note(format!("the key {key:?} is stored but has no effect"));
     }
-    Ok((entry.text_or("vhost", "/")?, policy))
+    Ok((entry.text_or("vhost", "/")?, read))
 }
 
 /// Reads an operator policy. The caller takes the limits of virtual hosts out of the list.
-pub(super) fn parameter(entry: &mut Entry) -> Result<InVhost<Policy>, Rejection> {
+pub(super) fn parameter(entry: &mut Entry) -> Result<InVhost<PolicyEntry>, Rejection> {
     let reason = match entry.text("component")?.as_str() {
         policy::OPERATOR_COMPONENT => {
             entry.flatten("value")?;
