@@ -126,6 +126,8 @@ pub(crate) struct Amaquet {
     pub(crate) published: BTreeMap<String, u64>,
     /// The topic exchange may exist.
     pub(crate) has_topic: bool,
+    /// The IDs of all uploads, of which an interrupted one stays in the store.
+    pub(crate) uploads: Vec<String>,
     pub(crate) counts: AmaquetCounts,
 }
 

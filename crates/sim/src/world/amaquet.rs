@@ -27,9 +27,28 @@ impl World {
         if !self.history.amaquet.exists {
             return Ok(());
         }
-        let drainer = Box::new(AmaquetClient::drainer(&self.history.amaquet));
+        if !self.history.amaquet.uploads.is_empty() {
+            self.run_amaquet_drainer(AmaquetClient::upload_drainer(&self.history.amaquet))?;
+        }
+        self.run_amaquet_drainer(AmaquetClient::drainer(&self.history.amaquet))?;
+        invariant::when_drained(&self.history.amaquet)?;
+        if !self.history.amaquet.has_topic {
+            return Ok(());
+        }
+        let answer = self.admin_request(AdminRequest::DeleteExchange {
+            vhost: VhostId::DEFAULT,
+            name: TOPIC.to_owned(),
+            if_unused: false,
+        })?;
+        let is_done = matches!(answer, AdminReply::ExchangeDeleted(Ok(())));
+        ensure(is_done, invariant::NAME, || {
+            "a topic cannot be removed".to_owned()
+        })
+    }
+
+    fn run_amaquet_drainer(&mut self, drainer: AmaquetClient) -> Check {
         let random = Random::stream(0, "amaquet drainer");
-        let client = Client::new(Role::Amaquet(drainer), random);
+        let client = Client::new(Role::Amaquet(Box::new(drainer)), random);
         self.clients.push(client);
         let until = self.now.after_ms(DRAIN_MS_MAX);
         loop {
@@ -45,21 +64,9 @@ impl World {
             })?;
             self.wait()?;
         }
-        invariant::when_drained(&self.history.amaquet)?;
         if let Some(client) = self.clients.last_mut() {
             client.is_resting = true;
         }
-        if !self.history.amaquet.has_topic {
-            return Ok(());
-        }
-        let answer = self.admin_request(AdminRequest::DeleteExchange {
-            vhost: VhostId::DEFAULT,
-            name: TOPIC.to_owned(),
-            if_unused: false,
-        })?;
-        let is_done = matches!(answer, AdminReply::ExchangeDeleted(Ok(())));
-        ensure(is_done, invariant::NAME, || {
-            "a topic cannot be removed".to_owned()
-        })
+        Ok(())
     }
 }

@@ -20,8 +20,8 @@ pub(super) fn upload(line: &mut Connection, amaquet: &mut Amaquet) {
     let written = amaquet.written.entry(key.clone()).or_default();
     written.issued += 1;
     let (number, size) = (written.issued, 2 * CHUNK_BYTES);
-    let data = chunk(number);
-    let begin = format!(r#","key":"{key}","total_size":{size},"connection_scoped":true"#);
+    let (id, data) = (format!("{key}-{number}"), chunk(number));
+    let begin = format!(r#","key":"{key}","total_size":{size}"#);
     let requests: [_; REQUESTS] = [
         ("BEGIN", begin),
         (
@@ -32,9 +32,10 @@ pub(super) fn upload(line: &mut Connection, amaquet: &mut Amaquet) {
         ("COMMIT", String::new()),
     ];
     let requests = requests.map(|(step, rest)| {
-        format!(r#"{{"command":"BLOB_{step}","args":{{"upload_id":"{key}-{number}"{rest}}}}}"#)
+        format!(r#"{{"command":"BLOB_{step}","args":{{"upload_id":"{id}"{rest}}}}}"#)
     });
     let arguments = format!(r#""args":{{"requests":[{}]}}"#, requests.join(","));
+    amaquet.uploads.push(id);
     line.command(Pending::Set { key, number }, "BATCH", &arguments);
 }
 

@@ -23,6 +23,8 @@ pub(super) enum Step {
     Stats,
     Remove,
     Delete(String),
+    /// Drops an upload, in the published dialect.
+    Abort(String),
     /// Checks that no key is left.
     Scan,
 }
@@ -66,6 +68,7 @@ pub(super) fn ask(line: &mut Connection, step: &Step) {
         Step::Stats => ("queue.stats", of_queue),
         Step::Remove => ("queue.delete", of_queue),
         Step::Delete(key) => ("key.delete", of_key(key)),
+        Step::Abort(id) => ("BLOB_ABORT", format!(r#""args":{{"upload_id":"{id}"}}"#)),
         Step::Scan => ("key.scan", r#""glob":"*""#.to_owned()),
     };
     line.command(Pending::Drain(step.clone()), name, &arguments);
@@ -121,7 +124,7 @@ pub(super) fn on_answer(
             })
         }
         (Step::Pop(..) | Step::Take | Step::Ack(_) | Step::Stats | Step::Scan, None)
-        | (Step::Remove | Step::Delete(_), _) => Ok(()),
+        | (Step::Remove | Step::Delete(_) | Step::Abort(_), _) => Ok(()),
     }
 }
 
@@ -171,6 +174,7 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
         | Step::Pop(..)
         | Step::Remove
         | Step::Delete(_)
+        | Step::Abort(_)
         | Step::Scan => Ok(()),
     }
 }

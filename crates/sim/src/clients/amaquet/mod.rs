@@ -110,6 +110,14 @@ impl AmaquetClient {
         }
     }
 
+    /// Creates the client that drops the interrupted uploads.
+    pub(crate) fn upload_drainer(amaquet: &Amaquet) -> Self {
+        Self {
+            drain: Some(amaquet.uploads.iter().cloned().map(Step::Abort).collect()),
+            ..Self::new(Dialect::Published)
+        }
+    }
+
     pub(crate) fn connect(&mut self, conn: u64) {
         self.line = Some(Connection::new(conn));
     }
