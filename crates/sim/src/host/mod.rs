@@ -188,6 +188,8 @@ impl Host {
     /// Starts the process. The wall clock `wall` may be behind the log.
     pub(crate) fn open(&mut self, wall: Millis, random: &mut Random) -> Result<(), StartError> {
         self.config.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
+        // Throttles must hold when their namespace changes at a restart or differs between nodes.
+        self.config.engine.has_broker_wide_throttles = self.config.engine.seed[0].is_multiple_of(3);
         let disk = SimDisk::new(self.disk.clone(), self.canary);
         let disk = Arc::new(disk.counting(Arc::clone(&self.pages_written)));
         if let Some(settings) = self.member_settings {
