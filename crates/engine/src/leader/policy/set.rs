@@ -162,7 +162,7 @@ impl PolicySet {
             [Some(only), None] | [None, Some(only)] => only.definition.clone(),
             [Some(policy), Some(operator)] => policy.definition.capped_by(&operator.definition),
         };
-        // Throttle names are broker-wide, but one tenant's policy must not limit another's queues.
+        // Even with broker-wide names, one tenant's policy must not limit another's queues.
         if vhost != "/" {
             for throttle in &mut definition.throttles {
                 throttle.name = format!("{}@{vhost}", throttle.name);
