@@ -210,3 +210,49 @@ fn rejected_publishes_beyond_the_waiting_limit_are_dropped() {
     assert_eq!(dropped(&mut w), [(DeadLetterProblem::Storage, 1)]);
     assert_eq!(w.counts("in").dead_lettering, 1 << 17);
 }
+
+#[test]
+fn a_delayed_exchange_delays_dead_letters_with_and_without_groups() {
+    let cases = [
+        ("x-delayed-message", Value::I32(9_000), 1),
+        ("x-delayed-message", Value::F64(9_000.5), 1),
+        ("x-delayed-message", Value::text("9000"), 1),
+        ("x-delayed-message", Value::I32(-9_000), 0),
+        ("direct", Value::I32(9_000), 0),
+    ];
+    let settings = [
+        ("x-overflow", "drop-head"),
+        ("x-overflow", "reject-publish-dlx"),
+        ("x-dead-letter-strategy", "at-least-once"),
+    ];
+    for (kind, header, delayed) in cases {
+        for (key, value) in settings {
+            for mut w in [World::new(), world("drop-head")] {
+                w.exchange("retry", kind);
+                w.queue("dead", &[]);
+                w.bind("retry", "dead", "q");
+                w.queue(
+                    "q",
+                    &[
+                        ("x-dead-letter-exchange", Value::text("retry")),
+                        ("x-max-length", Value::I32(1)),
+                        (key, Value::text(value)),
+                    ],
+                );
+                for name in ["a", "b"] {
+                    w.publish(&Msg {
+                        delay_header: Some(header),
+                        ..Msg::to("q", name)
+                    });
+                }
+                carry(&mut w, Loss::Nothing, 3);
+                w.h.restart(0);
+                w.advance(5_999);
+                assert_eq!(w.counts("dead").delayed, delayed, "{header:?} {value}");
+                w.advance(3_000);
+                let counts = w.counts("dead");
+                assert_eq!((counts.depth, counts.delayed), (1, 0), "{header:?} {value}");
+            }
+        }
+    }
+}

@@ -51,6 +51,7 @@ pub(crate) struct Msg<'a> {
     pub(crate) name: &'a str,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) delay_ms: u64,
+    pub(crate) delay_header: Option<Value<'a>>,
     pub(crate) cc: &'a [&'a str],
     pub(crate) transient: bool,
     pub(crate) priority: u8,
@@ -122,12 +123,15 @@ fn content(msg: &Msg<'_>) -> Vec<u8> {
             keys.value(&Value::text(key));
         }
     });
+    if let Some(value) = msg.delay_header {
+        headers.extend(table(&[("x-delay", value)]));
+    }
     let expiration = msg.ttl_ms.map(|ms| ms.to_string());
     let mut set = vec![Property::DeliveryMode(if msg.transient { 1 } else { 2 })];
     if msg.priority > 0 {
         set.push(Property::Priority(msg.priority));
     }
-    if !msg.cc.is_empty() {
+    if !msg.cc.is_empty() || msg.delay_header.is_some() {
         set.push(Property::Headers(Table::new(&headers).unwrap()));
     }
     if let Some(expiration) = &expiration {
@@ -218,6 +222,7 @@ impl World {
         let spec = ExchangeSpec {
             name: name.to_owned(),
             kind: kind.to_owned(),
+            args: table(&[("x-delayed-type", Value::text("direct"))]),
             durable: true,
             ..ExchangeSpec::default()
         };

@@ -52,7 +52,7 @@ impl Source<'_> {
             key: &letter.fairness_key,
             weight: 1,
             idempotency_key: &[],
-            delay_ms: 0,
+            delay_ms: letter.delay_ms,
             ttl_ms: None,
             priority: letter.priority.unwrap_or(self.priority),
             transient: transient && !self.stays_on_disk,
@@ -186,6 +186,9 @@ impl Engine {
         let routed = self
             .router()
             .route(vhost, exchange, &keys, content, &mut found);
+        if self.router().passed_delayed_exchange() {
+            letter.delay();
+        }
         let seen = core::mem::take(&mut self.routes.watches);
         let problem = match letter.exclude(&self.state.queues, reason, &mut found) {
             _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
@@ -199,11 +202,8 @@ impl Engine {
             self.watches
                 .notify(cx, &mut self.consumers, content, &keys, &seen);
         }
-        let is_return = |it| {
-            letter
-                .history
-                .has(&self.state.queues.at(it).identity().name)
-        };
+        let all = &self.state.queues;
+        let is_return = |it| letter.history.has(&all.at(it).identity().name);
         let queues = found.into_iter().map(|it| (it, is_return(it))).collect();
         let message = Message {
             form: letter.form,
@@ -212,6 +212,7 @@ impl Engine {
             key: letter.fairness_key,
             weight: 1,
             priority: letter.priority.unwrap_or(message.priority),
+            delay_ms: letter.delay_ms,
             ..message
         };
         (message, queues, problem)
@@ -241,7 +242,7 @@ impl Engine {
             exchange: rules.as_ref().map_or("", |rules| &rules.exchange),
             routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),
         };
-        let letter = DeadLetter::new(source.content, source.id, &death);
+        let mut letter = DeadLetter::new(source.content, source.id, &death);
         if rules.is_none() {
             // The policy that named the exchange was removed.
             self.routes.watches.clear();
@@ -259,6 +260,9 @@ impl Engine {
             content,
             &mut found,
         );
+        if self.router().passed_delayed_exchange() {
+            letter.delay();
+        }
         (letter, routed.ok().map(|()| found))
     }
 

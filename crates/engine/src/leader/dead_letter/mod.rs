@@ -86,6 +86,8 @@ pub(crate) struct DeadLetter {
     pub(crate) keys: Vec<String>,
     /// The header `x-fairness-key`.
     fairness_key: String,
+    /// The wait in the target queues.
+    delay_ms: u64,
     persistent: Option<bool>,
     priority: Option<u8>,
     history: History,
@@ -150,6 +152,7 @@ impl DeadLetter {
             form,
             fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
             content: bytes,
+            delay_ms: 0,
             attributes: copies.attributes(cause),
             cause: cause.map(<[u8]>::to_vec),
             copies,
@@ -158,6 +161,23 @@ impl DeadLetter {
             priority,
             history,
         }
+    }
+
+    /// Applies the `x-delay` header. As for a publish, its last usable value counts.
+    fn delay(&mut self) {
+        let headers = Content::new(self.form, &self.content).headers();
+        let delays = headers
+            .filter(|(name, _)| **name == *b"x-delay")
+            .filter_map(|(_, value)| {
+                let ms: f64 = core::str::from_utf8(&value).ok()?.parse().ok()?;
+                #[expect(
+                    clippy::cast_possible_truncation,
+                    clippy::cast_sign_loss,
+                    reason = "the number is not negative, and the cast saturates"
+                )]
+                (ms.is_finite() && ms >= 0.0).then_some(ms as u64)
+            });
+        self.delay_ms = delays.last().unwrap_or(0);
     }
 
     /// Whether routing to `queue` forms a cycle.

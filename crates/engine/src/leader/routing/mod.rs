@@ -20,7 +20,9 @@ use crate::state::topology::Topology;
 use crate::state::topology::budget::{Budget, COPY_STEPS, Exhausted, MESSAGE_STEPS_MAX};
 use crate::state::topology::exchange::{Exchange, IndexScratch, Message};
 use crate::state::topology::headers::MessageHeaders;
-use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, PublishTarget, VhostId};
+use crate::{
+    Content, Engine, ExchangeKind, PublishBatch, PublishError, PublishItem, PublishTarget, VhostId,
+};
 
 /// Steps charged for entering an exchange.
 const EXCHANGE_STEPS: usize = 4;
@@ -141,6 +143,7 @@ impl<'a> Router<'a> {
         content: Content<'_>,
         out: &mut Vec<QueueIndex>,
     ) -> Result<(), PublishError> {
+        self.scratch.visited.clear();
         let first = self.topology.find(vhost, exchange);
         if first.is_none() && !exchange.is_empty() {
             out.clear();
@@ -163,6 +166,17 @@ impl<'a> Router<'a> {
         self.scratch
             .charge_copies(out.len() + self.scratch.watches.len());
         Ok(())
+    }
+
+    /// Whether the last [`Self::route`] passed an `x-delayed-message` exchange.
+    pub(crate) fn passed_delayed_exchange(&self) -> bool {
+        let mut passed = self
+            .scratch
+            .visited
+            .order
+            .iter()
+            .filter_map(|id| self.topology.at(*id));
+        passed.any(|it| it.declaration.kind == ExchangeKind::Delayed)
     }
 
     /// Routes an item with [`crate::PublishTarget::Route`] into `last`, which must be fresh for
@@ -452,11 +466,15 @@ impl Visited {
     const SCANNED: usize = 16;
 
     fn restart(&mut self, first: ExchangeId) {
+        self.clear();
+        self.order.push(first);
+    }
+
+    fn clear(&mut self) {
         if self.order.len() > Self::SCANNED {
             self.later.clear();
         }
         self.order.clear();
-        self.order.push(first);
     }
 
     fn add(&mut self, id: ExchangeId) {
