@@ -7,11 +7,13 @@ use crate::{failure::Failure, http_client::segment, output::done, target::Target
 
 const TYPES: [&str; 2] = ["classic", "quorum"];
 /// Arguments in milliseconds, which may be given with a unit.
-const DURATIONS: [&str; 4] = [
+const DURATIONS: [&str; 6] = [
     "x-message-ttl",
     "x-expires",
     "x-consumer-timeout",
     "x-dedup-window",
+    "x-delayed-retry-min",
+    "x-delayed-retry-max",
 ];
 /// Arguments that are names, even if they look like numbers.
 const NAMES: [&str; 4] = [

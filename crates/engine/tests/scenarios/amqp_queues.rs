@@ -707,6 +707,7 @@ fn a_fila_consumer_on_a_declared_queue_holds_leases_and_fails_nothing() {
     assert_eq!(b.got(), ["v: a#3"]);
     for _ in 0..20 {
         b.nack("jobs", "a");
+        b.advance(10_000);
     }
     assert_eq!(b.held("jobs"), (0, 1));
     b.disconnect(w);

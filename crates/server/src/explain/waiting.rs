@@ -6,6 +6,10 @@ use tanda_text::{counted, durations::exact, grouped};
 
 use super::{Draft, Facts, message, text::quoted};
 
+const PACING_ADVICE: &str = "The broker paces the retries of a message that Fila or Amaquet \
+    consumers keep failing. A policy's `retry-backoff` sets the delays, and its `delivery-limit` \
+    ends the retries.";
+
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let (queue, details) = (facts.queue, facts.details());
     let mut findings = Vec::new();
@@ -31,7 +35,10 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     if let Some(due) = queue.next_due_at {
         let delayed = counted(queue.counts.delayed, "message");
         let cause = format!("A publisher's delay or a retry backoff holds back {delayed}.");
-        let draft = Draft::new("delayed", Severity::Info, cause).ends_at(Some(due));
+        let mut draft = Draft::new("delayed", Severity::Info, cause).ends_at(Some(due));
+        if details.dead_letter_queue.is_none() && !details.is_dead_letter_queue {
+            draft = draft.advice(PACING_ADVICE);
+        }
         findings.push(draft.ends(format!("The next one is due {}.", facts.when(due))));
     }
     findings
