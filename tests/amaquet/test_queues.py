@@ -231,6 +231,19 @@ def test_an_expired_claim_is_a_failed_attempt(new):
     assert queue.op("ACK", id="m") is False
 
 
+@pytest.mark.parametrize("messages", [1, 2])
+def test_a_late_settlement_leaves_the_next_claim_to_its_holder(connect, new, messages: int) -> None:
+    queue, slow = new("reliable_queue"), connect()
+    for _ in range(messages):
+        queue.op("ENQUEUE", id="m", value=A)
+    assert queue.through(slow).op("CLAIM", lease_ms=1) == having(id="m")
+    wait_for_counts(queue, ready=messages)
+    check(queue, *[("CLAIM", {}, having(id="m"))] * messages)
+    assert [queue.through(slow).op(it, id="m") for it in ("ACK", "NACK")] == [False, False]
+    check(queue, *[("ACK", {"id": "m"}, True)] * messages)
+    wait_for_counts(queue)
+
+
 def test_ids_need_not_be_unique(new):
     queue = new("reliable_queue")
     for value in (A, B):

@@ -3,7 +3,7 @@
 use tanda_engine::{
     AdminReply, ConnId, ConnLimits, ConnRequest, DeliveryBatch, DeliveryItem, Event, GroupId,
     GroupReply, Located, MessageId, Millis, NodeId, Place, QueueEvent, QueueId, QueueRequest,
-    ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement, VhostId,
+    ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement, Span, VhostId,
 };
 use tanda_forward::{Gateway, Leader, Multiplexer};
 
@@ -96,7 +96,12 @@ impl Node {
             queue: QUEUE,
             holder: HOLDER,
         };
+        self.settle_in(queue, settlement);
+    }
+
+    fn settle_in(&mut self, queue: SettleQueue, settlement: Settlement) {
         let batch = SettleBatch {
+            data: "q".into(),
             items: vec![SettleItem {
                 queue,
                 id: MESSAGE,
@@ -245,4 +250,32 @@ fn the_reply_to_a_resent_requeue_leaves_the_next_settlement_pending() {
     node.elect(SOURCE, 3);
     assert_eq!(node.group(SOURCE).attached, [2]);
     assert_eq!(node.group(SOURCE).settled, [delivered(2)]);
+}
+
+#[test]
+fn a_timed_delivery_is_reported_to_later_leaders_and_groups_until_it_is_acked() {
+    let name = Span { start: 0, len: 1 };
+    let (plain, received) = (
+        SettleQueue::Name(name),
+        SettleQueue::Received { name, delivery: 2 },
+    );
+    let acked = || [QueueEvent::Settled(vec![Ok(Millis(0))])];
+    for (version, expected) in [(1, plain), (2, received)] {
+        let mut node = Node::settling(Settlement::Requeue);
+        node.multiplexer.set_cluster_version(version);
+        node.emit(SOURCE, acked());
+        let mut timed = delivery(2);
+        if let QueueEvent::Delivery(batch) = &mut timed {
+            (batch.queue, batch.lease_expires_at) = ("q".into(), NOW);
+        }
+        node.emit(SOURCE, [timed]);
+        node.elect(SOURCE, 2);
+        node.settle_in(plain, Settlement::Ack);
+        node.emit(SOURCE, [refused(SettleError::Elsewhere)]);
+        node.emit(TARGET, [refused(SettleError::MessageNotFound)]);
+        node.settle_in(plain, Settlement::Ack);
+        node.emit(TARGET, acked());
+        node.settle_in(plain, Settlement::Ack);
+        assert_eq!(node.group(TARGET).settled, [expected, expected, plain]);
+    }
 }

@@ -42,7 +42,7 @@ pub const LAYERS: &[Layer] = &[
     pure("tanda-session", &["tanda-wire", "tanda-engine"]),
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),
     pure("tanda-consensus", &[]),
-    pure("tanda-forward", &["tanda-engine"]),
+    pure("tanda-forward", &["tanda-base", "tanda-engine"]),
     pure(
         "tanda-cluster",
         &[

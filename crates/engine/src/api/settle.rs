@@ -17,6 +17,15 @@ pub struct SettleBatch {
 }
 
 impl SettleBatch {
+    /// Whether two items refer to one queue, both by name or both by id.
+    #[inline]
+    pub fn is_same_queue(&self, a: SettleQueue, b: SettleQueue) -> bool {
+        match a.name().zip(b.name()) {
+            Some((a, b)) => a.of(&self.data) == b.of(&self.data),
+            None => a.id() == b.id(),
+        }
+    }
+
     pub(crate) fn weight_bytes(&self) -> usize {
         self.data.len() + size_of_val(self.items.as_slice())
     }
@@ -58,13 +67,34 @@ pub enum SettleQueue {
         /// [`crate::DeliveryItem::deliveries`]
         deliveries: u32,
     },
+    /// Like `Name`, from a connection that has received the message. Its cluster node says so,
+    /// because the delivery may have come from another leader. Needs cluster version 2.
+    Received {
+        /// The queue.
+        name: Span,
+        /// The connection's last delivery of the message; see [`Self::delivery`].
+        delivery: u32,
+    },
 }
 
 impl SettleQueue {
+    /// Tells a message's deliveries apart by their counts.
+    pub const fn delivery(deliveries: u32, redrives: u32) -> u32 {
+        deliveries ^ redrives.reverse_bits()
+    }
+
+    /// The queue's name, unless it is given by id.
+    pub const fn name(self) -> Option<Span> {
+        match self {
+            Self::Name(name) | Self::Received { name, .. } => Some(name),
+            Self::Id(_) | Self::Held { .. } | Self::Delivered { .. } => None,
+        }
+    }
+
     /// The queue's id, unless it is given by name.
     pub const fn id(self) -> Option<QueueId> {
         match self {
-            Self::Name(_) => None,
+            Self::Name(_) | Self::Received { .. } => None,
             Self::Id(queue) | Self::Held { queue, .. } | Self::Delivered { queue, .. } => {
                 Some(queue)
             }
@@ -85,7 +115,7 @@ impl SettleQueue {
     /// Whether a lease of `consumer` matches. `count` gives the message's delivery count.
     pub fn matches_lease(self, consumer: u64, count: impl FnOnce() -> u32) -> bool {
         match self {
-            Self::Name(_) | Self::Id(_) => true,
+            Self::Name(_) | Self::Received { .. } | Self::Id(_) => true,
             Self::Held { holder, .. } => holder == holder_of(consumer),
             Self::Delivered {
                 holder, deliveries, ..
@@ -178,6 +208,9 @@ pub enum SettleError {
         /// The error was `Elsewhere`, and not `MessageNotFound`.
         is_elsewhere: bool,
     },
+    /// The connection's lease has ended, and another connection holds the message. To a client it
+    /// means `MessageNotFound`. Needs cluster version 2.
+    Superseded,
 }
 
 impl Settlement {

@@ -24,6 +24,7 @@ use super::script::Scripts;
 use super::watch::Watches;
 use super::{Cx, Space};
 use crate::api::ids::QueueIndex;
+use crate::leader::delivery::holders::Holder;
 use crate::record::page::encode_page_loaded;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
@@ -269,15 +270,20 @@ fn inherited_lease(
     }
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
 
-    let (expires_at, reclaim) = match queue.lease_end(slot) {
-        Some(end) if end != Millis::NEVER => (end.max(serves_at.after_ms(config.lease_ms)), false),
+    let (expires_at, holder) = match queue.lease_end(slot) {
+        Some(end) if end != Millis::NEVER => (
+            end.max(serves_at.after_ms(config.lease_ms)),
+            Holder::UNKNOWN,
+        ),
         Some(_) if engine.is_replicated => {
             return Some(Lease {
                 since: now,
                 ..Lease::unclaimed(slot, serves_at)
             });
         }
-        _ if queue.is_fast() && is_due => (serves_at.after_ms(config.reclaim_grace_ms), true),
+        _ if queue.is_fast() && is_due => {
+            (serves_at.after_ms(config.reclaim_grace_ms), Holder::RECLAIM)
+        }
         _ => return None,
     };
     Some(Lease {
@@ -285,6 +291,6 @@ fn inherited_lease(
         consumer: 0,
         since: now,
         expires_at,
-        reclaim,
+        holder,
     })
 }

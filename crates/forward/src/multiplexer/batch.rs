@@ -12,7 +12,7 @@ use tanda_engine::{
     Settlement, Span,
 };
 
-use super::item_queues::{is_same_queue, queue_name, settle_key};
+use super::item_queues::{queue_name, settle_key};
 use super::operation::Kind;
 use super::part::{Failure, Part, compact, joined};
 use super::places::Places;
@@ -94,9 +94,7 @@ impl Batch {
         let mut last = None;
         for (at, item) in (0..).zip(&self.settle.items) {
             let is_known = match last {
-                Some((known, is_known)) if is_same_queue(&self.settle, known, item.queue) => {
-                    is_known
-                }
+                Some((known, is_known)) if self.settle.is_same_queue(known, item.queue) => is_known,
                 _ => places
                     .of_key(&settle_key(&self.settle, item.queue))
                     .is_some(),
@@ -201,7 +199,7 @@ impl Batch {
             .filter_map(|at| Some((*at, self.settle.items.get(*at as usize)?)));
         for (at, item) in items {
             let group = match last {
-                Some((known, group)) if is_same_queue(&self.settle, known, item.queue) => group,
+                Some((known, group)) if self.settle.is_same_queue(known, item.queue) => group,
                 _ => {
                     let key = settle_key(&self.settle, item.queue);
                     let found = places.resolve(&key);

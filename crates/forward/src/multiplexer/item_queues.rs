@@ -17,16 +17,11 @@ pub(super) fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Opt
 
 pub(super) fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
     match queue {
-        SettleQueue::Name(name) => QueueKey::Name(batch.vhost, name.text(&batch.data).into()),
+        SettleQueue::Name(name) | SettleQueue::Received { name, .. } => {
+            QueueKey::Name(batch.vhost, name.text(&batch.data).into())
+        }
         SettleQueue::Id(id)
         | SettleQueue::Held { queue: id, .. }
         | SettleQueue::Delivered { queue: id, .. } => QueueKey::Id(id),
-    }
-}
-
-pub(super) fn is_same_queue(batch: &SettleBatch, a: SettleQueue, b: SettleQueue) -> bool {
-    match (a, b) {
-        (SettleQueue::Name(a), SettleQueue::Name(b)) => a.of(&batch.data) == b.of(&batch.data),
-        (a, b) => a.id().is_some() && a.id() == b.id(),
     }
 }

@@ -17,17 +17,19 @@ mod part;
 mod pipeline;
 mod places;
 mod pools;
+mod receipts;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
     AdminReply, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest, Millis,
-    NodeId, QueueRequest, Request, Return, Settlement,
+    NodeId, QueueRequest, Request, Return, SettleQueue, Settlement,
 };
 
 use self::connection::Connection;
 use self::links::{Cx, Links, OWN, Requester};
+use self::receipts::Receipts;
 use crate::{Downstream, Leader, Upstream};
 
 /// The routers of one node, one for each group.
@@ -37,6 +39,7 @@ pub struct Multiplexer {
     /// Without data groups, every request goes straight to the meta group.
     has_groups: bool,
     cluster_version: u16,
+    receipts: Receipts,
     connections: BTreeMap<ConnId, Connection>,
     /// The connections that wait for the meta group to locate a queue, and will give up.
     retries: BTreeSet<(Millis, ConnId)>,
@@ -64,6 +67,7 @@ impl Multiplexer {
             links: Links::new(incarnation),
             has_groups,
             cluster_version: 1,
+            receipts: Receipts::new(incarnation),
             connections: BTreeMap::new(),
             retries: BTreeSet::new(),
             events: Vec::new(),
@@ -86,6 +90,7 @@ impl Multiplexer {
 
     /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, mut request: Request) {
+        self.receipts.on_request(&mut request);
         if self.cluster_version < 2 {
             downgrade(&mut request);
         }
@@ -151,6 +156,14 @@ impl Multiplexer {
 
     /// Moves the events for local connections to `out`.
     pub fn drain_events(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
+        let start = out.len();
+        self.drain_routers(now, out);
+        for (conn, event) in out.iter().skip(start) {
+            self.receipts.on_event(*conn, event);
+        }
+    }
+
+    fn drain_routers(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
         if !self.has_groups {
             return self
                 .links
@@ -248,6 +261,7 @@ fn downgrade(request: &mut Request) {
         request
     {
         for item in &mut batch.items {
+            item.queue = item.queue.name().map_or(item.queue, SettleQueue::Name);
             if item.settlement == Settlement::RejectAndRequeue {
                 item.settlement = Settlement::Nack { requeue: true };
             }

@@ -45,7 +45,7 @@ impl Part {
     pub(super) fn redirect(&self, item: &mut SettleItem, result: SettleResult) -> bool {
         let has_left = item.queue.id().is_some_and(|it| self.left.contains(&it));
         match result {
-            Ok(_) | Err(SettleError::Forbidden) => false,
+            Ok(_) | Err(SettleError::Forbidden | SettleError::Superseded) => false,
             Err(SettleError::Elsewhere) => true,
             Err(SettleError::MessageNotFound) => has_left,
             Err(SettleError::Restricted {

@@ -277,7 +277,9 @@ fn ending_hold(item: &SettleItem) -> Option<(u32, &SettleItem)> {
             holder_of(consumer)
         }
         (_, SettleQueue::Held { holder, .. } | SettleQueue::Delivered { holder, .. }) => holder,
-        (_, SettleQueue::Name(_) | SettleQueue::Id(_)) => return None,
+        (_, SettleQueue::Name(_) | SettleQueue::Received { .. } | SettleQueue::Id(_)) => {
+            return None;
+        }
     };
     Some((holder, item))
 }

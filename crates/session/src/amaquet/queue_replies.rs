@@ -312,7 +312,10 @@ fn write_settled(out: &mut Writer<'_>, text: &str, result: Option<&SettleResult>
             return;
         }
         Some(Err(
-            SettleError::MessageNotFound | SettleError::Elsewhere | SettleError::Restricted { .. },
+            SettleError::MessageNotFound
+            | SettleError::Superseded
+            | SettleError::Elsewhere
+            | SettleError::Restricted { .. },
         )) => (
             ErrorCode::NotFound,
             "the message is not leased from this queue",

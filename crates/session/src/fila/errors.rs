@@ -32,9 +32,10 @@ pub(super) const fn publish(error: PublishError) -> ErrorCode {
 /// One item of an `AckResult`, `NackResult` or `ExtendLeaseResult`.
 pub(super) const fn settle(error: SettleError) -> ErrorCode {
     match error {
-        SettleError::MessageNotFound | SettleError::Elsewhere | SettleError::Restricted { .. } => {
-            ErrorCode::MessageNotFound
-        }
+        SettleError::MessageNotFound
+        | SettleError::Superseded
+        | SettleError::Elsewhere
+        | SettleError::Restricted { .. } => ErrorCode::MessageNotFound,
         SettleError::Forbidden => ErrorCode::Forbidden,
     }
 }

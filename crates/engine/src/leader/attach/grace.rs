@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::leader::delivery::holders::Holder;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::record::clients::SoleConsumer;
@@ -138,7 +139,7 @@ impl Lease {
             consumer: 0,
             since: now,
             expires_at: now.after_ms(GRACE_MS),
-            reclaim: true,
+            holder: Holder::RECLAIM,
         }
     }
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use self::grace::Timer;
 use super::Cx;
 use super::delivery::budget::outbound::Body;
+use super::delivery::holders::Holder;
 use super::queue::leases::Lease;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
@@ -136,12 +137,12 @@ impl Engine {
     fn claim(&mut self, now: Millis, index: QueueIndex, number: u64, held: &[HeldLease]) {
         for it in held {
             let queue = self.state.queues.at_mut(index);
-            let Some(lease) = queue.leases.find(it.id).filter(|lease| lease.reclaim) else {
+            let Some(lease) = queue.leases.find(it.id).filter(Lease::is_reclaim) else {
                 continue;
             };
             let entry = queue.entries.at(lease.slot);
             if (entry.deliveries, u32::from(entry.redrives)) == (it.deliveries, it.redrives) {
-                queue.lease(lease.slot, number, now, Millis::NEVER);
+                queue.lease(lease.slot, number, Holder::UNKNOWN, now, Millis::NEVER);
                 self.hold(now, number, lease.slot);
             }
         }

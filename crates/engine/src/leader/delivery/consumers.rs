@@ -10,6 +10,7 @@ use super::budget::outbound::{Body, Outbound};
 use super::budget::waiters::Place;
 use super::budget::{Budgets, Shortage};
 pub(crate) use super::consumer_options::ConsumerOptions;
+use super::holders::{Holder, Holders};
 use super::unacked::Unacked;
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
@@ -25,6 +26,7 @@ const NUMBER_MAX: u64 = 1 << 62;
 #[derive(Debug)]
 pub(crate) struct Conn {
     id: ConnId,
+    pub(crate) holder: Holder,
     /// Set in a cluster.
     pub(crate) origin: Option<Origin>,
     pub(crate) limits: ConnLimits,
@@ -107,6 +109,7 @@ pub(crate) struct Consumers {
     /// moves, so each group has its own remainder.
     number_step: u64,
     pub(crate) budgets: Budgets,
+    pub(crate) holders: Holders,
 }
 
 impl Consumers {
@@ -129,6 +132,7 @@ impl Consumers {
             next_number: first_number + u64::from(config.group.0),
             number_step,
             budgets: Budgets::new(config),
+            holders: Holders::new(config.hasher()),
         }
     }
 
@@ -136,6 +140,7 @@ impl Consumers {
         self.by_origin.extend(origin.map(|it| (it, conn)));
         let fresh = Conn {
             id: conn,
+            holder: self.holders.on_connect(conn, origin),
             origin,
             limits,
             outbound: Outbound::default(),
@@ -163,6 +168,7 @@ impl Consumers {
         let number = self.by_conn.remove(&conn)?;
         self.free_conns.push(number);
         let gone = self.conns.get_mut(number as usize)?.take()?;
+        self.holders.on_disconnect(gone.holder);
         if let Some(origin) = gone
             .origin
             .filter(|it| self.attached_from(*it) == Some(conn))
@@ -277,6 +283,7 @@ impl Consumers {
             return None;
         }
         Some(Recipient {
+            holder: conn.holder,
             number: it.number,
             lease: it.options.lease,
             frame_limit: it.options.frame_limit,

@@ -10,6 +10,7 @@ use super::pop::Pop;
 use super::{Delivery, PassScratch, Picked, Recipient};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::delivery::holders::Holder;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
@@ -107,6 +108,7 @@ impl Engine {
     ) -> (Lsn, Got) {
         self.state.queues.at_mut(index).used_at = cx.now;
         let recipient = Recipient {
+            holder: Holder::UNKNOWN,
             number: getter.map_or(0, |(_, number)| number),
             lease: if spec.take == Take::NoAck {
                 LeaseMode::NoAck

@@ -11,6 +11,7 @@ pub(crate) mod consumers;
 pub(crate) mod describe;
 pub(crate) mod expire;
 pub(crate) mod get;
+pub(crate) mod holders;
 pub(crate) mod moves;
 pub(crate) mod pop;
 pub(crate) mod records;
@@ -23,6 +24,7 @@ pub(crate) mod unsubscribe;
 
 use self::batch::{add_item, new_batch};
 use self::budget::outbound::Body;
+use self::holders::Holder;
 use self::settle::SettleScratch;
 use super::Cx;
 use super::paging::READS_MAX;
@@ -63,6 +65,7 @@ pub(crate) struct PassScratch {
 pub(crate) struct Recipient {
     /// The consumer's number; irrelevant without a lease.
     pub(crate) number: u64,
+    pub(crate) holder: Holder,
     pub(crate) lease: LeaseMode,
     /// The largest message the consumer can receive.
     pub(crate) frame_limit: FrameLimit,
@@ -336,7 +339,7 @@ impl Queue {
         if let Taken::Message(slot) = taken
             && self.is_leased_to(recipient, slot)
         {
-            self.lease(slot, recipient.number, now, expires_at);
+            self.lease(slot, recipient.number, recipient.holder, now, expires_at);
         }
         (expires_at, taken)
     }

@@ -237,7 +237,7 @@ impl Engine {
                 queue.deciding.get(&slot).copied().flatten()?
             } else {
                 let lease = queue.leases.find(entry.id)?;
-                (entry.location == Location::Leased && !lease.reclaim)
+                (entry.location == Location::Leased && !lease.is_reclaim())
                     .then_some(lease.expires_at)?
             };
             Some((slot, queue.logged_position(slot)?, end))

@@ -1,5 +1,6 @@
 //! Handles settlements: ack, nack, reject, requeue and lease extension.
 
+use super::holders::Holder;
 use super::moves::{Move, Retry};
 use super::records::Timed;
 use super::retry::{Requeues, RetryRules};
@@ -18,7 +19,7 @@ use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::{
     DeadLetterReason, Engine, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch,
-    SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
+    SettleError, SettleItem, SettleResult, Settlement,
 };
 
 /// Settlements of one queue, written as one record of each kind.
@@ -64,13 +65,17 @@ pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;
 
 /// The reply to a settle request, while it is built.
 struct SettleReplies {
+    /// `None` while some nodes cannot decode [`SettleError::Superseded`].
+    sender: Option<Holder>,
     results: Vec<SettleResult>,
     answer: ReplyBuilder,
 }
 
 impl Engine {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
+        let sender = self.consumers.conn(reply.conn).map(|it| it.holder);
         let mut replies = SettleReplies {
+            sender: sender.filter(|_| self.config.cluster_version >= 2),
             results: Vec::with_capacity(batch.items.len()),
             answer: ReplyBuilder::new(reply),
         };
@@ -78,12 +83,7 @@ impl Engine {
         let mut after = Lsn::ZERO;
         let mut rest = batch.items.as_slice();
         while let Some(first) = rest.first() {
-            let same = |item: &&SettleItem| match (first.queue, item.queue) {
-                (SettleQueue::Name(a), SettleQueue::Name(b)) => {
-                    a.of(&batch.data) == b.of(&batch.data)
-                }
-                (a, b) => a.id().is_some() && a.id() == b.id(),
-            };
+            let same = |item: &&SettleItem| batch.is_same_queue(first.queue, item.queue);
             let run = rest.iter().take_while(same).count();
             let (items, others) = rest.split_at(run);
             let index = self.settle_queue(first, batch);
@@ -111,7 +111,11 @@ impl Engine {
         data: &[u8],
         replies: &mut SettleReplies,
     ) -> Lsn {
-        let SettleReplies { results, answer } = replies;
+        let SettleReplies {
+            sender,
+            results,
+            answer,
+        } = replies;
         let missing = self.missing_lease(index);
         let Some(index) = index.filter(|_| missing != SettleError::Elsewhere) else {
             results.extend(items.iter().map(|item| match item.settlement {
@@ -133,7 +137,12 @@ impl Engine {
         let mut scratch = core::mem::take(&mut self.pass.settle);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
-                let item = &RetryRules(self.state.queues.at(index)).interpret(item);
+                let (queue, holders) = (self.state.queues.at(index), &self.consumers.holders);
+                if sender.is_some_and(|it| holders.is_superseded(it, queue, item)) {
+                    results.push(Err(SettleError::Superseded));
+                    continue;
+                }
+                let item = &RetryRules(queue).interpret(item);
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.scripts.deferred_replies.defer(answer, results.len());
                     self.defer_nack_to_script(index, lease, pending_item, item, data);
@@ -167,12 +176,12 @@ impl Engine {
         data: &[u8],
         scratch: &mut SettleScratch,
     ) -> SettleResult {
-        if let Settlement::Refused(error) = item.settlement {
-            return Err(error);
-        }
         let queue = self.state.queues.at_mut(index);
-        let lease = settled_lease(queue, item).ok_or(SettleError::MessageNotFound)?;
+        let lease = settled_lease(queue, item)?;
         let position = queue.logged_position(lease.slot);
+        if !matches!(item.settlement, Settlement::Ack | Settlement::Extend { .. }) {
+            self.consumers.holders.on_ended(queue, item.id, lease);
+        }
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
                 if let Settlement::Oversized { frame_limit, .. } = item.settlement {
@@ -201,7 +210,7 @@ impl Engine {
                 error,
                 retry_after_ms,
             } => {
-                let delay_ms = retry_after_ms.or_else(|| lease.reclaim.then_some(0));
+                let delay_ms = retry_after_ms.or_else(|| lease.is_reclaim().then_some(0));
                 if let Some(due) = self.fail(index, lease.slot, Retry { now, delay_ms }) {
                     scratch.push_failed(position, due);
                     scratch.any_requeued = true;
@@ -263,11 +272,12 @@ impl Engine {
             return;
         };
         let queue = self.state.queues.at_mut(index);
+        self.consumers.holders.on_ended(queue, item.id, lease);
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
         let error = hooks.keep_error(error.of(data));
-        let retry_after_ms = if lease.reclaim {
+        let retry_after_ms = if lease.is_reclaim() {
             retry_after_ms.or(Some(0))
         } else {
             retry_after_ms
@@ -354,17 +364,18 @@ impl Engine {
             let Some(lease) = queue.leases.find(id) else {
                 continue;
             };
-            if lease.reclaim && !self.config.is_replicated {
+            if lease.is_reclaim() && !self.config.is_replicated {
                 queue.requeue(slot, None);
                 continue;
             }
-            if lease.reclaim && !queue.is_over_delivery_limit(slot) {
+            if lease.is_reclaim() && !queue.is_over_delivery_limit(slot) {
                 (scratch.requeues).requeue(self, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;
                 continue;
             }
             self.consumers.on_lease_ended(lease.consumer);
-            if queue.decides_failures() && !lease.reclaim {
+            self.consumers.holders.on_ended(queue, id, lease);
+            if queue.decides_failures() && !lease.is_reclaim() {
                 queue.defer_failure_to_script(Failing {
                     slot,
                     id,
@@ -402,10 +413,13 @@ impl Engine {
 
 /// The lease that `item` settles. A settlement that names a delivery does not match a later one.
 #[inline]
-fn settled_lease(queue: &Queue, item: &SettleItem) -> Option<Lease> {
-    let lease = queue.lease_for(item)?;
+fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError> {
+    if let Settlement::Refused(error) = item.settlement {
+        return Err(error);
+    }
     let named = item.settlement.of_lease();
-    named
-        .is_none_or(|it| queue.is_delivery(lease, it))
-        .then_some(lease)
+    queue
+        .lease_for(item)
+        .filter(|lease| named.is_none_or(|it| queue.is_delivery(*lease, it)))
+        .ok_or(SettleError::MessageNotFound)
 }

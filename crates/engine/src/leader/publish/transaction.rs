@@ -264,7 +264,7 @@ impl Engine {
         batch: &SettleBatch,
     ) -> Option<QueueIndex> {
         match item.queue {
-            SettleQueue::Name(name) => self
+            SettleQueue::Name(name) | SettleQueue::Received { name, .. } => self
                 .state
                 .queues
                 .find_in(batch.vhost, name.text(&batch.data)),

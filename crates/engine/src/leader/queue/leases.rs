@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, IncrementalMap};
 
+use crate::leader::delivery::holders::Holder;
 use crate::state::queue::entries::{Entries, Location, Slot};
 use crate::{MessageId, Millis};
 
@@ -17,15 +18,19 @@ pub(crate) struct Lease {
     pub(crate) since: Millis,
     /// `Millis(u64::MAX)` = when the connection closes.
     pub(crate) expires_at: Millis,
-    /// The message is held for a grace, and then delivered without counting a failure: a fast
-    /// queue's message after a restart, or in a cluster the message of a detached connection.
-    pub(crate) reclaim: bool,
+    pub(crate) holder: Holder,
 }
 
 impl Lease {
+    /// The message is held for a grace, and then delivered without counting a failure: a fast
+    /// queue's message after a restart, or in a cluster the message of a detached connection.
+    pub(crate) fn is_reclaim(&self) -> bool {
+        self.holder == Holder::RECLAIM
+    }
+
     /// Whether the lease outlives its connection.
     pub(crate) fn is_timed(&self) -> bool {
-        self.expires_at != Millis::NEVER && !self.reclaim
+        self.expires_at != Millis::NEVER && !self.is_reclaim()
     }
 }
 

@@ -4,6 +4,7 @@ use super::Queue;
 use super::delayed::DueKey;
 use super::leases::Lease;
 use super::picks::Taken;
+use crate::leader::delivery::holders::Holder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageId, Millis};
 
@@ -30,14 +31,24 @@ impl Queue {
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
         let renewed = Lease {
             expires_at,
-            reclaim: false,
+            holder: match lease.is_reclaim() {
+                true => Holder::UNKNOWN,
+                false => lease.holder,
+            },
             ..lease
         };
         self.leases.insert(id, renewed);
     }
 
     /// Leases a message from [`Self::take_next`].
-    pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
+    pub(crate) fn lease(
+        &mut self,
+        slot: Slot,
+        consumer: u64,
+        holder: Holder,
+        since: Millis,
+        expires_at: Millis,
+    ) {
         self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(
             self.state.entries.at(slot).id,
@@ -46,7 +57,7 @@ impl Queue {
                 consumer,
                 since,
                 expires_at,
-                reclaim: false,
+                holder,
             },
         );
     }

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use tanda_engine::typed::{Action, Arguments, Claim, DataType, Detail, Document, Object};
 use tanda_engine::{
     Content, DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, KvReply, MessageId,
-    Millis, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue, Settlement, Take,
+    Millis, QueueEvent, QueueRequest, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement, Take,
 };
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
@@ -140,16 +141,21 @@ impl Operation {
             Detail::Unfinished => return self.repeat(run),
             Detail::None | Detail::Marked | Detail::Sequence(_) => {
                 return match MessageId::parse(self.arguments.text("id")?) {
-                    Some(id) => settle(run, &self.key, id, settlement, done),
+                    Some(id) => settle(run, &self.key, id, settlement, |it| done(it.is_ok())),
                     None => done(false),
                 };
             }
         };
         let (queue, id) = (self.key.clone(), MessageId(claim.message));
-        settle(run, &queue, id, settlement, move |was_leased| {
+        settle(run, &queue, id, settlement, move |result| {
+            if result == Err(SettleError::Superseded) {
+                // The holder needs its claim, which the lookup removes if others have the same ID.
+                let (key, action) = (self.key, Action::Claim(claim));
+                return ask_keys(Command::Key { key, action }, |_, _| done(false));
+            }
             let (key, action) = (self.key.clone(), Action::EndClaim(claim));
             let end = Command::Key { key, action };
-            match was_leased {
+            match result.is_ok() {
                 true => after_effect(ask_keys(end, |_, _| done(true)), |_, _| done(true)),
                 // Another client has ended this lease, but a later claim may have the same ID.
                 false => ask_keys(end, |run, _| self.repeat(run)),
@@ -198,8 +204,8 @@ fn pop_ready(run: &Run<'_>, queue: Box<str>) -> Flow {
                 }
                 let result = delayed(content_of(&batch, &item), item.id, batch.enqueued_at(&item));
                 check_size(run, &result, &batch, &item)?;
-                settle(run, &queue, item.id, Settlement::Ack, |is_taken| {
-                    done(is_taken.then_some(result))
+                settle(run, &queue, item.id, Settlement::Ack, |acked| {
+                    done(acked.is_ok().then_some(result))
                 })
             })
         },
@@ -269,13 +275,12 @@ fn fetch(
     })
 }
 
-/// `then` learns whether the message was leased.
 fn settle(
     run: &Run<'_>,
     queue: &str,
     id: MessageId,
     settlement: Settlement,
-    then: impl FnOnce(bool) -> Flow + Send + Sync + 'static,
+    then: impl FnOnce(SettleResult) -> Flow + Send + Sync + 'static,
 ) -> Flow {
     let mut data = Vec::new();
     let queue = SettleQueue::Name(append(&mut data, queue));
@@ -292,7 +297,7 @@ fn settle(
         let QueueEvent::Settled(results) = event else {
             return Err(unexpected());
         };
-        then(results.first().is_some_and(Result::is_ok))
+        then(*results.first().ok_or_else(unexpected)?)
     })
 }
 
