@@ -13,6 +13,7 @@
 pub(crate) mod buckets;
 pub(crate) mod capacity;
 pub(crate) mod history;
+mod invariants;
 pub(crate) mod log;
 pub(crate) mod permits;
 pub(crate) mod registry;

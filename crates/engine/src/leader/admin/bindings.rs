@@ -106,7 +106,8 @@ impl BindingAdmin<'_> {
             return refused(TopologyCode::Storage, problem);
         }
         let max = self.limits.bindings_max;
-        if let Err(reached) = self.topology.check_new_bindings(spec.vhost, 1, max) {
+        let limit = self.topology.shared_limit(max);
+        if let Err(reached) = limit.check(self.topology.binding_counts(), &spec.vhost, 1) {
             let of = exchange_text(self.topology, spec.vhost, &spec.source);
             let text = format!("cannot bind to {of}: {}", reached.describe("binding", max));
             return refused(TopologyCode::ResourceError, text);

@@ -241,11 +241,8 @@ impl Engine {
             return Err(CreateQueueError::Storage);
         }
         let dead_letters_name = format!("{}{DEAD_LETTER_SUFFIX}", spec.name);
-        let both = [&spec.name, &dead_letters_name];
-        if both
-            .iter()
-            .any(|name| self.state.queues.find_in(spec.vhost, name).is_some())
-        {
+        let exists = |name: &str| self.state.queues.find_in(spec.vhost, name).is_some();
+        if exists(&spec.name) || exists(&dead_letters_name) {
             return Err(CreateQueueError::AlreadyExists);
         }
         let max = self.config.limits.queues_max;

@@ -151,7 +151,8 @@ impl Watches {
             return refused(TopologyCode::ResourceError, text);
         }
         let max = limits.bindings_max;
-        if let Err(reached) = topology.check_new_bindings(spec.vhost, self.by_sub.len() + 1, max) {
+        let (limit, watches) = (topology.shared_limit(max), self.by_sub.len() + 1);
+        if let Err(reached) = limit.check(topology.binding_counts(), &spec.vhost, watches) {
             let text = reached.describe("binding", max);
             return refused(TopologyCode::ResourceError, text);
         }

@@ -147,13 +147,8 @@ impl Topology {
         limit.check(&self.declared, &vhost, 1)
     }
 
-    pub(crate) fn check_new_bindings(
-        &self,
-        vhost: VhostId,
-        count: usize,
-        max: u32,
-    ) -> Result<(), LimitReached> {
-        self.shared_limit(max).check(&self.bindings, &vhost, count)
+    pub(crate) const fn binding_counts(&self) -> &UsageByVhost {
+        &self.bindings
     }
 
     /// The exchanges of a virtual host, by id, without the default exchange.
