@@ -127,6 +127,13 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
         ..Policy::default()
     };
     let policy = Remote::new(args.name, args.scope, before)?;
+    // This request comes first, because its error names a missing virtual host.
+    let queues = format!(
+        "/api/queues/{}?columns=name,{}",
+        segment(&policy.vhost),
+        policy.field()
+    );
+    let previous = policy.api.read(&queues).await?;
     let stored = format!(
         "/api/{}/{}",
         collection(policy.is_operator),
@@ -146,12 +153,6 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     if args.dry_run {
         return policy.dry_run("set", &json!(body)).await;
     }
-    let queues = format!(
-        "/api/queues/{}?columns=name,{}",
-        segment(&policy.vhost),
-        policy.field()
-    );
-    let previous = policy.api.read(&queues).await?;
     policy.api.put(&policy.path(), &body).await?;
     let status = policy.status().await?;
     policy.print(&status)?;
