@@ -81,7 +81,16 @@ fn channels_move_with_their_connection_to_another_principal() {
     limit(&ledger, &limits);
     admission.open_channel().unwrap();
     admission.open_channel().unwrap();
-    assert_eq!(admission.open_channel().unwrap_err().used, 2);
+    let full = tanda_engine::QuotaExceeded {
+        subject: vhost(),
+        resource: Resource::Channels,
+        limit: 2,
+        used: 2,
+    };
+    assert_eq!(
+        admission.open_channel().unwrap_err().to_string(),
+        full.to_string()
+    );
     assert_eq!(admission.admit("v", Some(KEY)).unwrap_err().subject, KEY);
     admission.close_channel();
     admission.admit("v", Some(KEY)).unwrap();
