@@ -242,9 +242,8 @@ impl<P: Protocol> Connection<P> {
     /// Answers [`identity::REQUEST`] and ends the connection. An unused socket accepts a short line
     /// in one write.
     fn send_identity(&mut self) -> io::Result<()> {
-        let mut line = serde_json::to_vec(&self.service.shard.identity())?;
-        line.push(b'\n');
-        self.stream.try_write(&line)?;
+        let line = serde_json::to_string(&self.service.shard.identity())? + "\n";
+        self.stream.try_write(line.as_bytes())?;
         self.session.close();
         Ok(())
     }

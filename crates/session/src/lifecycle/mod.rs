@@ -24,7 +24,6 @@ use bytes::{Buf, BytesMut};
 use tanda_engine::{Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
-use crate::heartbeat::Heartbeat;
 use crate::login::{Identity, Login, LoginError};
 use crate::quota::Ledger;
 use crate::session::FORCED_CLOSE_MS;
@@ -41,8 +40,6 @@ use state::State;
 pub struct Lifecycle<P: Protocol> {
     pub(crate) link: Link<P>,
     state: State<P>,
-    /// The deadline of the preamble and the handshake together.
-    open_by: Millis,
     reading: Reading<P>,
 }
 
@@ -107,8 +104,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_timer(&mut self, now: Millis) {
         self.tell(now);
+        let is_late = self.reading.open_by <= self.link.now;
         match &mut self.state {
-            State::Preamble | State::Handshake(_) if self.open_by <= self.link.now => self.end(),
+            State::Preamble | State::Handshake(_) if is_late => self.end(),
             State::Preamble | State::Gone => {}
             State::Handshake(_) | State::Open(_) => self.check_heartbeat(),
             State::Closing(closing) => closing.say_close(&mut self.link),
@@ -117,14 +115,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn next_deadline(&self) -> Option<Millis> {
-        let state = match &self.state {
-            State::Preamble | State::Handshake(_) => {
-                earlier(Some(self.open_by), self.reading.heartbeat.deadline())
-            }
-            State::Open(_) => self.reading.deadline(self.link.now),
-            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
-            State::Gone => None,
-        };
+        let state = self.reading.deadline(&self.state, self.link.now);
         earlier(state, self.link.requests.deadline())
     }
 
@@ -313,8 +304,7 @@ impl<P: Protocol> Lifecycle<P> {
     pub(crate) fn start(link: Link<P>, handshake: Option<P::Handshake>) -> Self {
         Self {
             state: handshake.map_or(State::Preamble, State::Handshake),
-            open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
-            reading: Reading::new(link.now),
+            reading: Reading::new(&link),
             link,
         }
     }
@@ -397,11 +387,9 @@ impl<P: Protocol> Lifecycle<P> {
         match turn {
             Turn::Continue => {}
             Turn::Started(handshake) => self.state = State::Handshake(handshake),
-            Turn::Tuned(heartbeat_ms) => {
-                self.reading.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
-            }
+            Turn::Tuned(heartbeat_ms) => self.reading.start_heartbeat(self.link.now, heartbeat_ms),
             Turn::Opened(heartbeat_ms) => {
-                self.reading.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
+                self.reading.start_heartbeat(self.link.now, heartbeat_ms);
                 let mut open = P::Open::default();
                 open.on_alarm(&mut self.link);
                 self.state = State::Open(open);

@@ -14,6 +14,8 @@ const READ_AHEAD_BYTES: usize = 256 << 10;
 pub(super) struct Reading<P: Protocol> {
     /// Used from the negotiation of the interval until the connection closes.
     pub(super) heartbeat: Heartbeat,
+    /// The deadline of the preamble and the handshake together.
+    pub(super) open_by: Millis,
     /// After the peer's `close`: the deadline for answering its earlier requests.
     pub(super) closes_at: Option<Millis>,
     /// Why complete frames may remain in the input.
@@ -25,9 +27,10 @@ pub(super) struct Reading<P: Protocol> {
 }
 
 impl<P: Protocol> Reading<P> {
-    pub(super) fn new(now: Millis) -> Self {
+    pub(super) fn new(link: &Link<P>) -> Self {
         Self {
-            heartbeat: Heartbeat::new(now, 0),
+            heartbeat: Heartbeat::new(link.now, 0),
+            open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
             closes_at: None,
             stall: Stall::None,
             seen_bytes: 0,
@@ -70,8 +73,23 @@ impl<P: Protocol> Reading<P> {
         self.stall == Stall::Alarm && link.is_paused()
     }
 
-    /// The next timer of an open connection.
-    pub(super) fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(super) const fn start_heartbeat(&mut self, now: Millis, interval_ms: u64) {
+        self.heartbeat = Heartbeat::new(now, interval_ms);
+    }
+
+    /// The connection's next timer.
+    pub(super) fn deadline(&self, state: &State<P>, now: Millis) -> Option<Millis> {
+        match state {
+            State::Preamble | State::Handshake(_) => {
+                earlier(Some(self.open_by), self.heartbeat.deadline())
+            }
+            State::Open(_) => self.deadline_while_open(now),
+            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !closing.is_done(now)),
+            State::Gone => None,
+        }
+    }
+
+    fn deadline_while_open(&self, now: Millis) -> Option<Millis> {
         let own = earlier(self.heartbeat.deadline(), self.closes_at);
         let Stall::Rate(until) = self.stall else {
             return own;

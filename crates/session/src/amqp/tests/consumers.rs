@@ -490,9 +490,10 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     let (sub, end) = (sub.token, SubscriptionEnd::AckTimedOut { timeout_ms: 1 });
     peer.event(Event::Queue(other, QueueEvent::SubscriptionEnded(end)));
     assert_eq!(peer.lines().len(), 1);
-    assert!(
-        matches!(peer.requests()[..], [_, Request::Sub(id, SubRequest::Unsubscribe(Held::Requeue))] if id.token == sub)
-    );
+    assert!(matches!(
+        peer.requests()[..],
+        [_, Request::Sub(id, SubRequest::Unsubscribe(Held::Requeue))] if id.token == sub
+    ));
     // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
     peer.event(Event::Queue(sub, QueueEvent::Delivery(deliveries(1, 1))));
