@@ -3,7 +3,9 @@
 
 use tanda_engine::{Millis, NodeRole};
 
+use crate::MemberConfig;
 use crate::peers::{Peers, Status};
+use crate::roster::Roster;
 
 /// The newest term whose engine's time the node knows, and how far that time is ahead.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,6 +39,19 @@ impl EngineClock {
         self.0.map(|(_, offset_ms)| offset_ms)
     }
 
+    /// The offset for an engine that this node starts; `None` while the start must wait for it.
+    pub(crate) fn start_offset_ms(
+        self,
+        config: &MemberConfig,
+        peers: &Peers,
+        roster: &Roster,
+    ) -> Option<i64> {
+        self.offset_ms().or_else(|| match config.group().is_meta() {
+            true => agreed_offset_ms(peers, roster.voters().count()),
+            false => config.meta_offset_ms,
+        })
+    }
+
     /// The term and the time for a status. Term 0 marks the node's own estimate.
     pub(crate) fn at(self, now: Millis) -> (u32, Millis) {
         let (term, offset_ms) = self.0.unwrap_or_default();
@@ -45,8 +60,8 @@ impl EngineClock {
 }
 
 /// The offset after all nodes have restarted: the lower median of their estimates, which one wrong
-/// clock cannot advance. `None` until a majority of the `voters` could have reported.
-pub(crate) fn agreed_offset_ms(peers: &Peers, voters: usize) -> Option<i64> {
+/// clock cannot advance. `None` until there are as many estimates as a majority of the `voters`.
+fn agreed_offset_ms(peers: &Peers, voters: usize) -> Option<i64> {
     let others = peers.ids().filter_map(|id| peers.get(id)?.engine_offset_ms);
     let mut offsets: Vec<_> = others.chain([0]).collect();
     offsets.sort_unstable();

@@ -473,10 +473,7 @@ impl<D: Disk> Member<D> {
     /// The virtual host with this name in this node's state.
     #[must_use]
     pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
-        match self.node() {
-            Some(node) => node.engine().find_vhost(name),
-            None => self.role.follower()?.replica()?.find_vhost(name),
-        }
+        self.role.find_vhost(name)
     }
 
     /// The node, while this member leads.

@@ -13,7 +13,7 @@ use tanda_wal::Disk;
 
 pub(crate) use self::context::Cx;
 use self::report::Reporter;
-use crate::engine_clock::{EngineClock, agreed_offset_ms};
+use crate::engine_clock::EngineClock;
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
 use crate::packet::{Body, Transfer};
@@ -359,14 +359,8 @@ impl<D: Disk> Membership<D> {
         if !group.can_propose() || applied < group.last().index {
             return Ok(false);
         }
-        let offset_ms =
-            self.engine_clock
-                .offset_ms()
-                .or_else(|| match cx.config.group().is_meta() {
-                    true => agreed_offset_ms(&self.peers, self.roster.voters().count()),
-                    false => cx.config.meta_offset_ms,
-                });
-        let Some(offset_ms) = offset_ms else {
+        let clock = self.engine_clock;
+        let Some(offset_ms) = clock.start_offset_ms(cx.config, &self.peers, &self.roster) else {
             return Ok(false);
         };
         // The status must leave before the start, which blocks this thread.

@@ -94,6 +94,13 @@ impl<D: Disk> Role<D> {
         })
     }
 
+    pub(crate) fn find_vhost(&self, name: &str) -> Option<VhostId> {
+        match self.leadership() {
+            Some(it) => it.node.engine().find_vhost(name),
+            None => self.follower()?.replica()?.find_vhost(name),
+        }
+    }
+
     pub(crate) fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<D>) {
         match self {
             Self::Follower(it) => it.on_flushed(now, outcome),
