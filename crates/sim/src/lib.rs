@@ -86,6 +86,8 @@ pub enum Canary {
     LostWrites,
     /// One batch of acks in twenty is confirmed but dropped.
     ForgottenAcks,
+    /// A single node accepts the settlements of former lease holders.
+    LateSettlements,
     /// One batch of messages in twenty is confirmed but dropped.
     ForgottenMessages,
     /// One delivery in fifty reaches its session twice.

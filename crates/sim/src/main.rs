@@ -14,7 +14,7 @@ const USAGE: &str = "\
 usage: tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
                  [--canary sync-lies|lost-writes|forgotten-acks|forgotten-messages|
                            repeated-delivery|unsynced-pages|unsynced-snapshots|reused-slot|
-                           drained-early|no-timers|forgotten-purges|
+                           drained-early|no-timers|forgotten-purges|late-settlements|
                            backup-gaps|sorted-deliveries|turned-bits|kept-files|
                            ignored-scripts|forgotten-decisions|forgotten-throttles|
                            freed-segment|stale-keys|forgotten-revocations|
@@ -121,6 +121,7 @@ fn canary(name: &str) -> Option<Canary> {
         "sync-lies" => Canary::SyncLies,
         "lost-writes" => Canary::LostWrites,
         "forgotten-acks" => Canary::ForgottenAcks,
+        "late-settlements" => Canary::LateSettlements,
         "forgotten-messages" => Canary::ForgottenMessages,
         "repeated-delivery" => Canary::RepeatedDelivery,
         "unsynced-pages" => Canary::UnsyncedPages,

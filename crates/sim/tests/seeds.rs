@@ -226,6 +226,16 @@ fn acks_that_are_answered_and_forgotten_are_found() {
 }
 
 #[test]
+fn late_settlements_are_found() {
+    let options = Options {
+        canary: Canary::LateSettlements,
+        ..Options::default()
+    };
+    let found = (0..200).find_map(|seed| run(seed, &options).err());
+    assert_eq!(found.unwrap().invariant, "an ended lease settles no other");
+}
+
+#[test]
 fn messages_that_are_confirmed_and_forgotten_are_found() {
     let found = found(Canary::ForgottenMessages);
     assert!(!found.is_empty(), "{found:?}");

@@ -11,6 +11,7 @@ use crate::history::{Forbidden, Held, Right};
 
 /// A pending settlement request.
 pub(super) struct Settle {
+    pub(super) conn: u64,
     pub(super) sent_at: Millis,
     pub(super) kind: Kind,
     /// With each nack's `retry_after`, or the length of each extension.

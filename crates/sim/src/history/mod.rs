@@ -23,7 +23,7 @@ use crate::invariants;
 use crate::invariants::scripted::Decided;
 
 pub(crate) use keys::{Change, Holder, KeyFacts, Keys, Need, Right, draw_acl};
-pub(crate) use message::{Holding, MessageFacts, Sent, enqueued_at};
+pub(crate) use message::{Holding, MessageFacts, Sending, Sent, enqueued_at};
 use order::Order;
 pub(crate) use purge::Purge;
 use queue::earlier;
@@ -100,6 +100,7 @@ pub(crate) struct History {
     /// Sorted lease times, by throttle name and bucket key.
     pub(crate) throttled: BTreeMap<(String, String), Vec<u64>>,
     pub(crate) keys: Keys,
+    pub(crate) late_settlements: invariants::late_settlements::LateSettlements,
     pub(crate) leaders: leaders::Leaders,
     pub(crate) amqp: amqp::Amqp,
     pub(crate) amaquet: amaquet::Amaquet,

@@ -67,6 +67,9 @@ impl Host {
     fn submit(&mut self, now: Millis, request: Request) {
         match &mut self.process {
             Some(Process::Single(node)) => {
+                if self.canary == Canary::LateSettlements {
+                    node.set_cluster_version(1);
+                }
                 plan_routes(node, &request);
                 node.handle(now, request);
             }

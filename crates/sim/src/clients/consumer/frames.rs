@@ -12,9 +12,9 @@ use crate::clients::is_of_cluster;
 use crate::clients::settle::{Kind, Settle};
 use crate::clients::{Cx, Incoming};
 use crate::failure::{Check, Violation, ensure};
-use crate::history::{Holder, Need, Right, Settled};
+use crate::history::{Held, Holder, Need, Right, Settled};
 use crate::invariants::authority::Cutoff;
-use crate::invariants::{authority, credit, protocol};
+use crate::invariants::{authority, credit, late_settlements, protocol};
 
 impl Consumer {
     pub(crate) fn on_frame(&mut self, frame: &Incoming, cx: &mut Cx<'_>) -> Check {
@@ -69,7 +69,9 @@ impl Consumer {
             })?;
             sub.received += 1;
             credit::on_received(&sub.queue, sub.granted, sub.received)?;
-            self.held.push(cx.history.on_delivery(cx.now, &message)?);
+            let held = cx.history.on_delivery(cx.now, &message)?;
+            late_settlements::on_delivery(cx.history, cx.now, sub.conn, &held)?;
+            self.held.push(held);
         }
         Ok(())
     }
@@ -95,9 +97,7 @@ impl Consumer {
                 (ErrorCode::MessageNotFound, _) => Settled::RefusedSettle,
                 (code, _) => return Err(protocol::unexpected("settle", code)),
             };
-            cx.trace
-                .note(cx.now, || format!("  {:032x}: {settled:?}", held.id));
-            cx.history.on_settled(cx.now, settle.sent_at, held, settled);
+            on_settled(cx, &settle, held, settled)?;
         }
         Ok(())
     }
@@ -117,9 +117,7 @@ impl Consumer {
                 (ErrorCode::MessageNotFound, _) => Settled::RefusedExtension,
                 (code, _) => return Err(protocol::unexpected("extend", code)),
             };
-            cx.trace
-                .note(cx.now, || format!("  {:032x}: {settled:?}", held.id));
-            cx.history.on_settled(cx.now, settle.sent_at, held, settled);
+            on_settled(cx, &settle, held, settled)?;
         }
         Ok(())
     }
@@ -184,6 +182,17 @@ impl Consumer {
             }
         }
     }
+}
+
+fn on_settled(cx: &mut Cx<'_>, settle: &Settle, held: &Held, settled: Settled) -> Check {
+    late_settlements::on_open(cx.history, settle.conn, settle.sent_at)?;
+    if !matches!(settled, Settled::RefusedSettle | Settled::RefusedExtension) {
+        late_settlements::on_accepted(cx.history, cx.now, settle.conn, settle.sent_at, held)?;
+    }
+    cx.trace
+        .note(cx.now, || format!("  {:032x}: {settled:?}", held.id));
+    cx.history.on_settled(cx.now, settle.sent_at, held, settled);
+    Ok(())
 }
 
 /// Checks the authorization decision and returns whether the settlement was forbidden.

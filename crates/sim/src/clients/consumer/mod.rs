@@ -70,6 +70,7 @@ pub(crate) struct Consumer {
 }
 
 struct Subscription {
+    conn: u64,
     queue: String,
     /// `None`: unlimited.
     granted: Option<u64>,
@@ -107,6 +108,12 @@ impl Consumer {
     pub(crate) fn act(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
         if self.behavior.is_drainer {
             return self.drain(random, peer, cx);
+        }
+        if let Some(lost) = cx.history.late_settlements.take_lost(cx.now, peer.conn) {
+            let kind = *random
+                .pick(&[Kind::Ack, Kind::Nack, Kind::Extend])
+                .unwrap_or(&Kind::Extend);
+            self.send(random, peer, cx, kind, vec![lost]);
         }
         let live = self.subscriptions.values().filter(|sub| sub.is_live);
         let live = live.count();
@@ -171,6 +178,7 @@ impl Consumer {
         self.subscriptions.insert(
             id,
             Subscription {
+                conn: peer.conn,
                 queue,
                 granted: (credit > 0).then_some(u64::from(credit)),
                 received: 0,
@@ -286,6 +294,7 @@ impl Consumer {
         self.open.insert(
             id,
             Settle {
+                conn,
                 sent_at,
                 kind,
                 items,
