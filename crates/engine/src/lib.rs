@@ -82,6 +82,7 @@ pub use api::output::{
 };
 pub use api::parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
 pub use api::parameter::{ParameterKey, VhostMetadata};
+pub use api::policy::delayed_retry::DelayedRetry;
 pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
 pub use api::publish::{
     PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, Reasons,

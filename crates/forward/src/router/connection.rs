@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{
     AttachedWatch, Attachment, ConnId, ConnLimits, ConnRequest, Event, Millis, Origin, Outcome,
-    PublishResult, QueueEvent, QueueRequest, Request, SettleError, SettleItem, SettleQueue,
-    SubRequest, WatchEvent, WatchRequest,
+    PublishResult, QueueEvent, QueueRequest, Request, SettleError, SubRequest, WatchEvent,
+    WatchRequest,
 };
 
 use super::backlog::Unsent;
@@ -195,10 +195,7 @@ impl Connection {
                 self.consumers.on_settled(&batch.items);
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event
                     && copy.is_uncertain
-                    && retry::is_ambiguous(
-                        &batch.items.iter().map(by_name).collect::<Vec<_>>(),
-                        results,
-                    )
+                    && retry::is_ambiguous(&batch.items, results)
                 {
                     let (token, outcome) = (reply.token, Outcome::Unknown);
                     *event = Event::Unavailable { token, outcome };
@@ -269,9 +266,4 @@ impl Connection {
     pub(super) fn only_blocks(&self) -> bool {
         self.pending.only_blocks()
     }
-}
-
-fn by_name(item: &SettleItem) -> SettleItem {
-    let queue = item.queue.name().map_or(item.queue, SettleQueue::Name);
-    SettleItem { queue, ..*item }
 }

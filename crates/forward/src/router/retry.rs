@@ -85,7 +85,7 @@ pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
 /// in the group to which its queue has moved. Only clients that name the queue are told the result.
 pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
     items.iter().zip(results).any(|(item, result)| {
-        matches!(item.queue, SettleQueue::Name(_))
+        item.queue.name().is_some()
             && matches!(
                 result,
                 Err(SettleError::MessageNotFound | SettleError::Elsewhere)

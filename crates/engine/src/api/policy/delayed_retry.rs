@@ -9,7 +9,6 @@ use crate::api::parameter::definition::{choice, duration};
 
 /// How long a requeued message waits. The default is not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(unnameable_types, reason = "only the engine reads these settings")]
 pub struct DelayedRetry {
     scope: Option<Scope>,
     min_ms: Option<NonZeroU64>,
