@@ -29,8 +29,10 @@ set -m
 for n in 0 1 2; do
     at() { echo "127.0.0.1:$(($1 + n * 10))"; }
     init=$([ $n = 0 ] && echo true || echo false)
-    "$tanda" serve --data-dir "$dir/node-$((n + 1))" \
-        --fila "$(at 5555)" --amqp "$(at 5672)" --firemq "$(at 5673)" --amaquet "$(at 7272)" \
+    # Without an address, which an empty variable means, the node also serves Amaquet's SDKs.
+    amaquet=$([ $n = 0 ] || at 7272)
+    TANDA_AMAQUET=$amaquet "$tanda" serve --data-dir "$dir/node-$((n + 1))" \
+        --fila "$(at 5555)" --amqp "$(at 5672)" --firemq "$(at 5673)" \
         --http "$(at 15672)" --cluster-listen "$(at 5560)" \
         --cluster-secret-file "$dir/secret" --cluster-init="$init" \
         --cluster-join 127.0.0.1:5560,127.0.0.1:5570,127.0.0.1:5580 \

@@ -25,7 +25,7 @@ def start_waiting(client, type, options, operation):
     return key.start(operation)
 
 
-def test_the_listeners_are_off_unless_given(start_broker, tls_flags):
+def test_a_configured_listener_turns_the_default_off(start_broker, tls_flags):
     assert start_broker(*tls_flags).ports.keys() == {"amaquet", "amaquet tls", "amqp", "http"}
 
 

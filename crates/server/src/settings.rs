@@ -181,7 +181,10 @@ pub(crate) fn amaquet_limits(config: &Config, dialect: Dialect) -> AmaquetLimits
     AmaquetLimits {
         max_payload: u32_of(match dialect {
             Dialect::Tanda => config.amaquet_max_payload,
-            Dialect::Published => config.amaquet_native_max_payload,
+            // Only a configured listener makes a smaller reservation an error.
+            Dialect::Published => {
+                (config.amaquet_native_max_payload).min(config.amaquet_payload_reservation)
+            }
         }),
         memory_bytes_max: config.memory_limit.0,
         partial_frame_timeout_ms: ms(config.amaquet_partial_frame_timeout),

@@ -12,7 +12,7 @@ from .checks import TIMEOUT_S, until
 
 def unused_ports() -> Iterator[int]:
     """Ports below the ephemeral range, so that no connection takes one while its node restarts."""
-    for port in random.sample(range(11_000, 32_000), 1_000):
+    for port in random.sample(range(16_000, 32_000), 1_000):
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))

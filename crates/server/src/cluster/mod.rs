@@ -246,7 +246,9 @@ fn node_info(
         };
         (name.to_owned(), address)
     };
-    let listeners = addresses.iter().filter(|it| it.0 != sockets::CLUSTER);
+    // The default listener is on loopback, so its address is wrong on every other machine.
+    let is_default = |name| name == sockets::AMAQUET_NATIVE && config.amaquet_native.is_none();
+    let listeners = (addresses.iter()).filter(|it| it.0 != sockets::CLUSTER && !is_default(it.0));
     NodeInfo {
         address: format!("{}:{}", own.host, own.port),
         listeners: listeners.map(for_clients).collect(),
@@ -300,15 +302,19 @@ mod tests {
             ("fila", "[::]:1"),
             ("amqp", "10.0.0.1:2"),
             ("cluster", "0.0.0.0:3"),
+            ("amaquet-native", "127.0.0.1:5"),
         ];
         let addresses = addresses.map(|(name, addr)| (name, addr.parse().unwrap()));
         let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.address, "node-1:3");
         let found = ["fila", "amqp", "cluster"].map(|name| info.listener(name));
         assert_eq!(found, [Some("node-1:1"), Some("10.0.0.1:2"), None]);
+        assert_eq!(info.listener("amaquet-native"), None);
+        config.amaquet_native = Some(addresses[3].1);
         config.advertised_addr = "public:4".to_owned();
         let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.listener("fila"), Some("public:4"));
+        assert_eq!(info.listener("amaquet-native"), Some("127.0.0.1:5"));
     }
 
     #[test]

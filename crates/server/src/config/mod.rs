@@ -6,6 +6,7 @@
 mod address;
 mod check;
 mod cluster;
+pub(crate) mod default_listener;
 mod default_user;
 mod document;
 mod foreign;

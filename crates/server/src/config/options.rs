@@ -131,7 +131,8 @@ options! {
     /// Address of the Amaquet TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:7273. Port 0 picks a free port.
     amaquet_tls: Option<SocketAddr> = "amaquet_tls", "";
-    /// Address of the listener for Amaquet's own SDKs, which expect port 13378. Empty: off.
+    /// Address of the listener for Amaquet's own SDKs. Not set: port 13378 on loopback, unless an
+    /// Amaquet listener is configured or disabled. Set but empty: off.
     amaquet_native: Option<SocketAddr> = "amaquet_native", "";
     /// Address of the TLS listener for Amaquet's own SDKs; needs `tls.certificate`. Empty: off.
     amaquet_native_tls: Option<SocketAddr> = "amaquet_native_tls", "";

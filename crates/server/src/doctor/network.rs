@@ -4,7 +4,7 @@ use std::{io, net::TcpListener};
 
 use super::{Level, Report};
 use crate::{
-    config::{Authenticate, Config},
+    config::{Authenticate, Config, default_listener},
     keys,
     server::{StartError, sockets},
 };
@@ -14,17 +14,23 @@ pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {
     let all = sockets::configured(config).into_iter().flatten();
     let enabled: Vec<_> = all.filter_map(|(name, addr)| Some((name, addr?))).collect();
     let cluster = config.cluster_listen.map(|addr| (sockets::CLUSTER, addr));
-    for &(name, addr) in enabled.iter().chain(&cluster) {
-        if let Err(source) = TcpListener::bind(addr)
-            && !(is_running && source.kind() == io::ErrorKind::AddrInUse)
-        {
-            let error = StartError::Bind {
-                door: name,
-                addr,
-                source,
-            };
-            report.add(Level::Error, "listeners", error);
-        }
+    let probe = |(name, addr)| {
+        let source = TcpListener::bind(addr).err()?;
+        let is_own = is_running && source.kind() == io::ErrorKind::AddrInUse;
+        (!is_own).then_some(StartError::Bind {
+            door: name,
+            addr,
+            source,
+        })
+    };
+    for error in enabled.iter().copied().chain(cluster).filter_map(probe) {
+        report.add(Level::Error, "listeners", error);
+    }
+    if let Some(addr) = default_listener::address(config)
+        && let Some(error) = probe((sockets::AMAQUET_NATIVE, addr))
+    {
+        let warning = sockets::default_listener_warning(&error);
+        report.add(Level::Warning, "listeners", warning);
     }
     let state = if is_running {
         "is free or taken by the broker"

@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::StartError;
-use crate::config::Config;
+use crate::config::{Config, default_listener};
 
 /// Accept backlog of each listener; the OS may cap it (`net.core.somaxconn`). On overflow the
 /// client retries after a second, which looks like a hung broker, so it must exceed what can arrive
@@ -17,6 +17,8 @@ pub(super) type SocketPair = [Option<Socket>; 2];
 
 /// The name of the listener for other nodes.
 pub(crate) const CLUSTER: &str = "cluster";
+/// The name of the plaintext listener for Amaquet's published dialect.
+pub(crate) const AMAQUET_NATIVE: &str = "amaquet-native";
 
 pub(super) struct Sockets {
     /// In the order Fila, AMQP, FireMQ, Amaquet, its published dialect, HTTP.
@@ -34,11 +36,21 @@ pub(crate) struct Socket {
 
 impl Sockets {
     pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
+        Self::bind_with_default(config, default_listener::address(config))
+    }
+
+    fn bind_with_default(config: &Config, default: Option<SocketAddr>) -> Result<Self, StartError> {
         let [fila, amqp, firemq, amaquet, native, http] = configured(config).map(bind);
-        Ok(Self {
-            clients: [fila?, amqp?, firemq?, amaquet?, native?, http?],
-            cluster: Socket::bind(CLUSTER, config.cluster_listen)?,
-        })
+        let mut clients = [fila?, amqp?, firemq?, amaquet?, native?, http?];
+        let cluster = Socket::bind(CLUSTER, config.cluster_listen)?;
+        // The default listener comes last, because a configured one may have its port.
+        let [.., [native, _], _] = &mut clients;
+        match Socket::bind(AMAQUET_NATIVE, default) {
+            Ok(None) => {}
+            Ok(socket) => *native = socket,
+            Err(error) => tracing::warn!("{}", default_listener_warning(&error)),
+        }
+        Ok(Self { clients, cluster })
     }
 
     /// The name and address of each listener.
@@ -72,7 +84,7 @@ pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 6] {
             ("amaquet tls", config.amaquet_tls_address()),
         ],
         [
-            ("amaquet-native", config.amaquet_native),
+            (AMAQUET_NATIVE, config.amaquet_native),
             ("amaquet-native tls", config.amaquet_native_tls),
         ],
         [
@@ -80,6 +92,10 @@ pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 6] {
             ("http tls", config.http_tls_address()),
         ],
     ]
+}
+
+pub(crate) fn default_listener_warning(error: &StartError) -> String {
+    format!("the broker runs without the listener for Amaquet's SDKs: {error}")
 }
 
 fn bind([(plain, addr), (tls, tls_addr)]: [Configured; 2]) -> Result<SocketPair, StartError> {
@@ -115,4 +131,27 @@ fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(addr)?;
     socket.listen(BACKLOG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Sources, load};
+
+    #[tokio::test]
+    async fn a_busy_port_is_an_error_only_if_it_is_configured() {
+        let mut config = load(&Sources::default()).unwrap().config;
+        (config.no_fila, config.no_amqp, config.no_firemq) = (true, true, true);
+        (config.no_amaquet, config.no_http) = (true, true);
+        let first = Sockets::bind_with_default(&config, "127.0.0.1:0".parse().ok()).unwrap();
+        let [(AMAQUET_NATIVE, busy)] = first.addresses()[..] else {
+            panic!("{:?}", first.addresses());
+        };
+        let second = Sockets::bind_with_default(&config, Some(busy)).unwrap();
+        assert_eq!(second.addresses(), []);
+
+        config.amaquet_native = Some(busy);
+        let error = Sockets::bind(&config).err().unwrap().to_string();
+        assert!(error.ends_with("with --amaquet-native ''"), "{error}");
+    }
 }

@@ -4,7 +4,7 @@ use std::{fmt, io, net::SocketAddr, path::PathBuf};
 
 use tanda_node::OpenError;
 
-use super::sockets::CLUSTER;
+use super::sockets::{AMAQUET_NATIVE, CLUSTER};
 use crate::{data_dir::DataDirError, keys::BootstrapError, tls::TlsFileError};
 
 /// Startup errors.
@@ -79,6 +79,11 @@ fn fmt_bind(
     f.write_str("; another process is using this port: stop it, ")?;
     if is_cluster {
         f.write_str("or choose another address")
+    } else if listener.starts_with(AMAQUET_NATIVE) {
+        write!(
+            f,
+            "choose another address, or disable the listener with --{option} ''"
+        )
     } else {
         write!(
             f,
