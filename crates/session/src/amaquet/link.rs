@@ -14,6 +14,7 @@ use tanda_wire::amaquet::{ErrorCode, Opcode};
 use super::active::{Active, Stop};
 use super::authority::Authority;
 use super::claims::Reserved;
+use super::command::Call;
 use super::config::{AmaquetConfig, Dialect};
 use super::fields::Fields;
 use super::outbound::{Asked, Outbound};
@@ -247,11 +248,14 @@ impl Link {
         Ok(())
     }
 
-    /// Cancels a blocking command. Other commands are unaffected.
+    /// Cancels a command that blocks or searches. Other commands are unaffected.
     pub(super) fn stop(&mut self, token: u32, reason: Stop) {
         let Some(entry) = self.active.entry(token) else {
             return;
         };
+        if let Call::Published(command) = &mut entry.call {
+            command.cancel_search();
+        }
         if entry.wait.is_some() && entry.stopped.is_none() {
             entry.stopped = Some(reason);
             let cancel = Request::Conn(self.conn, ConnRequest::CancelWait(token));

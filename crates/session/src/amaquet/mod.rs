@@ -26,7 +26,7 @@
 //! - On a framing error or end of input, earlier commands are answered, and blocking ones are
 //!   cancelled and their results returned. A closed connection looks like a half-closed one, so
 //!   anything taken for it could be lost.
-//! - CANCEL finds any in-flight command; a non-blocking one completes normally.
+//! - CANCEL finds any in-flight command; one that neither blocks nor searches completes normally.
 //! - If the connection ends before a reply is fully written, what the reply carried is returned: an
 //!   item to its list, a lock to the next waiter, messages to their queue. Events after
 //!   [`crate::Session::close`] count as unwritten; the driver returns those it no longer offers to

@@ -351,7 +351,10 @@ fn list(
         move |run, keys, cursor| {
             found.extend(keys);
             match cursor.is_some() && found.len() < limit {
-                true => list(run, prefix, limit, found, cursor),
+                true => {
+                    run.check_search("use SCAN to list the keys in parts")?;
+                    list(run, prefix, limit, found, cursor)
+                }
                 false => done(names(&found)),
             }
         },

@@ -52,9 +52,21 @@ pub(super) struct Run<'a> {
     pub(super) room: usize,
     /// When a wait ends.
     pub(super) deadline: Millis,
+    /// When a search ends; `None` once the command is cancelled.
+    pub(super) search_deadline: Option<Millis>,
 }
 
 impl Run<'_> {
+    /// Fails unless a search, whose number of steps depends on the stored data, may take another.
+    pub(super) fn check_search(&self, advice: &str) -> Result<(), Refusal> {
+        let reason = match self.search_deadline {
+            Some(at) if self.link.now < at => return Ok(()),
+            Some(_) => "has reached its deadline",
+            None => "was cancelled",
+        };
+        Err(Refusal::error(format!("the command {reason}: {advice}")))
+    }
+
     pub(super) fn caller(&self) -> Result<&Caller, Refusal> {
         let text = "the API key of this connection was revoked or has expired";
         let caller = self.link.authority.caller.as_ref();

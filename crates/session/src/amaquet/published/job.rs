@@ -23,7 +23,7 @@ use crate::amaquet::link::Link;
 use crate::amaquet::outbound::Asked;
 use crate::amaquet::undelivered::Lot;
 
-/// The longest time for which a command waits, in all.
+/// The longest time for which a command waits or searches, in all.
 const DEADLINE_MS: u64 = 30_000;
 /// The bytes of a result, which leave room for the envelope and the errors of a batch.
 pub(super) const RESULT_BYTES_MAX: usize = PAYLOAD_BYTES_HARD_MAX as usize - (2 << 20);
@@ -41,6 +41,7 @@ pub(in crate::amaquet) struct Suspended {
 struct Job {
     vhost: VhostId,
     deadline: Millis,
+    search_deadline: Option<Millis>,
     is_large_read: bool,
     /// The size of the request and of the replies so far, which any later step may use.
     received_bytes: usize,
@@ -74,6 +75,7 @@ pub(in crate::amaquet) fn on_command(
     let mut job = Job {
         vhost: link.vhost()?,
         deadline: (link.now).after_ms(DEADLINE_MS.min(link.config.limits.max_wait_ms)),
+        search_deadline: Some(link.now.after_ms(DEADLINE_MS)),
         is_large_read: false,
         received_bytes: payload.len(),
         batch: None,
@@ -138,6 +140,7 @@ impl Job {
             token,
             room: RESULT_BYTES_MAX.saturating_sub(used),
             deadline: self.deadline,
+            search_deadline: self.search_deadline,
         }
     }
 
@@ -282,6 +285,10 @@ impl Batch {
 }
 
 impl Suspended {
+    pub(in crate::amaquet) const fn cancel_search(&mut self) {
+        self.job.search_deadline = None;
+    }
+
     pub(in crate::amaquet) const fn is_large_read(&self) -> bool {
         self.job.is_large_read
     }

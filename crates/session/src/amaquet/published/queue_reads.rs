@@ -115,7 +115,10 @@ fn list(
             .next
             .filter(|_| all.len() < LISTED_MAX && bytes < LISTED_BYTES_MAX)
         {
-            Some(next) => list(run, queue, next, all, then),
+            Some(next) => {
+                run.check_search("use STATS or LEN to count the messages")?;
+                list(run, queue, next, all, then)
+            }
             None => then(run, all),
         }
     })

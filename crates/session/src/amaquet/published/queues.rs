@@ -164,6 +164,7 @@ impl Operation {
     }
 
     fn repeat(self, run: &Run<'_>) -> Flow {
+        run.check_search("it has removed ended claims and settled nothing; send it again")?;
         let (key, rights) = (self.key.clone(), run.caller()?.rights(&self.key));
         let action = Action::Operate {
             operation: self.name.clone(),

@@ -7,6 +7,7 @@ mod keys;
 mod long_work;
 mod permissions;
 mod queues;
+mod searches;
 mod subscriptions;
 mod unavailable;
 
