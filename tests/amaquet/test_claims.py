@@ -1,8 +1,11 @@
 """The claims that map a client's IDs to the leased messages of a broker queue."""
 
+from collections.abc import Callable
+
 import pytest
 
-from checks import HOUR_MS, A, fails, having, until
+from checks import HOUR_MS, A, B, fails, having, until
+from client import Client, Key
 from operations import BROKER_QUEUES
 
 
@@ -69,3 +72,33 @@ def test_a_settlement_removes_the_expired_claims_that_it_passes(new):
     until(lambda: queue.op("STATS")["dead"] == 600, "the short leases have expired")
     assert [queue.op("ACK", id="m") for _ in range(2)] == [True, False]
     assert queue.call("MEMORY")["approx_bytes"] == empty
+
+
+def test_a_connection_settles_its_own_message_among_those_with_one_id(
+    new: Callable[..., Key], connect: Callable[[], Client]
+) -> None:
+    queue = new("reliable_queue")
+    other = queue.through(connect())
+    for worker, value in [(other, A), (queue, B)]:
+        queue.op("ENQUEUE", id="m", value=value)
+        worker.op("CLAIM", lease_ms=HOUR_MS)
+    assert queue.op("ACK", id="m") is True
+    assert queue.value()["pending"] == {"m": having(value=A)}
+    assert queue.op("ACK", id="m") is True, "a pool may settle through any connection"
+
+
+def test_a_late_settlement_ends_no_claim_of_the_successor(
+    new: Callable[..., Key], connect: Callable[[], Client]
+) -> None:
+    queue = new("reliable_queue")
+    slow = queue.through(connect())
+    queue.repeat(2, "ENQUEUE", id="m", value=A)
+    queue.op("CLAIM", lease_ms=HOUR_MS)
+    slow.op("CLAIM", lease_ms=1)
+    until(lambda: queue.op("CLAIM", lease_ms=HOUR_MS), "the short lease has expired")
+    assert [slow.op(it, id="m") for it in ("ACK", "NACK")] == [False, False]
+    queue.op("ENQUEUE", id="m", value=B)
+    slow.op("CLAIM", lease_ms=HOUR_MS)
+    assert slow.op("ACK", id="m") is True
+    assert queue.value()["pending"] == {"m": having(value=A)}
+    assert [queue.op("ACK", id="m") for _ in range(3)] == [True, True, False]

@@ -103,6 +103,7 @@ def test_an_expired_holder_can_release_but_not_renew(client, new, type, acquire,
         shows(FREE),
     )
     check(taken, (acquire, YOURS, True), (release, MINE, False))
+    check(taken, ("RENEW", MINE, False), ("RENEW", YOURS, True), (release, YOURS, True))
 
 
 @leases_and_locks

@@ -94,3 +94,12 @@ fn concurrent_settlements_of_one_id_get_different_messages() {
     let held = [1, 2, 3].map(|message| Detail::Claim(claim(&mut w, message, 1_000)));
     assert_eq!(["ACK"; 3].map(|it| find(&mut w, it)), held);
 }
+
+#[test]
+fn a_claim_that_arrives_late_does_not_shorten_the_next_one() {
+    let mut w = world();
+    claim(&mut w, 1, 1_000);
+    claim(&mut w, 1, 0);
+    w.go(999);
+    assert!(matches!(find(&mut w, "ACK"), Detail::Claim(_)));
+}

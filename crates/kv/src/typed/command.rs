@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tanda_base::Millis;
 
-use super::{Arguments, DataType, is_read};
+use super::{Argument, Arguments, DataType, is_read};
 use crate::datum::Datum;
 use crate::op::{KeyScan, texts_bytes};
 
@@ -193,10 +193,21 @@ pub enum Detail {
     Marked,
     /// The sequence number for a new delayed message.
     Sequence(u64),
-    /// The oldest claim with the ID in a settlement.
+    /// The preferred or oldest claim with the ID in a settlement.
     Claim(Claim),
     /// The search for a claim has reached its limit. Repeating the command continues it.
     Unfinished,
+}
+
+impl Claim {
+    pub(super) const PREFERRED: &str = "preferred_message";
+
+    /// Lets a settlement choose this message among those with its ID. The choice is an argument, so
+    /// that a leader of an earlier release ignores it.
+    pub fn prefer(arguments: &mut Arguments, message: u128) {
+        let message = Argument::Text(format!("{message:032x}").into());
+        arguments.0.push((Self::PREFERRED.into(), message));
+    }
 }
 
 impl Object {

@@ -47,6 +47,7 @@ pub(super) struct Link {
     pub(super) vhost: Vhost,
     pub(super) subs: Subs,
     pub(super) uploads: published::Uploads,
+    pub(super) own_claims: published::OwnClaims,
     /// Replies deferred until the peer reads.
     pub(super) deferred: VecDeque<Event>,
     /// Approximate size of `deferred`.

@@ -136,6 +136,7 @@ impl AmaquetSession {
             requests: Requests::new(conn),
             outbound,
             uploads: published::Uploads::default(),
+            own_claims: published::OwnClaims::default(),
             authority,
             vhost: Vhost::Missing,
             subs: Subs::default(),

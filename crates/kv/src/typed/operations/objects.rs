@@ -20,6 +20,8 @@ use crate::typed::{Claim, Detail, Done, Object, State, done};
 const SWEPT_PER_CLAIM: usize = 4;
 /// Expired claims with one ID that a settlement removes before other commands get a turn.
 const SWEPT_PER_STEP: usize = 256;
+/// Leaves room for a later end after an endless lease.
+const END_MAX: Millis = Millis(u64::MAX / 2);
 
 pub(crate) fn resolve(target: &mut Target<'_, '_>) -> Done {
     resolved(target, Detail::None)
@@ -55,12 +57,13 @@ pub(crate) fn claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
         }
         target.remove_field(&timer)?;
     }
-    let (field, mut until) = (field_of(claim), claim.until);
+    let (field, mut until) = (field_of(claim), claim.until.min(END_MAX));
     // The claim of an earlier lease of the message may remain.
     if let Some(earlier) = recorded_end(target, &field)? {
         target.remove_field(&timer_of(earlier, claim.message))?;
-        // `end_claim` tells two claims apart by their ends.
-        until.0 = until.0.saturating_sub((earlier == until).into());
+        // Claims may arrive out of order, so none shortens another. `end_claim` tells them apart by
+        // their ends.
+        until = until.max(earlier.after_ms(1));
     }
     for (field, text) in [
         (&timer_of(until, claim.message), &field),
@@ -72,22 +75,26 @@ pub(crate) fn claim(target: &mut Target<'_, '_>, claim: &Claim) -> Done {
     done(true)
 }
 
-/// Finds the oldest claim with the client's ID. The only claim with an ID stays until its message
-/// is settled, so that the client can repeat a settlement that was not executed. One of several is
-/// removed at once, so that concurrent settlements get different messages.
+/// Finds the preferred or else the oldest claim with the client's ID. The only claim with an ID
+/// stays until its message is settled, so that the client can repeat a settlement that was not
+/// executed. One of several is removed at once, so that concurrent settlements get different
+/// messages.
 pub(crate) fn find_claim(target: &mut Target<'_, '_>) -> Done {
     let id = target.arguments.text("id")?;
     let prefix = format!("c{}", delimited(id));
+    let preferred = target.arguments.text(Claim::PREFERRED).ok();
     for _ in 0..SWEPT_PER_STEP {
-        let oldest = target.fields_under(&prefix).ok().and_then(|mut claims| {
-            let (message, until) = claims.next()?;
+        let next = target.fields_under(&prefix).ok().and_then(|mut claims| {
+            let fields = target.map().ok()?.fields();
+            let own = preferred.and_then(|it| Some((it, fields.get(&*format!("{prefix}{it}"))?)));
+            let (message, until) = own.or_else(|| claims.next())?;
             Some(Claim {
                 id: id.into(),
                 message: u128::from_str_radix(message, 16).ok()?,
                 until: Millis(hex_at(until.text(), 0)),
             })
         });
-        let Some(claim) = oldest else {
+        let Some(claim) = next else {
             return resolve(target);
         };
         let is_expired = claim.until <= target.step.now;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tanda_engine::admin_call::CountVhost;
 use tanda_engine::typed::text::excerpt;
 use tanda_engine::typed::{
-    Action, Argument, Arguments, Content, DataType, Document, Expiry, Inspection, Precondition,
-    Right, is_read,
+    Action, Argument, Arguments, Claim, Content, DataType, Document, Expiry, Inspection,
+    Precondition, Right, is_read,
 };
 use tanda_engine::{Datum, Grant, KeyScan, KvReply, Millis, Permission, object};
 use tanda_wire::amaquet::{Json, PROTOCOL_VERSION};
@@ -298,6 +298,12 @@ impl<'a> Parsed<'a> {
         if let Some(json) = fields.raw("value").filter(|_| &*operation == "SET") {
             let document = Datum::typed(DataType::Json, json.text().as_bytes());
             (arguments.0).push(("document".into(), Argument::Value(document)));
+        }
+        if matches!(&*operation, "ACK" | "NACK")
+            && let Ok(id) = arguments.text("id")
+            && let Some(message) = run.link.own_claims.take(run.link.now, &key, id)
+        {
+            Claim::prefer(&mut arguments, message);
         }
         let wait_ms = match WAITS.contains(&&*operation) {
             true => run.link.now.until(run.deadline).max(1),

@@ -125,7 +125,9 @@ impl Operation {
                 return done(result);
             };
             let (key, message) = (self.key, item.id.0);
-            let action = Action::Claim(Claim { id, message, until });
+            let claim = Claim { id, message, until };
+            run.link.own_claims.add(&key, &claim);
+            let action = Action::Claim(claim);
             let record = ask_keys(Command::Key { key, action }, |_, _| done(result));
             let unsent = SettleItem::unsent(&batch, item);
             after_effect(record, move |run, refusal| {
