@@ -4,11 +4,11 @@ pub(crate) mod listing;
 pub(crate) mod plan;
 mod trace;
 pub(crate) mod traffic;
-
-use std::collections::BTreeSet;
+mod visited;
 
 use self::plan::Plan;
 use self::traffic::Traffic;
+use self::visited::Visited;
 use super::queue::Queue;
 use super::watch::Watches;
 use crate::api::binding::Target;
@@ -59,14 +59,6 @@ pub(crate) struct LastRoute {
     pub(crate) watches: Vec<WatchMatch>,
     /// How many routes of the [`Plan`] were used.
     pub(crate) recalled: usize,
-}
-
-/// The exchanges that a message has reached, in order.
-#[derive(Debug, Default)]
-struct Visited {
-    order: Vec<ExchangeId>,
-    /// Those after the first [`Self::SCANNED`].
-    later: BTreeSet<ExchangeId>,
 }
 
 /// The search for the queues of one message.
@@ -458,29 +450,5 @@ impl Walk<'_> {
             out.extend(self.queues.find_in(self.vhost, key));
         }
         Ok(())
-    }
-}
-
-impl Visited {
-    /// Most routes pass few exchanges, and scanning those allocates nothing.
-    const SCANNED: usize = 16;
-
-    fn restart(&mut self, first: ExchangeId) {
-        self.clear();
-        self.order.push(first);
-    }
-
-    fn clear(&mut self) {
-        if self.order.len() > Self::SCANNED {
-            self.later.clear();
-        }
-        self.order.clear();
-    }
-
-    fn add(&mut self, id: ExchangeId) {
-        let is_early = self.order.iter().take(Self::SCANNED).any(|it| *it == id);
-        if !is_early && (self.order.len() < Self::SCANNED || self.later.insert(id)) {
-            self.order.push(id);
-        }
     }
 }
