@@ -154,6 +154,8 @@ pub enum Canary {
     StaleReads,
     /// The leader's clock runs too fast.
     FastClock,
+    /// A node starts from its wall clock instead of its anchor.
+    IgnoredAnchor,
     /// A drain pauses the leader instead of handing its leadership over.
     AbruptDrain,
 }

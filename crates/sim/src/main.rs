@@ -23,7 +23,7 @@ usage: tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] 
                            transient-fire|fresh-fire|immortal-queues|
                            forgotten-additions|double-items|
                            altered-records|uncommitted-confirms|stale-reads|
-                           emptied-disk|fast-clock|abrupt-drain]
+                           emptied-disk|fast-clock|ignored-anchor|abrupt-drain]
 
   --cluster     runs clusters instead of single nodes
   --shards N    data groups per node of a cluster (default: chosen by the seed)
@@ -155,6 +155,7 @@ fn canary(name: &str) -> Option<Canary> {
         "emptied-disk" => Canary::EmptiedDisk,
         "stale-reads" => Canary::StaleReads,
         "fast-clock" => Canary::FastClock,
+        "ignored-anchor" => Canary::IgnoredAnchor,
         "abrupt-drain" => Canary::AbruptDrain,
         _ => return None,
     })

@@ -87,6 +87,14 @@ fn leases_that_a_fast_clock_shortens_are_found() {
 }
 
 #[test]
+fn a_restart_from_wrong_wall_clocks_is_found() {
+    assert_found(
+        Canary::IgnoredAnchor,
+        "a new leader continues the engine's clock",
+    );
+}
+
+#[test]
 fn a_drain_without_a_handover_is_found() {
     assert_found(Canary::AbruptDrain, "a drain fails no request");
 }

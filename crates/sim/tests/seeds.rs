@@ -205,6 +205,11 @@ fn effects_released_before_their_records_are_on_disk_are_found() {
 }
 
 #[test]
+fn a_restart_from_a_wrong_wall_clock_is_found() {
+    assert!(!found(Canary::IgnoredAnchor).is_empty());
+}
+
+#[test]
 fn writes_that_never_reach_the_disk_are_found() {
     let found = found(Canary::LostWrites);
     assert!(found.len() >= 3, "{found:?}");

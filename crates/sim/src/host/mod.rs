@@ -22,6 +22,7 @@ mod replica;
 mod scripts;
 mod settings;
 mod shard;
+mod wall_clock;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -96,6 +97,7 @@ pub(crate) struct Host {
     /// Bits of the disk have flipped for good.
     pub(crate) is_damaged: bool,
     pub(crate) clock: Clock,
+    pub(crate) wall_clock: wall_clock::WallClock,
     /// The earliest next start while the process is down, by its clock.
     pub(crate) down_until: Millis,
     /// The process is stopped, and continues at this time of its clock.
@@ -152,6 +154,7 @@ impl Host {
             handoffs: VecDeque::new(),
             is_damaged: false,
             clock: Clock::default(),
+            wall_clock: wall_clock::WallClock::default(),
             down_until: Millis(0),
             canary,
             config,
@@ -233,6 +236,7 @@ impl Host {
         self.disk = MemDisk::new(random.draw());
         self.config.log.log_id += 1 << 96;
         self.replicas.clear();
+        self.wall_clock.anchor = None;
         if let Some(settings) = &mut self.member_settings {
             // Without peers to ask, it would found a second cluster.
             settings.is_founder &= settings.founder_asks;

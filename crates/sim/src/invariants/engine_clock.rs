@@ -14,3 +14,11 @@ pub(crate) fn on_new_leader(host: usize, ahead_ms: u64) -> Check {
         format!("the engine of h{host} starts {ahead_ms} ms ahead of the one that it followed")
     })
 }
+
+/// With anchors, the engine is never ahead of the real time, even after all nodes have restarted.
+pub(crate) fn on_anchored_time(ahead_ms: i64, earlier_leaders: u64) -> Check {
+    let ahead_ms_max = (earlier_leaders + 1) * AHEAD_MS_MAX;
+    ensure(ahead_ms <= ahead_ms_max.cast_signed(), NAME, || {
+        format!("the engine is {ahead_ms} ms ahead of the time that has passed")
+    })
+}

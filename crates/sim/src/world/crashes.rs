@@ -4,6 +4,7 @@ use tanda_cluster::{OpenError, REMOVED};
 use tanda_engine::Millis;
 
 use super::World;
+use crate::Canary;
 use crate::failure::{Check, ensure};
 use crate::faults::FaultKind;
 use crate::host::{Death, StartError};
@@ -86,6 +87,7 @@ impl World {
         let view = self.hosts[index].member().map(|it| it.view());
         self.cluster.counts.snapshots += view.map_or(0, |it| it.snapshots_received);
         self.cluster.links.drop_packets_for(index);
+        self.change_wall_clock(index, death);
         let lost = self.hosts[index].die(death);
         let is_single = !self.history.leaders.exist;
         if is_single {
@@ -123,7 +125,8 @@ impl World {
         } else {
             0
         };
-        let wall = Millis(self.now.0 - back_ms);
+        let start = self.resumed_time(index).filter(|_| is_single);
+        let wall = Millis(start.unwrap_or(self.now).0 - back_ms);
         let opened = self.hosts[index].open(wall, &mut self.process);
         self.trace
             .event(self.now, "start", u64::from(opened.is_ok()), &[]);
@@ -155,8 +158,44 @@ impl World {
         self.die(index, death)
     }
 
+    /// Sets a host's wall clock just before and just after its process ends.
+    fn change_wall_clock(&mut self, index: usize, death: Death) {
+        let (host, Some(random)) = (&mut self.hosts[index], &mut self.wall_clocks) else {
+            return;
+        };
+        if host.process.is_some() {
+            let offset_ms = host.member().and_then(|it| it.engine_offset_ms());
+            let engine = host
+                .clock
+                .local(self.now)
+                .0
+                .saturating_add_signed(offset_ms.unwrap_or(0));
+            let real_ms = self.cluster.elapsed_ms(self.now);
+            host.wall_clock
+                .change_while_up(real_ms, Millis(engine), random);
+        }
+        host.wall_clock.change_while_down(death, random);
+    }
+
+    /// The time at which a host with an anchor starts.
+    fn resumed_time(&self, index: usize) -> Option<Millis> {
+        let (clock, real_ms) = (
+            &self.hosts[index].wall_clock,
+            self.cluster.elapsed_ms(self.now),
+        );
+        let resumed = clock.resume(real_ms)?;
+        Some(if self.canary == Canary::IgnoredAnchor {
+            clock.read(real_ms).wall
+        } else {
+            resumed
+        })
+    }
+
     /// How far the clock of a starting member is ahead of the run's time.
     fn draw_clock(&mut self, index: usize) -> i64 {
+        if let Some(time) = self.resumed_time(index) {
+            return time.0.cast_signed() - self.now.0.cast_signed();
+        }
         // The first leader's clock becomes the run's.
         let is_first = index == 0 && self.cluster.leader().is_none();
         let skew_ms = if is_first {

@@ -57,6 +57,9 @@ impl World {
             engine_clock::on_new_leader(index, self.now.until(engine_time))?;
         }
         self.follow_clock(group, engine_time);
+        if self.wall_clocks.is_some() {
+            engine_clock::on_anchored_time(self.cluster.ahead_ms, self.cluster.counts.leaders)?;
+        }
         if known != Some(leader) {
             ensure(
                 known.is_none_or(|it| it.term < term),

@@ -162,6 +162,8 @@ struct World {
     schedule: Random,
     network: Random,
     clock: Random,
+    /// Sets the wall clocks, in the runs whose nodes keep an anchor.
+    wall_clocks: Option<Random>,
     process: Random,
     /// Chooses the host of a step, a fault or a connection.
     placement: Random,
@@ -238,6 +240,7 @@ impl World {
             schedule,
             network: Random::stream(seed, "network"),
             clock: Random::stream(seed, "clock"),
+            wall_clocks: (seed % 3 == 1).then(|| Random::stream(seed, "wall clocks")),
             process: Random::stream(seed, "process"),
             placement: Random::stream(seed, "placement"),
             looks: Random::stream(seed, "looks"),
