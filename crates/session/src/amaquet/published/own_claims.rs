@@ -4,10 +4,10 @@
 //! prefers the connection's own, so that a worker does not settle the message of another.
 
 use std::collections::VecDeque;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
-use tanda_engine::Millis;
+use sha2::{Digest, Sha256};
 use tanda_engine::typed::Claim;
+use tanda_engine::{Millis, WallOffset};
 
 const CLAIMS_MAX: usize = 256;
 
@@ -18,14 +18,15 @@ pub(in crate::amaquet) struct OwnClaims(VecDeque<OwnClaim>);
 #[derive(Debug)]
 struct OwnClaim {
     /// Of the queue's name and the producer's ID. The store ignores a message with other names.
-    hash: u64,
+    hash: [u8; 32],
     message: u128,
+    /// In wall time.
     until: Millis,
 }
 
 impl OwnClaims {
-    pub(super) fn add(&mut self, queue: &str, claim: &Claim) {
-        let (hash, message, until) = (hash(queue, &claim.id), claim.message, claim.until);
+    pub(super) fn add(&mut self, queue: &str, claim: &Claim, offset: WallOffset) {
+        let (hash, message) = (hash(queue, &claim.id), claim.message);
         self.0.retain(|it| it.message != message);
         if self.0.len() == CLAIMS_MAX {
             self.0.pop_front();
@@ -33,7 +34,7 @@ impl OwnClaims {
         self.0.push_back(OwnClaim {
             hash,
             message,
-            until,
+            until: offset.to_wall(claim.until),
         });
     }
 
@@ -56,8 +57,6 @@ impl OwnClaims {
     }
 }
 
-fn hash(queue: &str, id: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (queue, id).hash(&mut hasher);
-    hasher.finish()
+fn hash(queue: &str, id: &str) -> [u8; 32] {
+    Sha256::digest([queue, id].join("\0")).into()
 }
