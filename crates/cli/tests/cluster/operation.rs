@@ -31,14 +31,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         "consume jobs --ack --count 1 --raw --addr {seeds}"
     ));
     assert_eq!(consumed.trim(), "hello");
-    // The HTTP address is this node's, and the Fila address another's.
-    for release in [Release::Current, Release::WithoutIdentity] {
-        let fila = forward(cluster.node(leader).address("fila"), release);
-        let http = forward(node.address("http"), release);
-        node.ok(&format!(
-            "--http {http} queue purge jobs --yes --addr {fila}"
-        ));
-    }
+    purge_through_two_nodes(&cluster, leader, followers[0]);
 
     let mut consumer = amqp(&cluster, followers[1]);
     consumer.consume("jobs", false).unwrap();
@@ -97,6 +90,16 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         node.ok("cluster status")
             .contains(env!("CARGO_PKG_VERSION"))
     );
+}
+
+/// The CLI accepts the Fila address of one node with the HTTP address of another.
+fn purge_through_two_nodes(cluster: &Cluster, fila_node: usize, http_node: usize) {
+    for release in [Release::Current, Release::WithoutIdentity] {
+        let fila = forward(cluster.node(fila_node).address("fila"), release);
+        let http = forward(cluster.node(http_node).address("http"), release);
+        let line = format!("--http {http} queue purge jobs --yes --addr {fila}");
+        cluster.node(http_node).ok(&line);
+    }
 }
 
 #[test]
