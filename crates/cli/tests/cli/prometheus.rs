@@ -81,6 +81,19 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 }
 
 #[test]
+fn one_virtual_host_cannot_take_all_series() {
+    let broker = Broker::start_with(new_dir(), &["--metrics-queues-max", "20"]);
+    for number in 0..20 {
+        let request = format!("PUT /api/queues/%2F/{number}");
+        http(&broker, &request, &json!({}));
+    }
+    broker.ok("vhost add small");
+    broker.ok("queue declare newest --vhost small");
+    let scrape = http(&broker, "GET /metrics", &json!({}));
+    assert!(scrape.contains("queue=\"newest\""), "{scrape}");
+}
+
+#[test]
 fn a_scrape_is_valid_bounded_and_has_every_metric_that_is_used() {
     let scrape = scrape();
     promtool(&["check", "metrics"], &scrape);

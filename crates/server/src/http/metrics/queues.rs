@@ -1,6 +1,6 @@
 //! Metrics of the longest and busiest queues, and of their busiest fairness keys.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use tanda_engine::manage::monitor::{
     Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys,
@@ -100,7 +100,8 @@ const COUNTERS: [Metric<Readings>; 5] = [
 
 impl TopQueues {
     /// Half of the places go to the longest queues and the rest to the busiest. Ties go to the
-    /// older queue, so that the choice is stable.
+    /// older queue, so that the choice is stable. A tenth of the places are reserved for the longest
+    /// queue of each virtual host.
     pub(super) fn select(mut rows: Vec<QueueRow<'_>>, max: usize) -> Self {
         if rows.len() > max {
             let longest = |it: &QueueRow<'_>| (Reverse(it.sample.depths.messages), it.sample.id);
@@ -109,7 +110,17 @@ impl TopQueues {
                 let traffic = readings[Counter::Enqueue] + readings.deliver_get();
                 (Reverse(traffic.rate_milli), longest(it))
             };
-            rows.select_nth_unstable_by_key(max.div_ceil(2), longest);
+            let mut of_vhost = BTreeMap::new();
+            for row in &rows {
+                let best = of_vhost.entry(row.vhost).or_insert_with(|| longest(row));
+                *best = longest(row).min(*best);
+            }
+            let mut reserved: Vec<_> = of_vhost.into_values().collect();
+            reserved.sort_unstable();
+            reserved.truncate(max / 10);
+            rows.select_nth_unstable_by_key(max.div_ceil(2), |it| {
+                (reserved.binary_search(&longest(it)).is_err(), longest(it))
+            });
             let (_, rest) = rows.split_at_mut(max.div_ceil(2));
             rest.select_nth_unstable_by_key(max / 2, busiest);
         }
