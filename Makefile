@@ -10,11 +10,11 @@ export PROPTEST_RNG_SEED ?= 1
 .PHONY: lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
-	$(CARGO) run --release -- serve
+	$(CARGO) run --profile quick -- serve
 
 cluster: ## start three nodes on this machine, data in ./tanda-cluster; Ctrl-C stops them
-	$(CARGO) build --release
-	packaging/local-cluster.sh $(or $(CARGO_TARGET_DIR),target)/release/tanda tanda-cluster
+	$(CARGO) build --profile quick
+	packaging/local-cluster.sh $(or $(CARGO_TARGET_DIR),target)/quick/tanda tanda-cluster
 
 DIST := target/dist
 
