@@ -100,8 +100,8 @@ const COUNTERS: [Metric<Readings>; 5] = [
 
 impl TopQueues {
     /// Half of the places go to the longest queues and the rest to the busiest. Ties go to the
-    /// older queue, so that the choice is stable. A tenth of the places are reserved for the longest
-    /// queue of each virtual host.
+    /// older queue, so that the choice is stable. A tenth of the places are reserved for the
+    /// longest queue of each virtual host.
     pub(super) fn select(mut rows: Vec<QueueRow<'_>>, max: usize) -> Self {
         if rows.len() > max {
             let longest = |it: &QueueRow<'_>| (Reverse(it.sample.depths.messages), it.sample.id);
