@@ -39,7 +39,8 @@ impl Cluster {
         let replica = |it: &Member| Replica {
             node: it.id,
             membership: it.membership.clone(),
-            up: it.reachable,
+            up: it.reachable && it.role != Role::CatchingUp,
+            catching_up: it.reachable && it.role == Role::CatchingUp,
             lag_entries: it.lag_entries,
         };
         Some(Group {
@@ -89,6 +90,8 @@ pub struct Member {
     pub draining: bool,
     /// Whether the node last reported that it is short of disk space.
     pub disk_alarm: bool,
+    /// Whether the node last reported that it is short of memory.
+    pub memory_alarm: bool,
     /// Whether the node has found damage in its data, and waits to be rebuilt.
     pub damaged: bool,
     /// Committed entries that the node had not applied at its last report.
@@ -127,8 +130,10 @@ pub struct Group {
 pub struct Replica {
     pub node: u64,
     pub membership: Membership,
-    /// Whether the leader hears the replica, and the replica has a complete copy.
+    /// Whether the leader hears the replica, and the replica has caught up.
     pub up: bool,
+    /// The replica is not up because it lags, although its node is reachable.
+    pub catching_up: bool,
     /// Committed entries that the replica had not applied at its last report.
     pub lag_entries: u64,
 }

@@ -16,7 +16,7 @@ pub struct Health {
     pub alarms: Vec<String>,
     /// What is wrong and what to do, the most severe first.
     pub alerts: Vec<Alert>,
-    /// Why the write-ahead log failed, storage is full or the node is unavailable.
+    /// Why the write-ahead log failed, storage is full, or the node or a group is unavailable.
     pub cause: Option<String>,
     pub uptime_ms: u64,
     pub version: String,
@@ -27,8 +27,8 @@ pub struct Health {
 #[serde(default)]
 pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
-    /// virtual host; `cluster` if the node cannot serve requests, `group` if a data group has lost
-    /// its quorum, and `peer` if the node misses others.
+    /// virtual host; `cluster` if the node cannot serve requests, `group` if a group has no leader
+    /// or no quorum, and `peer` if the node misses others.
     pub resource: String,
     pub cause: String,
     pub advice: String,
@@ -42,7 +42,7 @@ pub struct Alert {
 
 string_enum! {
     /// The most severe condition that applies.
-    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, Unavailable, Failed }
+    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, QueuesUnavailable, Unavailable, Failed }
 }
 
 /// `GET /api/health/checks/{check}` and `GET /api/aliveness-test/{vhost}`.

@@ -42,6 +42,9 @@ pub struct Overview {
 pub struct ObjectTotals {
     pub exchanges: u64,
     pub queues: u64,
+    /// The queues whose messages and consumers are unknown and not counted; absent if none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unavailable_queues: Option<u64>,
     pub consumers: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<usize>,

@@ -16,7 +16,11 @@ pub struct List {
 #[serde(default)]
 pub struct Summary {
     pub name: String,
-    pub counts: Counts,
+    /// Null if the queue is unavailable.
+    pub counts: Option<Counts>,
+    /// Present if the queue's group has no leader or does not answer.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unavailable: bool,
 }
 
 /// `GET /api/tanda/queues/{name}`.

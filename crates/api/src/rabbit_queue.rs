@@ -10,6 +10,49 @@ use crate::{
 };
 
 /// `GET /api/queues/{vhost}/{name}`, and an item of `GET /api/queues`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ListedQueue {
+    Running(Box<Queue>),
+    Down(Box<DownQueue>),
+}
+
+/// The `state` of a [`DownQueue`].
+pub const DOWN: &str = "down";
+
+/// A queue whose group has no leader or does not answer. Its counts are unknown, so it has none.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct DownQueue {
+    pub name: String,
+    pub vhost: String,
+    /// Always `down`.
+    pub state: String,
+    /// Why the queue is unavailable.
+    pub reason: String,
+    pub durable: bool,
+    pub exclusive: bool,
+    /// The node that should lead the queue.
+    pub node: String,
+    pub members: Vec<String>,
+    pub online: Vec<String>,
+    /// Absent before cluster version 2.
+    #[serde(flatten)]
+    pub settings: Option<QueueSettings>,
+}
+
+/// The fields of the same names of a running queue.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct QueueSettings {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub auto_delete: bool,
+    pub arguments: Value,
+    pub policy: Option<String>,
+    pub operator_policy: Option<String>,
+    pub effective_policy_definition: Value,
+}
+
+/// A queue that its leader has described.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Queue {

@@ -20,6 +20,9 @@ pub struct Vhost {
     pub messages: u64,
     pub messages_ready: u64,
     pub messages_unacknowledged: u64,
+    /// The queues whose messages and consumers are unknown and not counted; absent if none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unavailable_queues: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -1,9 +1,12 @@
 //! `tanda health`.
 
+use std::time::Duration;
+
 use clap::Args;
 use hyper::StatusCode;
 use serde_json::json;
 use tanda_api::health::{Health, Status};
+use tokio::time::sleep;
 
 use crate::{
     durations,
@@ -14,6 +17,9 @@ use crate::{
     target::{Target, TargetArgs},
 };
 
+/// A node may stop only during one second of its turn.
+const STOP_POLL: Duration = Duration::from_millis(250);
+
 #[derive(Args, Debug)]
 #[command(after_help = "The exit code is 0 only if the broker is healthy.")]
 pub(crate) struct HealthArgs {
@@ -21,6 +27,10 @@ pub(crate) struct HealthArgs {
     /// fail this check
     #[arg(long)]
     probe: bool,
+    /// Wait until no other replica of this node's groups is down or about to stop; needs no
+    /// credentials
+    #[arg(long, conflicts_with = "probe")]
+    wait_to_stop: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -42,6 +52,9 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
     if args.probe {
         return probe(&target).await;
     }
+    if args.wait_to_stop {
+        return wait_to_stop(&target).await;
+    }
     let answer = target.http()?.read("/api/tanda/health").await?;
     let health: Health = decode(&answer)?;
     let (status, version, cause) = (&health.status, &health.version, health.cause.as_deref());
@@ -51,11 +64,7 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
     } else {
         let uptime = durations::rough(health.uptime_ms);
         out.line(format_args!("{status}  version {version}  up {uptime}"))?;
-        for alert in health
-            .alerts
-            .iter()
-            .filter(|it| matches!(it.resource.as_str(), "memory_share" | "peer" | "group"))
-        {
+        for alert in &health.alerts {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }
     }
@@ -80,6 +89,10 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
              running",
             alarms(&health.alarms)
         ))),
+        Status::QueuesUnavailable => Err(Failure::Refused(format!(
+            "some queues are unavailable: {}",
+            cause.unwrap_or("no cause was reported")
+        ))),
         Status::Unavailable => Err(Failure::Refused(format!(
             "the node cannot serve requests: {}",
             cause.unwrap_or("no cause was reported")
@@ -102,6 +115,29 @@ async fn probe(target: &Target) -> Result<(), Failure> {
              broker's log shows the cause"
         )));
     }
+    print_ok(target)
+}
+
+async fn wait_to_stop(target: &Target) -> Result<(), Failure> {
+    let (api, mut is_announced) = (target.http_without_credentials()?, false);
+    loop {
+        match api.status("/stopz").await? {
+            StatusCode::OK => return print_ok(target),
+            StatusCode::SERVICE_UNAVAILABLE => {}
+            status => {
+                return Err(Failure::Refused(format!(
+                    "/stopz returned {status}; --wait-to-stop needs release 0.1.2 or later"
+                )));
+            }
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            note("waiting for the other replicas of this node's groups, and for its turn");
+        }
+        sleep(STOP_POLL).await;
+    }
+}
+
+fn print_ok(target: &Target) -> Result<(), Failure> {
     let mut out = Output::new();
     if target.json {
         out.document(&json!({"status": "ok"}))?;

@@ -36,6 +36,13 @@ impl Table {
         self.rows.push(cells.into_iter().map(escaped).collect());
     }
 
+    /// Adds the row of an unavailable queue, whose numbers are unknown.
+    pub(crate) fn unavailable_row(&mut self, names: impl IntoIterator<Item = String>) {
+        let numbers = std::iter::once("unavailable").chain(std::iter::repeat("-"));
+        let cells = names.into_iter().chain(numbers.map(str::to_owned));
+        self.row(cells.take(self.sides.len()));
+    }
+
     fn width(&self, column: usize) -> usize {
         let cells = self.rows.iter().filter_map(|row| row.get(column));
         cells.map(|cell| cell.chars().count()).max().unwrap_or(0)

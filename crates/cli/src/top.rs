@@ -9,7 +9,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::{
     queue::{self, Details, List, Summary},
-    rabbit_queue::Queue,
+    rabbit_queue::{DOWN, Queue},
 };
 use tanda_text::parse_duration;
 use tokio::time::sleep;
@@ -99,6 +99,14 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
     }
     let listed = api.read(&list_path("queues", vhost)).await?;
     let mut queues = Vec::new();
+    let mut add = |name, counts: Option<queue::Counts>| {
+        let unavailable = counts.is_none();
+        queues.push(Summary {
+            name,
+            counts,
+            unavailable,
+        });
+    };
     for queue in decode::<Vec<Queue>>(&listed)? {
         let name = queue.name;
         let (ready, leased) = (queue.messages_ready, queue.messages_unacknowledged);
@@ -110,14 +118,14 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
                 active_consumers: queue.consumers,
                 ..queue::Counts::default()
             };
-            queues.push(Summary { name, counts });
+            add(name, (queue.state != DOWN).then_some(counts));
             continue;
         }
         // The list does not break down the remaining messages by state.
         match api.read(&queue_path(vhost, &name)).await {
             Ok(details) => {
                 let Details { name, counts, .. } = decode(&details)?;
-                queues.push(Summary { name, counts });
+                add(name, Some(counts));
             }
             Err(Failure::NotFound(_)) => {}
             Err(failure) => return Err(failure),
@@ -130,7 +138,8 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
 #[derive(Debug)]
 struct Sample {
     at: Instant,
-    queues: BTreeMap<String, Counts>,
+    /// `None` for an unavailable queue.
+    queues: BTreeMap<String, Option<Counts>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -188,7 +197,7 @@ const HEADINGS: [&str; 9] = [
 
 impl Sample {
     fn new(response: &List, at: Instant) -> Self {
-        let entry = |queue: &Summary| (queue.name.clone(), Counts::of(&queue.counts));
+        let entry = |queue: &Summary| (queue.name.clone(), queue.counts.as_ref().map(Counts::of));
         let queues = response.queues.iter().map(entry);
         Self {
             at,
@@ -200,7 +209,7 @@ impl Sample {
     fn change(&self, name: &str, last: Option<&Self>) -> Option<i64> {
         let last = last?;
         let seconds = self.at.duration_since(last.at).as_secs_f64();
-        let (now, then) = (self.queues.get(name)?, last.queues.get(name)?);
+        let (now, then) = ((*self.queues.get(name)?)?, (*last.queues.get(name)?)?);
         let grown = i128::from(now.waiting) - i128::from(then.waiting);
         if seconds <= 0.0 {
             return None;
@@ -209,11 +218,17 @@ impl Sample {
     }
 
     fn table(&self, last: Option<&Self>, rows: usize) -> Table {
-        let mut queues: Vec<(&String, &Counts)> = self.queues.iter().collect();
-        // The sort is stable, so ties stay ordered by name.
-        queues.sort_by_key(|(_, counts)| std::cmp::Reverse(counts.waiting + counts.leased));
+        let mut queues: Vec<_> = self.queues.iter().collect();
+        // The sort is stable, so ties stay ordered by name. Unavailable queues come first.
+        queues.sort_by_key(|(_, counts)| {
+            std::cmp::Reverse(counts.map_or(u64::MAX, |it| it.waiting + it.leased))
+        });
         let mut table = Table::new(&["QUEUE"], &HEADINGS);
         for (name, counts) in queues.into_iter().take(rows) {
+            let Some(counts) = counts else {
+                table.unavailable_row([name.clone()]);
+                continue;
+            };
             let change = self.change(name, last);
             let mut row = vec![name.clone()];
             row.extend(counts.columns().map(grouped));
@@ -224,7 +239,10 @@ impl Sample {
     }
 
     fn as_json(&self, last: Option<&Self>) -> Value {
-        let queue = |(name, counts): (&String, &Counts)| {
+        let queue = |(name, counts): (&String, &Option<Counts>)| {
+            let Some(counts) = counts else {
+                return json!({"name": name, "unavailable": true});
+            };
             json!({
                 "name": name,
                 "depth": counts.waiting,

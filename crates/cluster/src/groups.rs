@@ -89,6 +89,8 @@ pub(crate) struct Assignment {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) led: Option<Led>,
+    /// A leader has confirmed lately that the replica has caught up.
+    pub(crate) is_current: bool,
     pub(crate) alarms: PeerAlarms,
     /// Why the member has stopped, and whether its data is of no further use.
     pub(crate) stopped: Option<(String, bool)>,

@@ -12,6 +12,8 @@ use tanda_wal::Disk;
 
 use crate::groups::Hosting;
 use crate::membership::Membership;
+use crate::progress::Progress;
+use crate::readiness::Readiness;
 use crate::role::Role;
 use crate::{MemberConfig, view};
 
@@ -26,6 +28,8 @@ pub(crate) struct Published {
     pub(crate) damage: Option<String>,
     pub(crate) view: Arc<ClusterView>,
     pub(crate) hosting: Hosting,
+    pub(crate) progress: Progress,
+    readiness: Readiness,
     /// The virtual hosts that were seen, in order.
     vhosts: Vec<VhostId>,
     /// Those of a later entry, which may not be committed yet.
@@ -72,7 +76,11 @@ impl Published {
             self.hosting.follow_leaders(now, it.id, &it.peers);
         }
         if in_full || has_moved || role.is_deposed() {
-            self.set_view(view::describe(now, it, role, config, self));
+            let own = view::status(now, it, role, config, self);
+            self.progress.follow(now, it.id, &own, &it.peers);
+            let mut view = view::describe(now, it, role, &own, config, self);
+            view.has_caught_up = self.readiness.follow(now, &view);
+            self.set_view(view);
             self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }
         let id = leader.filter(|_| self.view.own_state == OwnState::Current)?;

@@ -1,6 +1,6 @@
 //! Describes a member to the other nodes, and the cluster to its clients and operators.
 
-use tanda_engine::{ClusterView, Millis, NodeId, NodeRole, NodeView, OwnState};
+use tanda_engine::{ClusterView, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
@@ -82,22 +82,14 @@ pub(crate) fn describe<D: Disk>(
     now: Millis,
     it: &Membership<D>,
     role: &Role<D>,
+    own: &Status,
     config: &MemberConfig,
     published: &Published,
 ) -> ClusterView {
-    let (own, group, leader) = (
-        status(now, it, role, config, published),
-        it.group(),
-        leader(it, role),
-    );
-    let commits = it
-        .peers
-        .ids()
-        .filter_map(|id| Some(it.peers.status(id)?.commit));
-    let newest_commit = commits.fold(own.commit, u64::max);
+    let (group, leader, progress) = (it.group(), leader(it, role), &published.progress);
     let nodes = it.roster.nodes.iter().map(|(id, node)| {
         let status = if *id == it.id {
-            Some(&own)
+            Some(own)
         } else {
             it.peers.status(*id)
         };
@@ -115,11 +107,12 @@ pub(crate) fn describe<D: Disk>(
             is_damaged: status.is_some_and(|status| status.is_damaged),
             is_disk_short: status.is_some_and(|status| status.alarms.disk),
             role,
-            lag_entries: match status {
-                Some(status) if role != NodeRole::Leader => {
-                    newest_commit.saturating_sub(status.applied)
-                }
-                Some(_) | None => 0,
+            is_memory_short: status.is_some_and(|status| status.alarms.memory),
+            is_caught_up: progress.is_caught_up(*id),
+            lag_entries: if role == NodeRole::Leader {
+                0
+            } else {
+                progress.lag_entries(*id)
             },
             clock_skew_ms: it
                 .peers
@@ -135,6 +128,7 @@ pub(crate) fn describe<D: Disk>(
         version: it.roster.version,
         own_id: Some(it.id),
         own_state: own_state(now, it, role, published),
+        has_caught_up: published.view.has_caught_up,
         damage: published.damage.clone(),
         leader,
         term: group.term().into(),
@@ -143,6 +137,23 @@ pub(crate) fn describe<D: Disk>(
         commit_index: group.commit(),
         snapshots_received: it.reporter.snapshots_received,
         nodes: nodes.collect(),
-        groups: published.hosting.describe(&it.roster),
+        groups: groups(now, it, published),
     }
+}
+
+/// The data groups as their leaders report them, corrected where this node has newer knowledge.
+fn groups<D: Disk>(now: Millis, it: &Membership<D>, published: &Published) -> Vec<GroupView> {
+    let mut groups = published.hosting.describe(&it.roster);
+    for group in &mut groups {
+        for replica in &mut group.replicas {
+            let node = replica.node;
+            replica.is_up &= match group.leader {
+                None => node == it.id || it.peers.is_reachable(now, node),
+                Some(leader) if leader == node => true,
+                Some(_) if node == it.id => published.hosting.is_current(group.id),
+                Some(_) => !published.progress.has_just_restarted(now, node),
+            };
+        }
+    }
+    groups
 }

@@ -88,6 +88,11 @@ impl AdminHandle {
         view.map_or(tanda_engine::CLUSTER_VERSION, |it| it.borrow().version)
     }
 
+    /// False on a single node with one shard.
+    pub(crate) fn has_groups(&self) -> bool {
+        self.shard.cluster().is_some()
+    }
+
     /// Routes replies to their callers. Never returns.
     pub(crate) async fn serve(self, mailbox: Arc<Mailbox>, clock: Clock) {
         let mut events = Vec::new();

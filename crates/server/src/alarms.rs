@@ -29,6 +29,26 @@ pub(crate) struct Alarms {
 }
 
 impl Alarms {
+    /// Without the alarms of other members; `memory` is that of this member's engine.
+    pub(crate) const fn local(self, memory: bool) -> Self {
+        Self {
+            memory,
+            peer_disk: false,
+            ..self
+        }
+    }
+
+    /// The alarms that either has.
+    pub(crate) const fn or(self, other: Self) -> Self {
+        Self {
+            memory: self.memory || other.memory,
+            disk_low: self.disk_low || other.disk_low,
+            disk_full: self.disk_full || other.disk_full,
+            peer_disk: self.peer_disk || other.peer_disk,
+            descriptors: self.descriptors || other.descriptors,
+        }
+    }
+
     /// The reason given to blocked peers.
     pub(crate) fn reason(self) -> Option<String> {
         let names = self.names();

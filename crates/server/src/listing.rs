@@ -1,12 +1,15 @@
 //! Lists the contents of virtual hosts, and formats them with the JSON field names of RabbitMQ's
 //! management API.
 
+use std::sync::Arc;
+
 use tanda_api::{
     topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
 };
 use tanda_engine::{
-    BindingInfo, Destination, ExchangeInfo, QueueInfo, User, VhostId, VhostInfo, admin_call,
+    BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
+    User, VhostId, VhostInfo, admin_call,
 };
 
 use crate::{
@@ -37,13 +40,51 @@ pub(crate) async fn bindings(
     Ok(result.unwrap_or_default())
 }
 
-/// A virtual host's queues, sorted by name; empty if it has been deleted.
+/// A virtual host's queues, sorted by name; empty if it has been deleted. It fails rather than
+/// omit a queue.
 pub(crate) async fn queues(
     admin: &AdminHandle,
     vhost: VhostId,
 ) -> Result<Vec<QueueInfo>, AdminError> {
-    let result = admin.ask(admin_call::ListQueuesOf { vhost }).await?;
-    Ok(result.unwrap_or_default())
+    const ATTEMPTS: usize = 3;
+    let expected = if admin.has_groups() {
+        homes(admin, vhost).await?
+    } else {
+        Vec::new()
+    };
+    'attempts: for _ in 0..ATTEMPTS {
+        let result = admin.ask(admin_call::ListQueuesOf { vhost }).await?;
+        let queues = result.unwrap_or_default();
+        // A queue that no group has listed was deleted, or has moved between two of the answers.
+        for (name, _) in &expected {
+            if queues
+                .binary_search_by(|it| it.name.as_str().cmp(name))
+                .is_err()
+            {
+                let name = name.to_string();
+                if admin
+                    .ask(admin_call::InspectQueue { vhost, name })
+                    .await?
+                    .is_ok()
+                {
+                    continue 'attempts;
+                }
+            }
+        }
+        return Ok(queues);
+    }
+    Err(AdminError::Unavailable(Outcome::NotExecuted))
+}
+
+/// The name and the group of each queue of a virtual host. Only the meta group must answer.
+pub(crate) async fn homes(
+    admin: &AdminHandle,
+    vhost: VhostId,
+) -> Result<Vec<(Arc<str>, GroupId)>, AdminError> {
+    let GroupReply::Homes(homes) = admin.ask(GroupRequest::ListHomes(vhost)).await? else {
+        return Err(AdminError::Stopped);
+    };
+    Ok(homes)
 }
 
 /// An exchange, as it appears in lists and definitions.

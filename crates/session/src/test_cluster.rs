@@ -20,6 +20,8 @@ pub(crate) fn view(leader: Option<u64>, own_state: OwnState) -> Arc<ClusterView>
             is_draining: id == 2,
             is_reachable: id != 3,
             is_disk_short: false,
+            is_memory_short: false,
+            is_caught_up: id != 3,
             is_damaged: false,
             role: NodeRole::Follower,
             lag_entries: 0,

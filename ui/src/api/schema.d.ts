@@ -2178,7 +2178,7 @@ export interface paths {
                         [name: string]: unknown;
                     };
                     content: {
-                        "application/json": components["schemas"]["Queue2"];
+                        "application/json": components["schemas"]["ListedQueue"];
                     };
                 };
                 default: {
@@ -4881,6 +4881,23 @@ export interface components {
             parent: string | null;
             vhost: string;
         };
+        DownQueue: {
+            arguments?: unknown;
+            auto_delete?: boolean;
+            durable: boolean;
+            effective_policy_definition?: unknown;
+            exclusive: boolean;
+            members: string[];
+            name: string;
+            node: string;
+            online: string[];
+            operator_policy?: string | null;
+            policy?: string | null;
+            reason: string;
+            state: string;
+            type?: string;
+            vhost: string;
+        };
         Effects: {
             released_events: number;
             released_messages: number;
@@ -5076,6 +5093,7 @@ export interface components {
         List: {
             redrives: components["schemas"]["Job"][];
         };
+        ListedQueue: components["schemas"]["Queue2"] | components["schemas"]["DownQueue"];
         Listener: {
             ip_address: string;
             node: string;
@@ -5086,7 +5104,7 @@ export interface components {
         Listing2: components["schemas"]["Channel"][] | components["schemas"]["Page2"];
         Listing4: components["schemas"]["ApiKey"][] | components["schemas"]["Page4"];
         Listing5: components["schemas"]["Node"][] | components["schemas"]["Page6"];
-        Listing6: components["schemas"]["Queue2"][] | components["schemas"]["Page7"];
+        Listing6: components["schemas"]["ListedQueue"][] | components["schemas"]["Page7"];
         Listing7: components["schemas"]["Binding"][] | components["schemas"]["Page8"];
         Listing8: components["schemas"]["Exchange"][] | components["schemas"]["Page9"];
         Listing9: components["schemas"]["User2"][] | components["schemas"]["Page10"];
@@ -5155,6 +5173,7 @@ export interface components {
                 [key: string]: string;
             };
             membership: components["schemas"]["Membership"];
+            memory_alarm: boolean;
             name: string;
             reachable: boolean;
             release: string;
@@ -5308,6 +5327,7 @@ export interface components {
             consumers: number;
             exchanges: number;
             queues: number;
+            unavailable_queues?: number | null;
         };
         OldestUnacknowledged: {
             age_ms: number;
@@ -5382,7 +5402,7 @@ export interface components {
         Page7: {
             filtered_count: number;
             item_count: number;
-            items: components["schemas"]["Queue2"][];
+            items: components["schemas"]["ListedQueue"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5573,6 +5593,7 @@ export interface components {
             pinned_bytes: number;
         };
         Replica: {
+            catching_up: boolean;
             lag_entries: number;
             membership: components["schemas"]["Membership"];
             node: number;
@@ -5656,7 +5677,7 @@ export interface components {
             quantum: number;
             throttles: components["schemas"]["Throttle"][];
         };
-        Status: ("ok" | "restricted" | "alarm" | "memory_full" | "storage_full" | "unavailable" | "failed") | string;
+        Status: ("ok" | "restricted" | "alarm" | "memory_full" | "storage_full" | "queues_unavailable" | "unavailable" | "failed") | string;
         StoredEntry: {
             bytes: number;
             encoding: string;
@@ -5756,6 +5777,7 @@ export interface components {
             name: string;
             tags: string[];
             tracing: boolean;
+            unavailable_queues?: number | null;
         };
     };
     responses: never;

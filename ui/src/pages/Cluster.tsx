@@ -108,6 +108,7 @@ function State({ node }: { node: Member }) {
   if (!node.reachable) return <Badge tone="critical">unreachable</Badge>;
   if (node.damaged) return <Badge tone="critical">damaged</Badge>;
   if (node.disk_alarm) return <Badge tone="critical">disk alarm</Badge>;
+  if (node.memory_alarm) return <Badge tone="critical">memory alarm</Badge>;
   return node.draining ? <Badge tone="warning">drained</Badge> : <Badge tone="ok">up</Badge>;
 }
 

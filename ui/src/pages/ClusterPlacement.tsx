@@ -97,7 +97,10 @@ function meta({ leader, nodes }: Cluster): Group {
     leader,
     planned_leader: leader ?? 0,
     planned_replicas: nodes.map((it) => it.id),
-    replicas: nodes.map((it) => ({ ...it, node: it.id, up: it.reachable })),
+    replicas: nodes.map((it) => {
+      const catching_up = it.reachable && it.role === "catching_up";
+      return { ...it, node: it.id, up: it.reachable && !catching_up, catching_up };
+    }),
   };
 }
 
@@ -106,11 +109,13 @@ function leader(group: Group): string {
 }
 
 function replicas(group: Group): string {
-  return group.replicas.map((it) => (it.up ? it.node : `${it.node} (down)`)).join(", ");
+  return group.replicas
+    .map((it) => (it.up ? it.node : `${it.node} (${it.catching_up ? "catching up" : "down"})`))
+    .join(", ");
 }
 
 function lag(group: Group) {
-  const lags = group.replicas.filter((it) => it.up).map((it) => it.lag_entries);
+  const lags = group.replicas.filter((it) => it.up || it.catching_up).map((it) => it.lag_entries);
   return group.leader == null ? "–" : <Count value={Math.max(0, ...lags)} />;
 }
 

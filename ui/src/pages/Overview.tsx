@@ -30,7 +30,9 @@ export function Overview() {
         {(data) => (
           <>
             <Totals overview={data} />
-            {account().can_monitor && <History />}
+            {account().can_monitor && (
+              <History isPaused={Boolean(data.object_totals.unavailable_queues)} />
+            )}
             <LongestQueues />
             {account().can_monitor && (
               <div class="columns">
@@ -55,12 +57,23 @@ export function Overview() {
 
 function Totals({ overview }: { overview: Schemas["Overview"] }) {
   const { queues, consumers, exchanges, connections } = overview.object_totals;
+  const unavailable = overview.object_totals.unavailable_queues;
   const label = ["Connections", useOwnNode()].join(" ").trim();
   return (
     <div class="card stats">
-      <Stat label="Messages" value={format.count(overview.queue_totals.messages)} />
+      <Stat
+        label={unavailable ? "Messages, at least" : "Messages"}
+        value={format.count(overview.queue_totals.messages)}
+      />
       <Stat label="Published" value={format.rate(overview.message_stats.publish_details?.rate)} />
-      <Stat label="Queues" value={format.count(queues)} />
+      {unavailable ? (
+        <Stat
+          label="Unavailable queues"
+          value={`${format.count(unavailable)} of ${format.count(queues)}`}
+        />
+      ) : (
+        <Stat label="Queues" value={format.count(queues)} />
+      )}
       <Stat label="Exchanges" value={format.count(exchanges)} />
       <Stat label="Consumers" value={format.count(consumers)} />
       {connections != null && <Stat label={label} value={format.count(connections)} />}
@@ -68,7 +81,8 @@ function Totals({ overview }: { overview: Schemas["Overview"] }) {
   );
 }
 
-function History() {
+function History({ isPaused }: { isPaused: boolean }) {
+  const aside = isPaused && <Badge tone="warning">paused during the outage</Badge>;
   const history = useApi("/api/tanda/history", {}).data?.samples ?? [];
   const samples = history.map((it) => ({
     ...it,
@@ -80,10 +94,10 @@ function History() {
   }));
   return (
     <div class="columns">
-      <Card title="Message rates">
+      <Card title="Message rates" aside={aside}>
         <Chart label="Rates over time" series={RATES} samples={samples} unit={format.rate} />
       </Card>
-      <Card title="Where messages are">
+      <Card title="Where messages are" aside={aside}>
         <Chart
           label="Depths over time"
           series={STATES}

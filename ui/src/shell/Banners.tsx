@@ -17,9 +17,9 @@ export function Banners() {
           <p>This page shows the last values that it received, and reconnects automatically.</p>
         </Notice>
       )}
-      {health?.alerts.map((alert) => (
+      {health?.alerts.map((alert, index) => (
         <Notice
-          key={[alert.resource, alert.vhost, alert.queue].join()}
+          key={[index, alert.resource, alert.vhost, alert.queue].join()}
           tone={["memory_share", "peer"].includes(alert.resource) ? "warning" : "critical"}
           // In the name of a virtual host or queue, a backtick marks no command.
           title={alert.vhost ? alert.cause : <Prose text={alert.cause} />}

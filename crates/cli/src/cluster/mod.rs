@@ -20,6 +20,8 @@ use crate::{
 };
 
 const PATH: &str = "/api/tanda/cluster";
+/// Longer than the broker waits for a drain, or for the move of a large queue.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(360);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -121,7 +123,8 @@ pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(
 
 async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
     let (target, node) = (args.target.or(before), args.node);
-    let (api, path) = (target.http()?, format!("{PATH}/nodes/{node}/drain"));
+    let (mut api, path) = (target.http()?, format!("{PATH}/nodes/{node}/drain"));
+    api.timeout = CHANGE_TIMEOUT;
     let sentence = if args.cancel {
         api.delete(&path).await?;
         format!("node {node} may lead again")
@@ -136,11 +139,12 @@ async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
 async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
     let (mut target, node) = (args.target.or(before), args.node);
     let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
-    let api = target.http()?;
+    let mut api = target.http()?;
     // Only the broker knows the default virtual host.
     let found = api.read(&queue).await?;
     let vhost = found.get("vhost").and_then(|it| it.as_str());
     let (vhost, queue) = (segment(vhost.unwrap_or("/")), segment(&args.queue));
+    api.timeout = CHANGE_TIMEOUT;
     api.put(
         &format!("{PATH}/queues/{vhost}/{queue}/leader/{node}"),
         &json!({}),

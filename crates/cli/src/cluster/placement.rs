@@ -84,6 +84,7 @@ fn queue_row(cluster: &Cluster, queue: &PlacedQueue) -> [String; 6] {
 /// The leader, the replicas and their largest lag.
 fn cells(group: &Group) -> [String; 3] {
     let replica = |it: &Replica| match (it.up, &it.membership) {
+        (false, _) if it.catching_up => format!("{} (catching up)", it.node),
         (false, _) => format!("{} (down)", it.node),
         (true, Membership::Voter) => it.node.to_string(),
         (true, _) => format!("{} (learner)", it.node),
@@ -92,7 +93,7 @@ fn cells(group: &Group) -> [String; 3] {
     let lag = group
         .replicas
         .iter()
-        .filter(|it| it.up)
+        .filter(|it| it.up || it.catching_up)
         .map(|it| it.lag_entries)
         .max();
     [

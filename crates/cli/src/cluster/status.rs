@@ -95,6 +95,7 @@ fn row(node: &Member) -> [String; 9] {
         (!node.reachable, "unreachable"),
         (node.reachable && node.damaged, "damaged"),
         (node.reachable && node.disk_alarm, "disk alarm"),
+        (node.reachable && node.memory_alarm, "memory alarm"),
         (node.draining, "drained"),
     ];
     let states: Vec<_> = states.iter().filter(|it| it.0).map(|it| it.1).collect();

@@ -1,9 +1,15 @@
 //! `tanda queue list`.
 
+use std::time::Duration;
+
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
-use tanda_api::{queue::List, rabbit_queue::Queue};
+use tanda_api::{
+    queue::List,
+    rabbit_queue::{DOWN, Queue},
+};
+use tokio::time::sleep;
 
 use crate::{
     exchange::{flags, list_path},
@@ -13,6 +19,9 @@ use crate::{
     table::{Table, grouped},
     target::{Target, TargetArgs},
 };
+
+/// The time after which a missing answer over Fila suggests that a group is unavailable.
+const FILA_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -26,9 +35,12 @@ pub(crate) struct ListArgs {
 #[derive(Serialize)]
 struct Row {
     name: String,
-    depth: u64,
-    in_flight: u64,
-    active_consumers: u32,
+    /// The counts are null if the queue is unavailable.
+    depth: Option<u64>,
+    in_flight: Option<u64>,
+    active_consumers: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unavailable: bool,
 }
 
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -52,13 +64,31 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
 }
 
 async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
-    let queues = target.connect().await?.admin().list_queues().await;
+    let client = target.connect().await?;
+    let admin = client.admin();
+    // Fila's list cannot mark a queue as unavailable, so the broker delays and then refuses it.
+    let fallback = async {
+        sleep(FILA_WAIT).await;
+        over_http(target).await
+    };
+    let queues = tokio::select! {
+        queues = admin.list_queues() => queues,
+        Ok(rows) = fallback => return Ok(rows),
+    };
+    if queues
+        .as_ref()
+        .is_err_and(|it| it.code() == Some(tanda_client::ErrorCode::NodeNotReady))
+        && let Ok(rows) = over_http(target).await
+    {
+        return Ok(rows);
+    }
     let queues = queues.map_err(|error| Failure::request("list the queues", &error))?;
     let summaries = queues.into_iter().map(|queue| Row {
         name: queue.name,
-        depth: queue.depth,
-        in_flight: queue.in_flight,
-        active_consumers: queue.active_consumers,
+        depth: Some(queue.depth),
+        in_flight: Some(queue.in_flight),
+        active_consumers: Some(queue.active_consumers),
+        unavailable: false,
     });
     Ok(summaries.collect())
 }
@@ -69,9 +99,10 @@ async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
     let List { queues } = decode(&response)?;
     let summaries = queues.into_iter().map(|queue| Row {
         name: queue.name,
-        depth: queue.counts.depth,
-        in_flight: queue.counts.in_flight,
-        active_consumers: queue.counts.active_consumers,
+        depth: queue.counts.as_ref().map(|it| it.depth),
+        in_flight: queue.counts.as_ref().map(|it| it.in_flight),
+        active_consumers: queue.counts.as_ref().map(|it| it.active_consumers),
+        unavailable: queue.unavailable,
     });
     Ok(summaries.collect())
 }
@@ -89,13 +120,18 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
     let numbers = ["MESSAGES", "READY", "UNACKED", "CONSUMERS"];
     let mut table = Table::new(&["QUEUE", "FLAGS"], &numbers);
     for it in decode::<Vec<Queue>>(&queues)? {
+        let flags = flags(
+            it.durable,
+            it.auto_delete,
+            it.exclusive.then_some("exclusive"),
+        );
+        if it.state == DOWN {
+            table.unavailable_row([it.name, flags]);
+            continue;
+        }
         table.row([
             it.name,
-            flags(
-                it.durable,
-                it.auto_delete,
-                it.exclusive.then_some("exclusive"),
-            ),
+            flags,
             grouped(it.messages),
             grouped(it.messages_ready),
             grouped(it.messages_unacknowledged),
@@ -109,12 +145,20 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
 fn table(queues: &[Row]) -> Table {
     let mut table = Table::new(&["QUEUE"], &["WAITING", "LEASED", "CONSUMERS"]);
     for queue in queues {
-        table.row([
-            queue.name.clone(),
-            grouped(queue.depth),
-            grouped(queue.in_flight),
-            grouped(queue.active_consumers.into()),
-        ]);
+        let name = [queue.name.clone()];
+        let counts = [
+            queue.depth,
+            queue.in_flight,
+            queue.active_consumers.map(u64::from),
+        ];
+        if queue.unavailable {
+            table.unavailable_row(name);
+        } else {
+            table.row(
+                name.into_iter()
+                    .chain(counts.into_iter().flatten().map(grouped)),
+            );
+        }
     }
     table
 }

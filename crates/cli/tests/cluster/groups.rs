@@ -213,6 +213,7 @@ fn a_group_without_a_quorum_stops_only_its_own_queues() {
     let (lost, served): (Vec<_>, Vec<_>) = queues.iter().partition(is_lost);
     assert!(!lost.is_empty() && !served.is_empty(), "{status}");
 
+    wait_for("readiness", || get(node, "/readyz"));
     cluster.kill(3);
     cluster.kill(4);
     let node = cluster.node(0);
@@ -229,6 +230,7 @@ fn a_group_without_a_quorum_stops_only_its_own_queues() {
             (node.run(&format!("send {queue} hello")).code == 0).then_some(())
         });
     }
+    super::monitoring::assert_unavailable(node, lost[0], 2 * queues.len());
     node.ok("queue create new");
     node.ok("send new hello");
     cluster.start_all();

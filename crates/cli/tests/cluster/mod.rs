@@ -8,6 +8,7 @@ mod failover;
 mod forming;
 mod groups;
 pub(crate) mod harness;
+mod monitoring;
 mod network;
 mod operation;
 mod startup;

@@ -108,15 +108,15 @@ fn a_node_without_a_quorum_is_alive_and_names_the_missing_nodes() {
     let (leader, followers) = (cluster.leader(), cluster.followers());
     let mut ids = [cluster.id(followers[0]), cluster.id(followers[1])];
     cluster.node(leader).ok("queue create jobs");
-    assert!(get(cluster.node(leader), QUORUM_CRITICAL).is_some());
+    wait_for("a spare node", || {
+        get(cluster.node(leader), QUORUM_CRITICAL)
+    });
     cluster.kill(followers[0]);
     let missing = format!("does not reach node {}.", ids[0]);
     wait_for("the warning", || {
-        cluster
-            .node(leader)
-            .ok("health")
-            .contains(&missing)
-            .then_some(())
+        // It fails until the groups of that node have new leaders.
+        let ran = cluster.node(leader).run("health");
+        (ran.code == 0 && ran.out.contains(&missing)).then_some(())
     });
     assert_eq!(get(cluster.node(leader), QUORUM_CRITICAL), None);
 
@@ -146,4 +146,5 @@ fn a_single_node_says_that_it_is_no_cluster() {
     assert_eq!(node.run("cluster remove 1 --yes").code, 3);
     assert!(node.ok("cluster finalize").contains("single node"));
     assert!(get(&node, "/readyz").is_some());
+    node.ok("health --wait-to-stop");
 }

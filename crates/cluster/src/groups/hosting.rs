@@ -44,7 +44,7 @@ impl Hosting {
             let replicas = |it: &Led| {
                 it.replicas
                     .iter()
-                    .map(|it| (it.node, it.membership))
+                    .map(|it| (it.node, it.membership, it.is_up))
                     .collect()
             };
             it.led
@@ -58,6 +58,13 @@ impl Hosting {
     /// The groups that this node leads.
     pub(crate) fn led(&self) -> impl Iterator<Item = &Led> {
         self.hosted.values().filter_map(|it| it.report.led.as_ref())
+    }
+
+    /// Whether this node's replica of a group runs and has caught up.
+    pub(crate) fn is_current(&self, group: GroupId) -> bool {
+        self.hosted
+            .get(&group)
+            .is_some_and(|it| it.report.is_current)
     }
 
     pub(crate) fn alarms(&self) -> PeerAlarms {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, GroupId, NodeId, NodeRole, NodeView, ReplicaView};
+use tanda_engine::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView};
 use tanda_forward::Downstream;
 
 use super::{Assignment, Body, Handoff, Led, Report};
@@ -68,7 +68,7 @@ impl Replica {
         let describe = |it: &NodeView| ReplicaView {
             node: it.info.host,
             membership: it.membership,
-            is_up: it.is_reachable && it.role != NodeRole::CatchingUp && !it.is_damaged,
+            is_up: it.is_caught_up && !it.is_damaged,
             lag_entries: it.lag_entries,
         };
         let report = Report {
@@ -77,6 +77,7 @@ impl Replica {
                 term: u32::try_from(view.term).unwrap_or(u32::MAX),
                 replicas: view.nodes.iter().map(describe).collect(),
             }),
+            is_current: view.own_state == OwnState::Current,
             alarms,
             stopped: stopped.map(|it| (it.to_owned(), it == REMOVED || view.damage.is_some())),
         };

@@ -41,6 +41,35 @@ fn a_lagging_node_receives_the_pages_of_the_leader_and_can_lead() {
 }
 
 #[test]
+fn a_restarted_node_lags_until_its_snapshot_is_complete() {
+    let mut net = with_lagging_host(4_000);
+    net.start(2);
+    let id = net.id(2);
+    net.until(|net| {
+        let is_complete = net.view(2).snapshots_received == 1;
+        for host in [0, 1] {
+            let seen = net.view(host).node(id).unwrap();
+            assert!(
+                is_complete || !seen.is_caught_up && seen.lag_entries > 0,
+                "{seen:?}"
+            );
+        }
+        assert!(is_complete || !net.view(2).has_caught_up);
+        net.view(2).has_caught_up && net.view(0).node(id).unwrap().is_caught_up
+    });
+}
+
+#[test]
+fn a_node_no_longer_counts_as_caught_up_once_it_announces_its_end() {
+    let mut net = Net::formed();
+    let id = net.id(2);
+    net.until(|net| net.view(0).node(id).unwrap().is_caught_up);
+    let now = net.now;
+    net.member(2).begin_leaving(now);
+    assert!(net.until(|net| !net.view(0).node(id).unwrap().is_caught_up) < 500);
+}
+
+#[test]
 fn a_transfer_survives_the_crash_of_either_side() {
     for crashing in [2, 0] {
         let mut net = with_lagging_host(12_000);

@@ -87,6 +87,8 @@ pub struct ClusterView {
     pub own_id: Option<NodeId>,
     /// Whether this node can serve requests.
     pub own_state: OwnState,
+    /// Every replica of this node has caught up since the start. It then stays set.
+    pub has_caught_up: bool,
     /// The damage that this node has found in its own data.
     pub damage: Option<String>,
     /// The leader, if this node knows one.
@@ -129,7 +131,7 @@ pub struct ReplicaView {
     pub node: NodeId,
     /// Whether the replica votes.
     pub membership: Membership,
-    /// The leader hears the replica, and the replica has a complete state.
+    /// The leader hears the replica, and the replica has [caught up](NodeView::is_caught_up).
     pub is_up: bool,
     /// The committed entries that the replica had not applied at its last report.
     pub lag_entries: u64,
@@ -225,11 +227,17 @@ pub struct NodeView {
     pub is_reachable: bool,
     /// The node reported last that it is short of disk space.
     pub is_disk_short: bool,
+    /// The node reported last that it is short of memory.
+    pub is_memory_short: bool,
+    /// The node is reachable and not stopping, and has applied what was committed at its start and
+    /// a few seconds ago.
+    pub is_caught_up: bool,
     /// The node has found damage in its data, and waits to be rebuilt.
     pub is_damaged: bool,
     /// The role that the node reported last.
     pub role: NodeRole,
-    /// The committed entries that the node had not applied at its last report.
+    /// The committed entries that the node had not applied at its last report. A snapshot counts
+    /// as applied only once it is complete.
     pub lag_entries: u64,
     /// How far the node's clock is ahead of this node's.
     pub clock_skew_ms: i64,

@@ -129,7 +129,9 @@ impl Times for manage::Reply {
             Self::Consumers(consumers::Reply::ListConsumers(it)) => it.consumers.convert(by),
             Self::Consumers(consumers::Reply::ConsumersOfQueue(Ok(it))) => it.consumers.convert(by),
             Self::Consumers(consumers::Reply::ConsumersOfConnection(it)) => it.convert(by),
-            Self::Monitor(monitor::Reply::SampleQueues(it)) => it.part.convert(by),
+            Self::Monitor(
+                monitor::Reply::SampleQueues(it) | monitor::Reply::SampleDirectory(it),
+            ) => it.part.convert(by),
             Self::Monitor(monitor::Reply::SampleQueue(Some(it))) => it.convert(by),
             Self::Routing(routing::Reply::SampleExchanges(it)) => it.items.convert(by),
             Self::Routing(routing::Reply::SampleExchange(Some(it))) => it.convert(by),

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use tanda_engine::manage::monitor::GROUP_SHIFT;
 use tanda_engine::manage::{self, consumers, monitor, throttles};
 use tanda_engine::{
     AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary,
 };
-
-/// The bits of a list's cursor from here on are the group.
-const GROUP_SHIFT: u32 = 26;
 
 /// Whether every group must answer; `Some(true)` if the reply is wrong without one of them.
 pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
@@ -37,10 +35,9 @@ pub(super) fn join(
     request: &AdminRequest,
     replies: BTreeMap<GroupId, AdminReply>,
 ) -> Option<AdminReply> {
-    let mut joined = replies.into_values().reduce(|mut sum, reply| {
-        add(&mut sum, reply);
-        sum
-    })?;
+    let mut replies = replies.into_iter();
+    let (_, mut joined) = replies.next()?;
+    replies.for_each(|(group, reply)| add(&mut joined, group, reply));
     match (&mut joined, request) {
         (AdminReply::Queues(all), _) => {
             all.sort_by(|a, b| a.name.cmp(&b.name));
@@ -69,7 +66,7 @@ pub(super) fn join(
     Some(joined)
 }
 
-fn add(sum: &mut AdminReply, reply: AdminReply) {
+fn add(sum: &mut AdminReply, group: GroupId, reply: AdminReply) {
     match (sum, reply) {
         (AdminReply::Queues(all), AdminReply::Queues(more)) => all.extend(more),
         (AdminReply::QueuesOf(Ok(all)), AdminReply::QueuesOf(Ok(more))) => all.extend(more),
@@ -81,24 +78,18 @@ fn add(sum: &mut AdminReply, reply: AdminReply) {
         (AdminReply::ThrottleBucket(sum @ Err(_)), AdminReply::ThrottleBucket(other)) => {
             *sum = other
         }
-        (AdminReply::Manage(sum), AdminReply::Manage(more)) => add_managed(sum, *more),
+        (AdminReply::Manage(sum), AdminReply::Manage(more)) => add_managed(sum, group, *more),
         _ => {}
     }
 }
 
-fn add_managed(sum: &mut manage::Reply, reply: manage::Reply) {
+fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
     use consumers::Reply::ConsumersOfConnection;
     use manage::Reply::{Consumers, Monitor, Throttles};
     use monitor::Reply::{ReadBroker, ServedKeys};
     use throttles::Reply::ListThrottles;
     match (sum, reply) {
-        // The meta group counts the creation and deletion of every queue.
-        (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => {
-            sum.queues += &it.queues;
-            sum.publish += it.publish;
-            sum.confirm += it.confirm;
-            sum.queues_declared += it.queues_declared;
-        }
+        (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => sum.add_group(group, &it),
         (Monitor(ServedKeys(all)), Monitor(ServedKeys(more))) => {
             let served = all.iter_mut().zip(more).filter(|(_, it)| it.all.total > 0);
             served.for_each(|(known, it)| *known = it);

@@ -130,6 +130,8 @@ mod tests {
                 is_draining: false,
                 is_reachable: false,
                 is_disk_short: false,
+                is_memory_short: false,
+                is_caught_up: false,
                 is_damaged: false,
                 role: NodeRole::Follower,
                 lag_entries: 0,

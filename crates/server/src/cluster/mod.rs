@@ -18,7 +18,10 @@ use bytes::Bytes;
 use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
 use tanda_engine::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 pub(crate) use self::{belonging::Belonging, changes::log_changes};
 use self::{
@@ -41,6 +44,9 @@ use crate::{
 
 /// How long a leader that shuts down waits for its successor.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a removed node keeps its listeners, so that it can confirm its removal.
+const REMOVED_GRACE: Duration = Duration::from_secs(1);
 
 /// The address in the roster of a node without a cluster listener.
 const NO_LISTENER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -102,7 +108,11 @@ impl Cluster {
     /// Waits until the member has stopped taking part, and returns why.
     pub(crate) async fn stopped(&self) -> String {
         let is_stopped = |view: &ClusterView| matches!(view.own_state, OwnState::Stopped(_));
-        match &self.wait_for(is_stopped).await.own_state {
+        let view = self.wait_for(is_stopped).await;
+        if is_removed(&view) && view.has_caught_up && view.damage.is_none() {
+            sleep(REMOVED_GRACE).await;
+        }
+        match &view.own_state {
             OwnState::Stopped(reason) => reason.clone(),
             OwnState::Joining(_) | OwnState::CatchingUp | OwnState::Stale | OwnState::Current => {
                 String::new()
@@ -165,6 +175,11 @@ impl Cluster {
         }
         pending().await
     }
+}
+
+/// Whether this node has stopped because it is no longer a member.
+pub(crate) fn is_removed(view: &ClusterView) -> bool {
+    matches!(&view.own_state, OwnState::Stopped(it) if it == tanda_cluster::REMOVED)
 }
 
 impl Receiver for Shard {

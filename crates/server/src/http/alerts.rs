@@ -8,14 +8,14 @@ use crate::{explain::memory, shard::ShardStatus};
 
 /// The alerts of the broker as a whole, the most severe first. The texts name no queue.
 pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert> {
-    let (alarms, node) = (status.alarms, &status.node);
-    let effect = |is_full| {
-        if is_full {
-            "New messages are rejected, and consumers keep running."
-        } else {
-            "AMQP and FireMQ publishers are blocked, and consumers keep running."
-        }
-    };
+    let (alarms, node) = (status.local_alarms, &status.node);
+    // Behind a load balancer, the reader does not know which node has answered.
+    let own_id = view
+        .filter(|it| it.nodes.len() > 1)
+        .and_then(|it| it.own_id);
+    let place = own_id
+        .map(|id| format!(" on node {id}"))
+        .unwrap_or_default();
     let mut alerts = Vec::new();
     let mut add = |resource: &str, cause, advice: &str| {
         alerts.push(Alert {
@@ -26,7 +26,8 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         });
     };
     if let Some(cause) = &status.failed {
-        let cause = format!("The log failed, so nothing can be changed or confirmed: {cause}.");
+        let cause =
+            format!("The log{place} failed, so nothing can be changed or confirmed: {cause}.");
         add("log", cause, "Repair the disk, then restart the broker.");
     }
     if alarms.disk_low || alarms.disk_full {
@@ -36,15 +37,10 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
             "has less free space than `disk.alarm`"
         };
         let cause = format!(
-            "The data directory's disk {state}. {}",
+            "The data directory's disk{place} {state}. {}",
             effect(alarms.disk_full)
         );
         let advice = "Enlarge the volume, or add consumers to the longest queues.";
-        add("disk", cause, advice);
-    }
-    if let Some(nodes) = view.and_then(availability::short_of_disk) {
-        let cause = format!("Disk space is short on {nodes}. {}", effect(false));
-        let advice = "Enlarge that volume, stop that node, or add consumers to the longest queues.";
         add("disk", cause, advice);
     }
     if alarms.memory || node.memory_full {
@@ -54,7 +50,7 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
             "is close to"
         };
         let cause = format!(
-            "Memory use {state} `memory.limit`. {}",
+            "Memory use{place} {state} `memory.limit`. {}",
             effect(node.memory_full)
         );
         let advice = "Add consumers to the queues that use the most memory, or raise \
@@ -62,16 +58,47 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         add("memory", cause, advice);
     }
     if alarms.descriptors {
-        let cause = format!("The log cannot open another file. {}", effect(true));
+        let cause = format!("The log{place} cannot open another file. {}", effect(true));
         let advice = "Raise the limit of open files (`ulimit -n`, `LimitNOFILE`) and restart the \
                       broker, or add consumers to the longest queues.";
         add("file_descriptors", cause, advice);
     }
+    alerts.extend(view.into_iter().flat_map(of_peers));
     if let Some(alert) = view.and_then(availability::alert) {
-        let is_outage = alert.resource == "cluster" && status.failed.is_none();
+        let is_outage = alert.resource != "peer" && status.failed.is_none();
         alerts.insert(if is_outage { 0 } else { alerts.len() }, alert);
     }
     alerts
+}
+
+/// The alarms of the other nodes.
+fn of_peers(view: &ClusterView) -> impl Iterator<Item = Alert> {
+    let alert = |resource: &str, what: &str, advice: &str| {
+        let short = availability::peer_alarms(view).filter(|it| it.1 == resource);
+        let nodes = availability::names(short.map(|it| it.0))?;
+        Some(Alert {
+            resource: resource.to_owned(),
+            cause: format!("{what} is short on {nodes}. {}", effect(false)),
+            advice: advice.to_owned(),
+            ..Alert::default()
+        })
+    };
+    let disk = "Enlarge that volume, stop that node, or add consumers to the longest queues.";
+    let memory = "Add consumers to the queues that it leads, or raise its `memory.limit`.";
+    [
+        alert("disk", "Disk space", disk),
+        alert("memory", "Memory", memory),
+    ]
+    .into_iter()
+    .flatten()
+}
+
+const fn effect(is_full: bool) -> &'static str {
+    if is_full {
+        "New messages are rejected, and consumers keep running."
+    } else {
+        "AMQP and FireMQ publishers are blocked, and consumers keep running."
+    }
 }
 
 /// One alert for each restriction that `viewer` may see, largest first, and one for all others.

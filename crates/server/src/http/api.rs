@@ -89,6 +89,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         // Added after the layers, so that they do not apply to these.
         .route(probe::PATH, get(probe::probe))
         .route("/readyz", get(probe::readiness))
+        .route(probe::STOP_PATH, get(probe::stoppable))
         .route(tanda_api::identity::PATH, get(probe::identity))
         .merge(ui::router())
         .layer(middleware::map_response(ui::add_security_headers))

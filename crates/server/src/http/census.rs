@@ -3,16 +3,15 @@
 //! Each slice is one request to the shard, so deliveries continue in between. The results are
 //! processed on a thread that may block, and only a few walks run at a time.
 
+mod walk;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tanda_engine::{
-    ClusterView, VhostId, VhostInfo,
-    manage::monitor::{Depths, QueueSample, SampleQueues, SumQueues},
-};
+use tanda_engine::{ClusterView, VhostInfo, manage::monitor::QueueSample};
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
-use super::{ApiState, cluster, principal::Principal, problem::Problem};
-use crate::admin_handle::{AdminError, AdminHandle};
+pub(super) use self::walk::{Walk, has_directory};
+use super::{ApiState, principal::Principal, problem::Problem};
 
 /// Concurrent walks of each class of callers. A walk holds a sample of every queue.
 const WALKS_MAX: usize = 2;
@@ -41,6 +40,8 @@ pub(super) struct QueueRow<'a> {
     /// `None` on a single node.
     pub(super) cluster: Option<&'a ClusterView>,
     pub(super) sample: &'a QueueSample,
+    /// The queue's group has not answered, so the sample has no counts.
+    pub(super) is_unavailable: bool,
 }
 
 /// Calls `work` with the queues of `vhosts` that `principal` may see, in no particular order.
@@ -58,27 +59,39 @@ pub(super) async fn with_queues<T: Send + 'static>(
     };
     let permit = timeout(WAIT_MAX, Arc::clone(walks).acquire_owned()).await;
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
-    let slices = match vhosts.as_slice() {
-        [] => Vec::new(),
-        [only] => sample(&state.admin, Some(only.id)).await?,
-        _ => sample(&state.admin, None).await?,
+    let mut walk = Walk::begin(&state.shard, &state.admin).await;
+    let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
+    let (slices, unavailable) = if vhosts.is_empty() {
+        (Vec::new(), Vec::new())
+    } else {
+        (
+            walk.sample(only).await?,
+            walk.unavailable_queues(only).await?,
+        )
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
-    let view = cluster::view(state);
+    let view = walk.view;
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);
-        let rows = slices.iter().flatten().filter_map(|sample| {
+        let samples = slices.iter().flatten().map(|it| (it, false));
+        let samples = samples.chain(unavailable.iter().map(|it| (it, true)));
+        let rows = samples.filter_map(|(sample, is_unavailable)| {
             let vhost = *names.get(&sample.vhost)?;
             let may = sees_all || principal.has_any_permission(vhost, &sample.name);
             may.then_some(QueueRow {
                 vhost,
                 cluster: view.as_deref(),
                 sample,
+                is_unavailable,
             })
         });
+        let mut rows: Vec<_> = rows.collect();
+        if view.is_some() {
+            remove_partial_copies(&mut rows);
+        }
         // The client need not wait until the samples are freed. It may also have left.
-        drop(done.send(work(rows.collect())));
+        drop(done.send(work(rows)));
         drop(slices);
         drop(permit);
     });
@@ -90,25 +103,17 @@ pub(super) fn sees_all_queues(principal: &Principal) -> bool {
     principal.is_superadmin() || principal.can_monitor() && principal.key().is_none()
 }
 
-/// The depths of all queues. It costs less than a walk and holds no memory.
-pub(super) async fn sum(admin: &AdminHandle) -> Result<Depths, AdminError> {
-    let (mut sum, mut next) = (Depths::default(), Some(0));
-    while let Some(from) = next {
-        let slice = admin.ask(SumQueues { from }).await?;
-        (sum, next) = (sum + slice.part, slice.next);
-    }
-    Ok(sum)
-}
-
-async fn sample(
-    admin: &AdminHandle,
-    vhost: Option<VhostId>,
-) -> Result<Vec<Vec<QueueSample>>, AdminError> {
-    let (mut slices, mut next) = (Vec::new(), Some(0));
-    while let Some(from) = next {
-        let slice = admin.ask(SampleQueues { vhost, from }).await?;
-        slices.push(slice.part);
-        next = slice.next;
-    }
-    Ok(slices)
+/// Both groups list a moving queue, and the target has only a part of its messages.
+fn remove_partial_copies(rows: &mut Vec<QueueRow<'_>>) {
+    rows.sort_unstable_by_key(
+        |&QueueRow {
+             sample: it,
+             is_unavailable,
+             ..
+         }| {
+            let completeness = (is_unavailable, it.depths.messages);
+            (it.vhost, &it.name, std::cmp::Reverse(completeness))
+        },
+    );
+    rows.dedup_by_key(|&mut QueueRow { sample: it, .. }| (it.vhost, &it.name));
 }

@@ -7,14 +7,14 @@ use axum::{
     http::HeaderMap,
 };
 use tanda_api::health::{Health, Status};
-use tanda_engine::Caller;
+use tanda_engine::{Caller, ClusterView};
 use tanda_session::fila::Authentication;
 
 use super::{
     ApiState, alerts,
     auth::{AuthContext, Peer},
     body::Json,
-    cluster::{self, availability::Outage},
+    cluster::{availability::Outage, quorum},
     guard::UnknownHost,
     login,
     principal::Principal,
@@ -37,18 +37,31 @@ pub(super) async fn health(
     } else {
         login::resume(&state, peer, &headers)
     };
+    let view = quorum::settled_view(&state.shard).await;
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    Ok(Json(describe(&state, &snapshot, viewer.as_ref())))
+    Ok(Json(describe(
+        &state,
+        &snapshot,
+        view.as_deref(),
+        viewer.as_ref(),
+    )))
 }
 
-fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>) -> Health {
+fn describe(
+    state: &ApiState,
+    snapshot: &ShardStatus,
+    view: Option<&ClusterView>,
+    viewer: Option<&Principal>,
+) -> Health {
     let restrictions = &snapshot.node.restrictions;
-    let view = cluster::view(state);
-    let outage = view.as_deref().and_then(Outage::of).map(|it| it.cause);
+    let outage = view.and_then(Outage::of).map(|it| it.cause);
+    let stalled = view.and_then(quorum::stalled_groups);
     let status = if snapshot.failed.is_some() {
         Status::Failed
     } else if outage.is_some() {
         Status::Unavailable
+    } else if stalled.is_some() {
+        Status::QueuesUnavailable
     } else if snapshot.node.storage_full {
         Status::StorageFull
     } else if snapshot.node.memory_full {
@@ -64,7 +77,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
     let listeners = state.listeners.iter().map(|it| it.name);
     let authentication = state.authenticator.authentication();
     let warning = open_listeners_warning(&state.config, authentication, &users, listeners);
-    let mut alerts = alerts::of(snapshot, view.as_deref());
+    let mut alerts = alerts::of(snapshot, view);
     alerts.extend(alerts::of_restrictions(
         restrictions,
         viewer,
@@ -74,7 +87,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
         status,
         warnings: warning
             .into_iter()
-            .chain(state.clock_watcher.warnings(view.as_deref()))
+            .chain(state.clock_watcher.warnings(view))
             .collect(),
         ready: snapshot.failed.is_none() && outage.is_none(),
         alerts,
@@ -88,6 +101,7 @@ fn describe(state: &ApiState, snapshot: &ShardStatus, viewer: Option<&Principal>
             .failed
             .as_ref()
             .or(outage.as_ref())
+            .or(stalled.as_ref())
             .or(snapshot.node.storage_problem.as_ref())
             .cloned(),
         uptime_ms: state.clock.uptime_ms(),

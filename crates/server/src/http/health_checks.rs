@@ -14,7 +14,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::Json,
-    cluster::{self, availability::is_quorum_critical},
+    cluster::{self, availability::peer_alarms, quorum},
     nodes,
     overview::listener,
     pagination::bad_query,
@@ -37,7 +37,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .get(
             &path("local-alarms"),
             "Check for alarms on this node",
-            alarms,
+            local_alarms,
         )
         .error_object()
         .returns::<Check>();
@@ -113,24 +113,39 @@ fn failed(reason: &str, details: impl Into<Option<CheckDetails>>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, Json(check)).into_response()
 }
 
-/// A node knows only its own alarms, so the local and the cluster-wide check are the same.
 async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     authorize(&auth)?;
+    let mut alarms = own_alarms(&state).await?;
+    let view = cluster::view(&state).unwrap_or_default();
+    alarms.extend(peer_alarms(&view).map(|(node, resource)| Alarm {
+        node: cluster::name(Some(node.id)),
+        resource: resource.to_owned(),
+    }));
+    Ok(check_alarms(alarms))
+}
+
+async fn local_alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+    authorize(&auth)?;
+    own_alarms(&state).await.map(check_alarms)
+}
+
+async fn own_alarms(state: &ApiState) -> Result<Vec<Alarm>, Problem> {
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    let mut resources = snapshot.alarms.names();
-    if snapshot.failed.is_some() {
-        resources.push("log");
-    }
-    if resources.is_empty() {
-        return Ok(ok(None, None));
-    }
+    let mut resources = snapshot.local_alarms.names();
+    resources.extend(snapshot.failed.map(|_| "log"));
     let alarm = |resource: &str| Alarm {
-        node: cluster::own_name(&state),
+        node: cluster::own_name(state),
         resource: resource.to_owned(),
     };
-    let alarms = resources.into_iter().map(alarm).collect();
+    Ok(resources.into_iter().map(alarm).collect())
+}
+
+fn check_alarms(alarms: Vec<Alarm>) -> Response {
+    if alarms.is_empty() {
+        return ok(None, None);
+    }
     let reason = "There are alarms in effect in the cluster";
-    Ok(failed(reason, CheckDetails::Alarms { alarms }))
+    failed(reason, CheckDetails::Alarms { alarms })
 }
 
 async fn port_listener(
@@ -196,7 +211,7 @@ async fn quorum_critical(State(state): State<Arc<ApiState>>, auth: AuthContext) 
     Ok(
         match cluster::view(&state).filter(|it| it.nodes.len() != 1) {
             None => ok(Some("single node cluster"), None),
-            Some(view) if is_quorum_critical(&view) => {
+            Some(view) if quorum::is_critical(&view) => {
                 failed("The cluster would have no quorum without this node", None)
             }
             Some(_) => ok(None, None),

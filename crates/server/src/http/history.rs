@@ -14,11 +14,14 @@ use tanda_engine::{
 };
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{ApiState, auth::AuthContext, body::Json, census, problem::Problem, routes::Routes};
+use super::{
+    ApiState, auth::AuthContext, body::Json, census::Walk, problem::Problem, routes::Routes,
+};
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    admin_handle::AdminHandle,
     clock::Clock,
     registry::{Registry, Totals},
+    shard::Shard,
 };
 
 const INTERVAL_MS: u64 = 5000;
@@ -53,17 +56,23 @@ impl History {
     /// Takes a sample at every interval. Never returns.
     pub(crate) fn record(state: &ApiState) -> impl Future<Output = ()> + use<> {
         let (admin, registry) = (state.admin.clone(), Arc::clone(&state.registry));
-        Arc::clone(&state.history).run(admin, registry, state.clock.clone())
+        Arc::clone(&state.history).run(state.shard.clone(), admin, registry, state.clock.clone())
     }
 
-    async fn run(self: Arc<Self>, admin: AdminHandle, registry: Arc<Registry>, clock: Clock) {
+    async fn run(
+        self: Arc<Self>,
+        shard: Shard,
+        admin: AdminHandle,
+        registry: Arc<Registry>,
+        clock: Clock,
+    ) {
         let mut ticks = interval(Duration::from_millis(INTERVAL_MS));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let totals = registry.totals();
-            // An overloaded shard leaves a gap.
-            if let Ok(sample) = sample(&admin, clock.now(), totals.connections).await {
+            // An overloaded shard or an unavailable group leaves a gap.
+            if let Some(sample) = sample(&shard, &admin, clock.now(), totals.connections).await {
                 let mut samples = self.samples();
                 if samples.len() == SAMPLES_MAX {
                     samples.pop_front();
@@ -93,10 +102,16 @@ impl History {
     }
 }
 
-async fn sample(admin: &AdminHandle, at: Millis, connections: u64) -> Result<Sample, AdminError> {
-    let broker = admin.ask(ReadBroker {}).await?;
-    let depths = census::sum(admin).await?;
-    Ok(Sample {
+async fn sample(
+    shard: &Shard,
+    admin: &AdminHandle,
+    at: Millis,
+    connections: u64,
+) -> Option<Sample> {
+    let broker = admin.ask(ReadBroker {}).await.ok()?;
+    let mut walk = Walk::begin(shard, admin).await;
+    let depths = walk.sum().await.ok()?;
+    walk.is_complete().then(|| Sample {
         at_ms: at.0,
         publish_rate: broker.publish.rate(),
         deliver_rate: broker.queues.deliver_get().rate(),

@@ -47,7 +47,7 @@ pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
             bytes: node.memory_bytes,
             script_bytes: node.script_bytes,
             limit_bytes: node.memory_limit_bytes,
-            alarm: snapshot.alarms.memory,
+            alarm: snapshot.local_alarms.memory,
             full: node.memory_full,
         },
         snapshot: snapshot_of(node, state.clock.wall_offset()),
@@ -123,7 +123,8 @@ fn limits(state: &ApiState) -> node::Limits {
 pub(super) fn queues(queues: &[QueueSummary]) -> queue::List {
     let queue = |queue: &QueueSummary| queue::Summary {
         name: queue.name.clone(),
-        counts: counts(&queue.counts),
+        counts: Some(counts(&queue.counts)),
+        unavailable: false,
     };
     queue::List {
         queues: queues.iter().map(queue).collect(),
@@ -143,7 +144,7 @@ pub(super) fn details(vhost: &str, details: &QueueDetails, alarms: Alarms) -> qu
     }
 }
 
-fn counts(counts: &QueueCounts) -> queue::Counts {
+pub(super) fn counts(counts: &QueueCounts) -> queue::Counts {
     queue::Counts {
         depth: counts.depth,
         ready: counts.ready,

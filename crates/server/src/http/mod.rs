@@ -35,6 +35,7 @@ mod openapi;
 mod overview;
 mod pagination;
 mod parameters;
+mod partial_list;
 mod permissions;
 mod policies;
 mod principal;
@@ -111,6 +112,8 @@ pub(crate) struct ApiState {
     pub(crate) disk: Arc<RealDisk>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) census: Census,
+    /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
+    pub(crate) counter_history: Arc<tokio::sync::Mutex<metrics::CounterHistory>>,
     pub(crate) history: Arc<History>,
 }
 

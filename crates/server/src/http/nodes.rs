@@ -118,13 +118,15 @@ pub(super) fn not_local(state: &ApiState, name: &str) -> String {
     }
 }
 
-/// The other members. This node knows nothing about their resources.
+/// The other members. This node knows only the alarms of their resources.
 fn peers(state: &ApiState) -> Vec<Node> {
     let view = cluster::view(state).unwrap_or_default();
     let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
     let peer = |it: &NodeView| Node {
         running: it.is_reachable,
         being_drained: it.is_draining,
+        mem_alarm: it.is_reachable && it.is_memory_short,
+        disk_free_alarm: it.is_reachable && it.is_disk_short,
         ..unmeasured(cluster::name(Some(it.id)))
     };
     others.map(peer).collect()
@@ -154,7 +156,7 @@ pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
     let limits = || state.connections.iter().chain([&state.fila]);
     let sockets_used = limits().map(|it| it.now()).sum();
     let sockets_total = limits().map(|it| it.max()).sum();
-    let alarms = status.alarms;
+    let alarms = status.local_alarms;
     let view = cluster::view(state).unwrap_or_default();
     let own = view.own_id.and_then(|id| view.node(id));
     Node {

@@ -33,8 +33,12 @@ async fn show(
     vhosts.retain(|it| principal.can_see_vhost(&it.name));
     let exchanges = count_exchanges(&state, principal, &vhosts).await?;
     let broker = state.admin.ask(ReadBroker {}).await?;
-    let (depths, message_stats) = if census::sees_all_queues(principal) {
-        (census::sum(&state.admin).await?, broker_stats(&broker))
+    let (depths, unavailable, message_stats) = if census::sees_all_queues(principal) {
+        let mut walk = census::Walk::begin(&state.shard, &state.admin).await;
+        let mut depths = walk.sum().await?;
+        let unavailable = walk.unavailable_queues(None).await?.len() as u64;
+        depths.queues += unavailable;
+        (depths, unavailable, broker_stats(&broker))
     } else {
         visible_totals(&state, principal, vhosts).await?
     };
@@ -55,6 +59,7 @@ async fn show(
         object_totals: ObjectTotals {
             exchanges,
             queues: depths.queues,
+            unavailable_queues: Some(unavailable).filter(|it| *it > 0),
             consumers: depths.consumers,
             connections: totals.map(|_| state.fila.now()),
             channels: totals.map(|it| it.channels),
@@ -83,19 +88,20 @@ async fn count_exchanges(
     Ok(count)
 }
 
-/// Sums over the queues that the caller can access.
+/// Sums over the queues that the caller can access, with the number of unavailable ones.
 async fn visible_totals(
     state: &ApiState,
     principal: &Principal,
     vhosts: Vec<VhostInfo>,
-) -> Result<(Depths, MessageStats), Problem> {
+) -> Result<(Depths, u64, MessageStats), Problem> {
     census::with_queues(state, principal, vhosts, |rows| {
         let (mut depths, mut readings) = (Depths::default(), Readings::ZERO);
+        let unavailable = rows.iter().filter(|it| it.is_unavailable).count() as u64;
         for row in rows {
             depths = depths + row.sample.depths;
             readings += row.sample.readings();
         }
-        (depths, message_stats(&readings))
+        (depths, unavailable, message_stats(&readings))
     })
     .await
 }

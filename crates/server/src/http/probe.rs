@@ -8,10 +8,11 @@ use tanda_api::identity::Identity;
 
 use super::{
     ApiState,
-    cluster::{self, availability::Outage},
+    cluster::{self, availability::Outage, quorum},
 };
 
 pub(super) const PATH: &str = "/healthz";
+pub(super) const STOP_PATH: &str = "/stopz";
 
 type Verdict = (StatusCode, &'static str);
 
@@ -21,10 +22,16 @@ pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> Verdict {
     verdict(is_alive(&state).await)
 }
 
-/// Whether clients should be sent to this node.
+/// Whether clients should be sent to this node, and a rolling restart may continue.
 pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> Verdict {
-    let serves = cluster::view(&state).is_none_or(|it| Outage::of(&it).is_none());
+    let serves =
+        cluster::view(&state).is_none_or(|it| it.has_caught_up && Outage::of(&it).is_none());
     verdict(serves && is_alive(&state).await)
+}
+
+/// Whether this node may be stopped now.
+pub(super) async fn stoppable(State(state): State<Arc<ApiState>>) -> Verdict {
+    verdict(cluster::view(&state).is_none_or(|it| quorum::may_stop(&it, state.clock.wall_now())))
 }
 
 pub(super) async fn identity(State(state): State<Arc<ApiState>>) -> Json<Identity> {

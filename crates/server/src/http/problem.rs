@@ -121,6 +121,11 @@ impl Problem {
         Self::new(status, code, outcome.to_string(), hint)
     }
 
+    /// Whether [`Self::unavailable`] created this error.
+    pub(super) fn is_unavailable(&self) -> bool {
+        matches!(self.error.code.as_str(), "no_leader" | "outcome_unknown")
+    }
+
     /// For errors that do not carry their cause.
     pub(super) fn storage_full() -> Self {
         Self::insufficient_storage("the broker is out of memory or storage".to_owned())

@@ -11,12 +11,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{
-    rabbit_queue::Queue,
+    rabbit_queue::{DOWN, DownQueue, ListedQueue, Queue, QueueSettings},
     rates::{MessageStats, Rate},
     topology::Listing,
 };
 use tanda_engine::{
-    Millis, QueueKind,
+    ClusterView, Millis, QueueKind,
     manage::monitor::{Counter, Readings},
 };
 
@@ -38,10 +38,10 @@ const IDLE_MS: u64 = 10_000;
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/queues", "/api/queues/{vhost}"] {
         let route = routes.get(path, "List queues", list).query(LIST_OPTIONS);
-        route.returns::<Listing<Queue>>().error_object();
+        route.returns::<Listing<ListedQueue>>().error_object();
     }
     let route = routes.get("/api/queues/detailed", "List queues", detailed);
-    route.query(LIST_OPTIONS).returns::<Listing<Queue>>();
+    route.query(LIST_OPTIONS).returns::<Listing<ListedQueue>>();
 }
 
 async fn list(
@@ -83,6 +83,80 @@ async fn detailed(
 }
 
 impl QueueRow<'_> {
+    pub(super) fn running(&self) -> Queue {
+        let (it, depths) = (self.sample, &self.sample.depths);
+        let node = cluster::name(self.cluster.and_then(|view| view.leader_of(it.group)));
+        let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
+        Queue {
+            name: it.name.to_string(),
+            vhost: self.vhost.to_owned(),
+            kind: self.kind().to_owned(),
+            durable: it.durable,
+            auto_delete: it.auto_delete,
+            exclusive: it.exclusive,
+            arguments: arguments_json(&it.args),
+            policy: it.policy.policy.as_deref().map(str::to_owned),
+            operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
+            effective_policy_definition: arguments_json(&it.policy.definition),
+            pending_policy_keys: it.policy.pending.clone(),
+            leader: self.cluster.map(|_| node.clone()),
+            node,
+            members: self.replicas(false),
+            online: self.replicas(true),
+            state: "running".to_owned(),
+            memory: it.memory_bytes,
+            idle_since: self.idle_since().map(timestamp),
+            messages: depths.messages,
+            messages_details: all,
+            messages_ready: depths.ready,
+            messages_ready_details: ready,
+            messages_unacknowledged: depths.unacked,
+            messages_unacknowledged_details: unacked,
+            messages_delayed: depths.delayed,
+            messages_throttled: depths.throttled,
+            messages_behind: depths.behind,
+            messages_parked: depths.parked,
+            message_bytes: depths.bytes,
+            message_bytes_ready: self.ready_bytes(),
+            message_bytes_unacknowledged: it.unacked_bytes,
+            head_message_timestamp: it.oldest_at.map(|at| at.0 / 1000),
+            oldest_message_age_ms: self.oldest_age_ms(),
+            consumers: u32::try_from(depths.consumers).unwrap_or(u32::MAX),
+            consumer_details: None,
+            consumer_utilisation: it.utilisation,
+            consumer_capacity: it.utilisation,
+            message_stats: message_stats(it.readings()),
+        }
+    }
+
+    fn down(&self, view: &ClusterView) -> DownQueue {
+        let (id, it) = (self.sample.group, self.running());
+        let group = view.groups.iter().find(|it| it.id == id);
+        let mut reason = format!("group {id} has no leader, or its leader does not answer");
+        if !census::has_directory(view) {
+            reason.push_str("; settings are listed only after `tanda cluster finalize`");
+        }
+        DownQueue {
+            name: it.name,
+            vhost: it.vhost,
+            state: DOWN.to_owned(),
+            reason,
+            durable: it.durable,
+            exclusive: it.exclusive,
+            node: cluster::name(group.map(|it| it.planned_leader)),
+            members: it.members.unwrap_or_default(),
+            online: it.online.unwrap_or_default(),
+            settings: census::has_directory(view).then_some(QueueSettings {
+                kind: it.kind,
+                auto_delete: it.auto_delete,
+                arguments: it.arguments,
+                policy: it.policy,
+                operator_policy: it.operator_policy,
+                effective_policy_definition: it.effective_policy_definition,
+            }),
+        }
+    }
+
     pub(super) fn oldest_age_ms(&self) -> Option<u64> {
         self.sample.oldest_at.map(|it| it.until(self.sample.at))
     }
@@ -144,55 +218,16 @@ impl QueueRow<'_> {
 }
 
 impl Row for QueueRow<'_> {
-    type Json = Queue;
+    type Json = ListedQueue;
 
     fn name(&self) -> &str {
         &self.sample.name
     }
 
-    fn json(&self) -> Queue {
-        let (it, depths) = (self.sample, &self.sample.depths);
-        let node = cluster::name(self.cluster.and_then(|view| view.leader_of(it.group)));
-        let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
-        Queue {
-            name: it.name.to_string(),
-            vhost: self.vhost.to_owned(),
-            kind: self.kind().to_owned(),
-            durable: it.durable,
-            auto_delete: it.auto_delete,
-            exclusive: it.exclusive,
-            arguments: arguments_json(&it.args),
-            policy: it.policy.policy.as_deref().map(str::to_owned),
-            operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
-            effective_policy_definition: arguments_json(&it.policy.definition),
-            pending_policy_keys: it.policy.pending.clone(),
-            leader: self.cluster.map(|_| node.clone()),
-            node,
-            members: self.replicas(false),
-            online: self.replicas(true),
-            state: "running".to_owned(),
-            memory: it.memory_bytes,
-            idle_since: self.idle_since().map(timestamp),
-            messages: depths.messages,
-            messages_details: all,
-            messages_ready: depths.ready,
-            messages_ready_details: ready,
-            messages_unacknowledged: depths.unacked,
-            messages_unacknowledged_details: unacked,
-            messages_delayed: depths.delayed,
-            messages_throttled: depths.throttled,
-            messages_behind: depths.behind,
-            messages_parked: depths.parked,
-            message_bytes: depths.bytes,
-            message_bytes_ready: self.ready_bytes(),
-            message_bytes_unacknowledged: it.unacked_bytes,
-            head_message_timestamp: it.oldest_at.map(|at| at.0 / 1000),
-            oldest_message_age_ms: self.oldest_age_ms(),
-            consumers: u32::try_from(depths.consumers).unwrap_or(u32::MAX),
-            consumer_details: None,
-            consumer_utilisation: it.utilisation,
-            consumer_capacity: it.utilisation,
-            message_stats: message_stats(it.readings()),
+    fn json(&self) -> ListedQueue {
+        match self.cluster.filter(|_| self.is_unavailable) {
+            Some(view) => ListedQueue::Down(Box::new(self.down(view))),
+            None => ListedQueue::Running(Box::new(self.running())),
         }
     }
 
@@ -202,7 +237,8 @@ impl Row for QueueRow<'_> {
         Some(match path {
             "vhost" => self.vhost.into(),
             "type" => self.kind().into(),
-            "node" | "state" => SortKey::Missing,
+            "node" => SortKey::Missing,
+            "state" => u64::from(!self.is_unavailable).into(),
             "policy" => it.policy.policy.as_deref().unwrap_or_default().into(),
             "durable" => u64::from(it.durable).into(),
             "messages_details.rate" => SortKey::Number(depths.rates[0]),

@@ -11,7 +11,7 @@ use axum::{
 use tanda_api::{
     explain::Explanation,
     queue::{Details, List, Purged, Stats},
-    rabbit_queue::Queue,
+    rabbit_queue::{ListedQueue, Queue},
 };
 use tanda_engine::{
     MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
@@ -24,7 +24,7 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
-    census::{self, QueueRow},
+    census::{self, QueueRow, Walk},
     connections::consumers,
     explain::Viewer,
     fairness, json,
@@ -33,6 +33,7 @@ use super::{
     routes::Routes,
     users::no_vhost,
 };
+use crate::admin_handle::AdminError;
 
 type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
@@ -83,7 +84,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/queues/{vhost}/{name}", "Show a queue", one)
         .query(&[("columns", "The dotted paths of the fields to return")])
-        .returns::<Queue>()
+        .returns::<ListedQueue>()
         .error_object();
     routes
         .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
@@ -163,6 +164,32 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
+    async fn describe(&self, vhost: &str) -> Result<ListedQueue, Problem> {
+        let state = self.state;
+        let walk = Walk::begin(&state.shard, &state.admin).await;
+        let unavailable = walk.unavailable_queues(Some(self.vhost)).await?;
+        let found = unavailable.into_iter().find(|it| *it.name == *self.name);
+        let (is_unavailable, sample) = match found {
+            Some(it) => (true, Box::new(it)),
+            None => (false, self.sample().await?),
+        };
+        let view = super::cluster::view(state);
+        let row = QueueRow {
+            vhost,
+            cluster: view.as_deref(),
+            sample: &sample,
+            is_unavailable,
+        };
+        if is_unavailable {
+            return Ok(row.json());
+        }
+        let consumers = consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
+        Ok(ListedQueue::Running(Box::new(Queue {
+            consumer_details: Some(consumers.consumers),
+            ..row.running()
+        })))
+    }
+
     fn not_found(&self) -> Problem {
         Problem::queue_not_found(self.name)
     }
@@ -170,7 +197,17 @@ impl<'a> QueueRef<'a> {
 
 async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
     let vhost = state.gate.fila_vhost().await;
-    let mut queues = state.admin.ask(admin_call::ListQueues { vhost }).await?;
+    let is_complete = Walk::begin(&state.shard, &state.admin).await.is_complete();
+    let listed = match is_complete {
+        true => Some(state.admin.ask(admin_call::ListQueues { vhost }).await),
+        false => None,
+    };
+    let Some(listed) = listed.filter(|it| !matches!(it, Err(AdminError::Unavailable(_)))) else {
+        return super::partial_list::of(&state, &auth.principal, vhost)
+            .await
+            .map(Json);
+    };
+    let mut queues = listed?;
     queues.retain(|queue| {
         auth.principal
             .has_any_permission(&state.config.fila_vhost, &queue.name)
@@ -312,17 +349,7 @@ async fn one(
         return Err(Problem::queue_not_found(&name));
     }
     let queue = QueueRef::open(&state, &vhost, &name).await?;
-    let (vhost, sample) = (&*vhost, &*queue.sample().await?);
-    let consumers = consumers::of_queue(&state, queue.vhost, &name, CONSUMERS_MAX).await?;
-    let json = Queue {
-        consumer_details: Some(consumers.consumers),
-        ..QueueRow {
-            vhost,
-            cluster: super::cluster::view(&state).as_deref(),
-            sample,
-        }
-        .json()
-    };
+    let json = queue.describe(&vhost).await?;
     Ok(match Columns::read(&Query::read(query.as_deref())?) {
         Some(columns) => Json(columns.of(&json)).into_response(),
         None => Json(json).into_response(),

@@ -20,7 +20,14 @@ pub(super) async fn hold<B>(state: &ApiState, request: &mut Request<B>) -> Resul
     if state.gate.is_open() {
         return Ok(());
     }
-    if [probe::PATH, identity::PATH, auth::OPEN_PATH].contains(&request.uri().path()) {
+    if [
+        probe::PATH,
+        probe::STOP_PATH,
+        identity::PATH,
+        auth::OPEN_PATH,
+    ]
+    .contains(&request.uri().path())
+    {
         // The node may not have the users and keys yet, and these paths need none.
         request.headers_mut().remove(header::AUTHORIZATION);
         return Ok(());

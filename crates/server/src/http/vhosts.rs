@@ -109,21 +109,23 @@ async fn describe(
     });
     let vhosts = all.iter().map(|(it, _)| it.clone()).collect();
     census::with_queues(state, &auth.principal, vhosts, move |rows| {
-        let mut sums = BTreeMap::<VhostId, Depths>::new();
+        let mut sums = BTreeMap::<VhostId, (Depths, u64)>::new();
         for row in rows {
-            let sum = sums.entry(row.sample.vhost).or_default();
+            let (sum, unavailable) = sums.entry(row.sample.vhost).or_default();
             *sum = *sum + row.sample.depths;
+            *unavailable += u64::from(row.is_unavailable);
         }
         let all = all.into_iter();
         all.map(|(it, metadata)| {
-            vhost_json(it.name, &metadata, &sums.remove(&it.id).unwrap_or_default())
+            let (depths, unavailable) = sums.remove(&it.id).unwrap_or_default();
+            vhost_json(it.name, &metadata, &depths, unavailable)
         })
         .collect()
     })
     .await
 }
 
-fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths) -> Vhost {
+fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths, unavailable: u64) -> Vhost {
     let kind = metadata.default_queue_type.unwrap_or(QueueKind::Classic);
     Vhost {
         name,
@@ -135,6 +137,7 @@ fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths) -> Vhost 
         messages: depths.messages,
         messages_ready: depths.ready,
         messages_unacknowledged: depths.unacked,
+        unavailable_queues: Some(unavailable).filter(|it| *it > 0),
     }
 }
 

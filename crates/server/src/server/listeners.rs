@@ -235,6 +235,7 @@ impl ListenerDeps {
             certificates: self.certificates.clone(),
             tenant_requests: Default::default(),
             census: http::Census::default(),
+            counter_history: Arc::default(),
             history: Arc::default(),
         }
     }

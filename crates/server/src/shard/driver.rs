@@ -281,10 +281,12 @@ impl<D: Disk> Driver<D> {
         for control in std::mem::take(&mut self.taken.controls) {
             match control {
                 Control::Status(reply) => {
+                    let alarms = *self.watches.alarms.borrow();
                     let snapshot = ShardStatus {
                         node: self.node.stats(),
                         failed: self.node.failed().map(str::to_owned),
-                        alarms: *self.watches.alarms.borrow(),
+                        alarms,
+                        local_alarms: alarms,
                         commits: self.pace.histogram.clone(),
                     };
                     // The caller may have timed out.

@@ -12,13 +12,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use prometheus_client::metrics::histogram::Histogram;
 use tanda_cluster::{Handoff, Member, Packet};
 use tanda_engine::{ClusterView, ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
-use tanda_node::Tables;
+use tanda_node::{Node, Tables};
 use tokio::sync::watch;
 
 use super::{
     BackupReply, Control, DeletedVhosts, InboxLimits, ShardInbox, ShardStatus, ShardTaken,
+    counters::{GroupCounters, NodeCounters},
     dead_letter_log::DeadLetterLog,
     deferred::Deferred,
     dispatch::handle_slice,
@@ -28,7 +30,6 @@ use super::{
     members::{MemberHandle, Members},
     memory_report::MemoryReport,
     outboxes::Outboxes,
-    pace::Pace,
     replicas::Replicas,
     script_done,
     store_report::StoreReport,
@@ -49,6 +50,9 @@ pub(super) struct NodeParts {
     /// Queues a packet without blocking.
     pub(super) send: Arc<dyn Fn(Packet) + Send + Sync>,
     pub(super) members: Arc<Members>,
+    pub(super) counters: Arc<NodeCounters>,
+    /// The flush times of all groups, in seconds.
+    pub(super) commits: Histogram,
     pub(super) alarms: watch::Sender<Alarms>,
     pub(super) connection_bytes: Arc<AtomicUsize>,
     pub(super) clock: Clock,
@@ -59,6 +63,15 @@ pub(super) struct NodeParts {
 pub(super) enum Part {
     Meta(Box<MetaParts>),
     Replica(GroupId),
+}
+
+impl Part {
+    const fn group(&self) -> GroupId {
+        match self {
+            Self::Meta(_) => GroupId::META,
+            Self::Replica(group) => *group,
+        }
+    }
 }
 
 /// What only the member of the meta group has, which serves the node's connections.
@@ -102,7 +115,7 @@ pub(super) struct MemberDriver {
     handoffs: Vec<Handoff>,
     script_jobs: Vec<ScriptJob>,
     flushing: bool,
-    pace: Pace,
+    counters: GroupCounters,
     /// The requester of the backup in progress.
     backup: Option<BackupReply<RealDisk>>,
     /// The member has more work to do immediately.
@@ -136,6 +149,7 @@ impl MemberDriver {
                 Part::Meta(_) => node.alarms.clone(),
                 Part::Replica(_) => watch::Sender::default(),
             },
+            counters: node.counters.of(part.group()),
             member,
             node,
             part,
@@ -149,7 +163,6 @@ impl MemberDriver {
             packets: Vec::new(),
             script_jobs: Vec::new(),
             flushing: false,
-            pace: Pace::new(),
             backup: None,
             busy: true,
             stops_at: None,
@@ -169,6 +182,7 @@ impl MemberDriver {
             self.take_finished(now);
             self.route_requests(now);
             self.work(now, began);
+            self.counters.follow(self.group(), &self.member);
             self.answer(now);
             self.begin_jobs();
             self.release();
@@ -189,10 +203,7 @@ impl MemberDriver {
     }
 
     const fn group(&self) -> GroupId {
-        match self.part {
-            Part::Meta(_) => GroupId::META,
-            Part::Replica(group) => group,
-        }
+        self.part.group()
     }
 
     fn is_finished(&mut self) -> bool {
@@ -242,7 +253,7 @@ impl MemberDriver {
         for finished in self.taken.finished.drain(..) {
             match finished {
                 Finished::Flush(outcome, took) => {
-                    self.pace.note(took);
+                    self.node.commits.observe(took.as_secs_f64());
                     self.flushing = false;
                     self.member.on_flushed(now, outcome);
                 }
@@ -388,13 +399,15 @@ impl MemberDriver {
 
     fn answer(&mut self, now: Millis) {
         for control in std::mem::take(&mut self.taken.controls) {
+            let alarms = *self.alarms.borrow();
             // The requester may have timed out.
             match control {
                 Control::Status(reply) => drop(reply.send(ShardStatus {
                     node: self.member.stats(),
                     failed: self.member.failed().map(str::to_owned),
-                    alarms: *self.alarms.borrow(),
-                    commits: self.pace.histogram.clone(),
+                    alarms,
+                    local_alarms: alarms.local(self.member.node().is_some_and(Node::memory_short)),
+                    commits: self.node.commits.clone(),
                 })),
                 Control::Backup(reply) => match self.member.begin_backup() {
                     Ok(()) => self.backup = Some(reply),

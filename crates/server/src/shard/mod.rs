@@ -9,6 +9,7 @@
 //! This module connects those threads to the connections. It knows no protocols or sockets.
 
 mod broadcaster;
+mod counters;
 mod dead_letter_log;
 mod deferred;
 mod dispatch;
@@ -58,10 +59,12 @@ use tokio::{
 
 pub(crate) use self::{
     broadcaster::{BroadcastGuard, Broadcaster},
+    counters::{Monotonic, NodeTotals},
     inbox::InboxLimits,
     mailbox::Mailbox,
 };
 use self::{
+    counters::NodeCounters,
     driver::{Driver, Helpers},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
@@ -122,8 +125,11 @@ pub(crate) struct ShardStatus {
     pub(crate) node: NodeStats,
     /// Why the log failed, if it has.
     pub(crate) failed: Option<String>,
+    /// The alarms of all nodes, which block this node's publishers.
     pub(crate) alarms: Alarms,
-    /// The durations of flushes, in seconds.
+    /// The alarms that this node causes.
+    pub(crate) local_alarms: Alarms,
+    /// The durations of the flushes of all groups, in seconds.
     pub(crate) commits: Histogram,
 }
 
@@ -136,6 +142,7 @@ pub(crate) struct Shard {
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
     /// Empty on a single node with one shard.
     members: Arc<Members>,
+    counters: Arc<NodeCounters>,
     /// `None` on a single node with one shard.
     transfers: Option<Arc<Transfers>>,
     /// For small packets and for large ones.
@@ -198,6 +205,8 @@ impl Shard {
         let node = NodeParts {
             send,
             members: Arc::clone(&shard.members),
+            counters: Arc::clone(&shard.counters),
+            commits: pace::histogram(),
             alarms: shard.alarms.clone(),
             connection_bytes: shard.connection_bytes(),
             clock,
@@ -234,6 +243,7 @@ impl Shard {
             connection_bytes: Arc::default(),
             cluster: None,
             members: Arc::default(),
+            counters: Arc::default(),
             transfers: None,
             packet_memory: [(); 2].map(|()| Arc::new(Semaphore::new(PACKET_BYTES_MAX as usize))),
         };
@@ -364,10 +374,21 @@ impl Shard {
             // A replica that was discarded meanwhile does not answer.
             if let Ok(it) = answer.await.ok()? {
                 status.node.add(it.node);
+                status.local_alarms = status.local_alarms.or(it.local_alarms);
                 status.failed = status.failed.or(it.failed);
             }
         }
+        if self.cluster.is_some() {
+            let totals = self.totals();
+            status.node.read_errors = totals.read_errors;
+            status.node.snapshot_failures = totals.snapshot_failures;
+        }
         Some(status)
+    }
+
+    /// What this node of a cluster has counted since its start.
+    pub(crate) fn totals(&self) -> NodeTotals {
+        self.counters.totals()
     }
 
     /// A backup of everything that a group has confirmed so far, from this node's replica, to be

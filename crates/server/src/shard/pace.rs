@@ -38,12 +38,17 @@ pub(super) struct Pace {
     pub(super) histogram: Histogram,
 }
 
+/// An empty histogram of flush times. Its clones share their counts.
+pub(super) fn histogram() -> Histogram {
+    Histogram::new(exponential_buckets(0.000_125, 2.0, 17))
+}
+
 impl Pace {
     /// Assumes a slow disk until measurements show otherwise.
     pub(super) fn new() -> Self {
         Self {
             average: 4 * QUICK,
-            histogram: Histogram::new(exponential_buckets(0.000_125, 2.0, 17)),
+            histogram: histogram(),
         }
     }
 

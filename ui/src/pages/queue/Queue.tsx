@@ -1,13 +1,13 @@
 // The page of one queue: the explanation, then a tab for each task.
 
 import { send } from "../../api/client";
-import type { QueueInfo } from "../../api/objects";
+import { isRunning, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Card, Page, Tabs } from "../../components/layout";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
-import { Badge } from "../../components/values";
+import { Badge, Prose } from "../../components/values";
 import * as format from "../../format";
 import { navigate } from "../../state/route";
 import { account } from "../../state/session";
@@ -25,7 +25,7 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const id = { vhost, name };
   const resource = useApi("/api/queues/{vhost}/{name}", id, { everyMs: 1000 });
   const access = useApi("/api/tanda/vhosts/{vhost}/access/{name}", id, { everyMs: 0 }).data;
-  const queue = resource.data;
+  const queue = isRunning(resource.data) ? resource.data : undefined;
   const samples = useSamples(queue);
   const mayInspect = Boolean(access?.configure || account().can_monitor);
   const tabs = [
@@ -50,21 +50,28 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
       actions={actions}
     >
       <Loaded from={resource}>
-        {(queue) => (
-          <>
-            {mayInspect && <Findings queue={id} />}
-            <Tabs
-              base={["queues", vhost, name]}
-              labels={tabs.filter((label) => typeof label === "string")}
-              current={tab}
-            />
-            {tab === "" && <Activity queue={queue} samples={samples} mayInspect={mayInspect} />}
-            {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
-            {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
-            {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
-            {tab === "settings" && <Settings queue={queue} mayInspect={mayInspect} />}
-          </>
-        )}
+        {(queue) =>
+          !isRunning(queue) ? (
+            <Empty icon="warning" title="The queue is unavailable">
+              Its messages cannot be counted or delivered, because <Prose text={queue.reason} />.
+              Its replicas are on {queue.members.join(", ") || "unknown nodes"}.
+            </Empty>
+          ) : (
+            <>
+              {mayInspect && <Findings queue={id} />}
+              <Tabs
+                base={["queues", vhost, name]}
+                labels={tabs.filter((label) => typeof label === "string")}
+                current={tab}
+              />
+              {tab === "" && <Activity queue={queue} samples={samples} mayInspect={mayInspect} />}
+              {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
+              {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
+              {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
+              {tab === "settings" && <Settings queue={queue} mayInspect={mayInspect} />}
+            </>
+          )
+        }
       </Loaded>
     </Page>
   );

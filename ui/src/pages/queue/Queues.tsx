@@ -1,5 +1,5 @@
 import { send } from "../../api/client";
-import type { QueueInfo } from "../../api/objects";
+import { isRunning, type ListedQueue, type QueueInfo } from "../../api/objects";
 import { Action } from "../../components/dialog";
 import { Checkbox, Input, Select, TextArea, VhostSelect } from "../../components/fields";
 import type { Values } from "../../components/form";
@@ -7,7 +7,7 @@ import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import type { Column } from "../../components/Table";
-import { Count, Link, Rate } from "../../components/values";
+import { Badge, Count, Link, Rate } from "../../components/values";
 import * as format from "../../format";
 import { href, navigate } from "../../state/route";
 import { scoped, useVhostColumn } from "../scope";
@@ -31,8 +31,7 @@ const rated = (
   cell: (it) => <Rate of={it.message_stats[field]} />,
 });
 
-export const QUEUE_COLUMNS: Column<QueueInfo>[] = [
-  { label: "Name", sort: "name", cell: (it) => <Link to={["queues", it.vhost, it.name]} /> },
+const NUMBERS: Column<QueueInfo>[] = [
   counted("Messages", "messages", false),
   counted("Ready", "messages_ready"),
   counted("In flight", "messages_unacknowledged"),
@@ -47,6 +46,28 @@ export const QUEUE_COLUMNS: Column<QueueInfo>[] = [
   rated("Published", "publish_details"),
   rated("Delivered", "deliver_get_details"),
   counted("Consumers", "consumers"),
+];
+
+export const QUEUE_COLUMNS: Column<ListedQueue>[] = [
+  {
+    label: "Name",
+    sort: "name",
+    cell: (it) => (
+      <>
+        <Link to={["queues", it.vhost, it.name]} />
+        {!isRunning(it) && (
+          <>
+            {" "}
+            <Badge tone="critical">unavailable</Badge>
+          </>
+        )}
+      </>
+    ),
+  },
+  ...NUMBERS.map((column) => ({
+    ...column,
+    cell: (it: ListedQueue) => (isRunning(it) ? column.cell(it) : <span class="muted">?</span>),
+  })),
 ];
 
 export function Queues() {

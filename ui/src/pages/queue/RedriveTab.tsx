@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { ApiError } from "../../api/client";
-import type { QueueInfo } from "../../api/objects";
+import { isRunning, type QueueInfo } from "../../api/objects";
 import { type Resource, useApi } from "../../api/polling";
 import { Select } from "../../components/fields";
 import { Card } from "../../components/layout";
@@ -68,7 +68,8 @@ export function RedriveTab({ queue }: { queue: QueueInfo }) {
 
 function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
   const { vhost } = queue;
-  const holder = useApi("/api/queues/{vhost}/{name}", { vhost, name: source.name }).data;
+  const listed = useApi("/api/queues/{vhost}/{name}", { vhost, name: source.name }).data;
+  const holder = isRunning(listed) ? listed : undefined;
   const text = {
     dlq: `holds ${holder ? format.plural(holder.messages, "dead letter") : "the dead letters"}.`,
     target: `receives from the dead-letter exchange. Only the dead letters of ${queue.name} move.`,

@@ -37,7 +37,18 @@ family! { Monitor:
         /// Keys per queue.
         top: usize,
     } -> Vec<Served>;
+    /// Like [`SampleQueues`], for the meta group's entries of the queues that data groups hold.
+    /// Only their settings are meaningful. Needs cluster version 2.
+    SampleDirectory {
+        /// `None` selects every virtual host.
+        vhost: Option<VhostId>,
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<QueueSample>>;
 }
+
+/// In a cluster, the bits of a list's cursor from here on are the group.
+pub const GROUP_SHIFT: u32 = 26;
 
 /// The most queues in one [`ServedKeys`].
 pub const SERVED_QUEUES_MAX: usize = 32;
@@ -45,7 +56,9 @@ pub const SERVED_QUEUES_MAX: usize = 32;
 impl Reply {
     pub(super) fn weight_bytes(&self) -> usize {
         match self {
-            Self::SampleQueues(slice) => size_of_val(slice.part.as_slice()),
+            Self::SampleQueues(slice) | Self::SampleDirectory(slice) => {
+                size_of_val(slice.part.as_slice())
+            }
             Self::ServedKeys(queues) => queues.iter().map(|it| it.keys.len() * 64).sum(),
             Self::ReadBroker(_) | Self::SumQueues(_) | Self::SampleQueue(_) => {
                 size_of::<QueueSample>()
@@ -158,6 +171,23 @@ pub struct BrokerReadings {
     pub queues_deleted: Reading,
 }
 
+impl BrokerReadings {
+    /// Adds the counters of an engine of `group`.
+    pub fn add_group(&mut self, group: crate::GroupId, other: &Self) {
+        self.queues += &other.queues;
+        self.publish += other.publish;
+        self.confirm += other.confirm;
+        self.queues_declared += other.queues_declared;
+        // The meta group routes every message, and creates and deletes every queue.
+        if group.is_meta() {
+            self.dropped += other.dropped;
+            self.returned += other.returned;
+            self.queues_created += other.queues_created;
+            self.queues_deleted += other.queues_deleted;
+        }
+    }
+}
+
 /// The depths of one queue, or their sums over several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Depths {
@@ -268,6 +298,35 @@ pub struct QueueSample {
 }
 
 impl QueueSample {
+    /// A durable queue of which only the name and the group are known.
+    #[must_use]
+    pub fn named(group: crate::GroupId, vhost: VhostId, name: Arc<str>) -> Self {
+        Self {
+            group,
+            id: QueueId::default(),
+            vhost,
+            name,
+            durable: true,
+            exclusive: false,
+            auto_delete: false,
+            kind: QueueKind::Classic,
+            args: Bytes::new(),
+            policy: crate::AppliedPolicy::default(),
+            depths: Depths {
+                queues: 1,
+                ..Depths::default()
+            },
+            unacked_bytes: 0,
+            memory_bytes: 0,
+            oldest_at: None,
+            active_at: Millis(0),
+            at: Millis(0),
+            utilisation: 0.0,
+            has_served_keys: false,
+            readings: None,
+        }
+    }
+
     /// Its counters.
     #[must_use]
     pub fn readings(&self) -> &Readings {

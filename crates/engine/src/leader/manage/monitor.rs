@@ -1,7 +1,7 @@
 //! Statistics of queues and of the broker.
 
 use crate::leader::Cx;
-use crate::leader::monitor::sampler::Sampler;
+use crate::leader::monitor::sampler::{Sampler, Scope};
 use crate::manage::monitor::{Reply, Request, SERVED_QUEUES_MAX, Served, ServedKeys};
 use crate::{Engine, Event, Lsn, ReplyTo};
 
@@ -18,9 +18,13 @@ pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request:
         Request::ReadBroker(_) => (Reply::ReadBroker(Box::new(engine.monitor.read())), false),
         Request::SumQueues(it) => (Reply::SumQueues(sampler.sum(it.from)), false),
         Request::SampleQueues(it) => {
-            let slice = sampler.slice(it.vhost, it.from);
+            let slice = sampler.slice(Scope::Held, it.vhost, it.from);
             let is_last = slice.next.is_none();
             (Reply::SampleQueues(slice), is_last)
+        }
+        Request::SampleDirectory(it) => {
+            let slice = sampler.slice(Scope::Directory, it.vhost, it.from);
+            (Reply::SampleDirectory(slice), true)
         }
         Request::SampleQueue(it) => {
             let queues = sampler.queues;

@@ -137,6 +137,12 @@ impl Monitor {
 }
 
 impl Engine {
+    /// The counters of this engine since its start.
+    #[must_use]
+    pub fn readings(&self) -> BrokerReadings {
+        self.monitor.read()
+    }
+
     #[inline]
     pub(crate) fn count(&mut self, index: QueueIndex, counter: Counter, count: usize) {
         let queue = self.state.queues.at_mut(index);

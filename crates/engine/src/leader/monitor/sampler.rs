@@ -19,6 +19,15 @@ const LANES_MAX: u32 = 4096;
 /// Leases whose sizes are added up; each costs 1.
 const LEASES_MAX: usize = 256;
 
+/// The queues that a walk visits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// This engine has their messages.
+    Held,
+    /// The meta group has only their names and settings.
+    Directory,
+}
+
 pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
     pub(crate) monitor: &'a Monitor,
@@ -32,16 +41,21 @@ pub(crate) struct Sampler<'a> {
 impl<'a> Sampler<'a> {
     pub(crate) fn sum(&mut self, from: u32) -> Slice<Depths> {
         let mut part = Depths::default();
-        let next = self.walk(from, |this, queue| {
+        let next = self.walk(Scope::Held, from, |this, queue| {
             part = part + Depths::of(&queue.counts(), this.trend(queue).0);
         });
         Slice { part, next }
     }
 
-    pub(crate) fn slice(&mut self, vhost: Option<VhostId>, from: u32) -> Slice<Vec<QueueSample>> {
+    pub(crate) fn slice(
+        &mut self,
+        scope: Scope,
+        vhost: Option<VhostId>,
+        from: u32,
+    ) -> Slice<Vec<QueueSample>> {
         let left = self.queues.end().saturating_sub(from) as usize;
         let mut part = Vec::with_capacity(left.min(SLICE_BUDGET / QUEUE_COST));
-        let next = self.walk(from, |this, queue| {
+        let next = self.walk(scope, from, |this, queue| {
             if vhost.is_none_or(|it| it == queue.identity().vhost) {
                 part.push(this.sample(queue));
             }
@@ -51,14 +65,20 @@ impl<'a> Sampler<'a> {
     }
 
     /// Visits queues until the budget is spent, and returns the index to continue at.
-    fn walk(&mut self, from: u32, mut visit: impl FnMut(&mut Self, &'a Queue)) -> Option<u32> {
+    fn walk(
+        &mut self,
+        scope: Scope,
+        from: u32,
+        mut visit: impl FnMut(&mut Self, &'a Queue),
+    ) -> Option<u32> {
         let queues = self.queues;
+        let is_in_scope = |it: &&Queue| it.is_listed() == (scope == Scope::Held);
         for index in from..queues.end() {
             if self.spent >= SLICE_BUDGET {
                 return Some(index);
             }
             self.spent += 1;
-            if let Some(queue) = queues.get(index).filter(|it| it.is_listed()) {
+            if let Some(queue) = queues.get(index).filter(is_in_scope) {
                 self.spent += QUEUE_COST - 1;
                 visit(self, queue);
             }
@@ -71,7 +91,7 @@ impl<'a> Sampler<'a> {
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
         QueueSample {
-            group: self.group,
+            group: queue.home().group(self.group),
             id: identity.id,
             vhost: identity.vhost,
             name: identity.name.clone(),

@@ -9,13 +9,17 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::health::Alert;
-use tanda_engine::{ClusterView, GroupView, Membership, NodeId, NodeView, OwnState};
+use tanda_engine::{ClusterView, NodeView, OwnState};
 use tokio::time::timeout;
 
+use super::{changes, quorum};
 use crate::http::{ApiState, auth, login, problem::Problem};
 
 /// How long a request waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+const GROUP_ADVICE: &str =
+    "start any missing node; `tanda cluster status --queues` lists the queues of each group";
 
 /// Why a node cannot serve requests. Anyone may see the texts, so they name members only by ID.
 #[derive(Debug, PartialEq, Eq)]
@@ -74,20 +78,11 @@ impl IntoResponse for Outage {
     }
 }
 
-/// An alert if the node cannot serve requests, or serves them with a missing or damaged node.
+/// An alert if the node cannot serve requests, or a group or another node has failed.
 pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     let (resource, cause, advice) = match Outage::of(view) {
         Some(outage) => ("cluster", outage.cause, outage.advice),
-        None if let Some(group) = view.groups.iter().find(|it| has_lost_quorum(view, it)) => (
-            "group",
-            format!(
-                "group {} has lost its quorum, so its queues stand still; \
-                 this node does not reach {}",
-                group.id,
-                missing(view.nodes.iter()).unwrap_or_default()
-            ),
-            "start the missing nodes; `tanda cluster status --queues` lists the group's queues",
-        ),
+        None if let Some(cause) = quorum::stalled_groups(view) => ("group", cause, GROUP_ADVICE),
         None if let Some(nodes) = names(
             view.nodes
                 .iter()
@@ -114,41 +109,6 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
     })
 }
 
-fn has_lost_quorum(view: &ClusterView, group: &GroupView) -> bool {
-    group.leader.is_none() && !has_majority(view, group, None)
-}
-
-/// Whether this node reaches a majority of a group's voters, not counting `without`.
-fn has_majority(view: &ClusterView, group: &GroupView, without: Option<NodeId>) -> bool {
-    let voters = group
-        .replicas
-        .iter()
-        .filter(|it| it.membership == Membership::Voter);
-    let mut voters: Vec<_> = voters.map(|it| it.node).collect();
-    // No leader has reported since this node started.
-    if voters.is_empty() {
-        voters.clone_from(&group.planned);
-    }
-    let is_reached =
-        |id: &&NodeId| Some(**id) != without && view.node(**id).is_some_and(|it| it.is_reachable);
-    // A replica that is still recovering cannot stand in for this node's.
-    let is_down = |id: &NodeId| group.replicas.iter().any(|it| it.node == *id && !it.is_up);
-    let counts = |id: &&NodeId| is_reached(id) && !(without.is_some() && is_down(id));
-    2 * voters.iter().filter(counts).count() > voters.len()
-}
-
-/// Whether any group would lose its quorum without this node.
-pub(in crate::http) fn is_quorum_critical(view: &ClusterView) -> bool {
-    let is_other = |node: &&NodeView| Some(node.id) != view.own_id;
-    let voters = view.voters().count();
-    let others = view.voters().filter(is_other);
-    let is_voter = view.voters().any(|node| !is_other(&node));
-    let is_needed =
-        |it: &GroupView| has_majority(view, it, None) && !has_majority(view, it, view.own_id);
-    is_voter && 2 * others.filter(|node| node.is_reachable).count() <= voters
-        || view.groups.iter().any(is_needed)
-}
-
 /// Refuses requests while the node's users and keys may be outdated or it reaches no quorum. It
 /// runs before authentication, so that permissions are checked against current tables.
 pub(in crate::http) async fn require(
@@ -165,13 +125,24 @@ pub(in crate::http) async fn require(
         |view: &Arc<ClusterView>| view.own_state != OwnState::Stale || !view.has_quorum();
     drop(timeout(CURRENT_TIMEOUT, cluster.wait_for(is_settled)).await);
     let outage = || Outage::of(&cluster.borrow());
-    if let Some(outage) = outage() {
+    let is_done = changes::is_completed_removal(&cluster.borrow(), &request);
+    if let Some(outage) = outage().filter(|_| !is_done) {
         return outage.into_response();
     }
     let response = next.run(request).await;
     // The quorum may have been lost meanwhile. A write keeps its error, which states its outcome.
     let has_failed = is_read && response.status() == StatusCode::SERVICE_UNAVAILABLE;
-    let outage = has_failed.then(outage).flatten();
+    let of_group = || {
+        let problem = response.extensions().get::<Problem>();
+        problem.filter(|it| it.is_unavailable())?;
+        let cause = quorum::stalled_groups(&cluster.borrow())?;
+        Some(Outage {
+            code: "no_leader",
+            cause,
+            advice: GROUP_ADVICE,
+        })
+    };
+    let outage = has_failed.then(|| outage().or_else(of_group)).flatten();
     outage.map_or(response, Outage::into_response)
 }
 
@@ -182,10 +153,21 @@ pub(super) fn is_local(path: &str, is_read: bool) -> bool {
     path == login::PATH || is_read && (is_check || is_status || path.starts_with("/api/nodes"))
 }
 
-/// The other nodes that are short of disk space, as in [`names`].
-pub(in crate::http) fn short_of_disk(view: &ClusterView) -> Option<String> {
-    let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
-    names(others.filter(|it| it.is_reachable && it.is_disk_short))
+/// Each alarm of another node, with its resource.
+pub(in crate::http) fn peer_alarms(view: &ClusterView) -> impl Iterator<Item = (&NodeView, &str)> {
+    let others = view
+        .nodes
+        .iter()
+        .filter(|it| Some(it.id) != view.own_id && it.is_reachable);
+    others.flat_map(|node| {
+        let all = [
+            (node.is_memory_short, "memory"),
+            (node.is_disk_short, "disk"),
+        ];
+        all.into_iter()
+            .filter(|it| it.0)
+            .map(move |it| (node, it.1))
+    })
 }
 
 fn missing<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
@@ -193,7 +175,7 @@ fn missing<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
 }
 
 /// `node 2` or `nodes 2, 3`; `None` if there are none.
-fn names<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
+pub(in crate::http) fn names<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<String> {
     let ids: Vec<_> = nodes.map(|it| it.id.to_string()).collect();
     let plural = if ids.len() == 1 { "" } else { "s" };
     (!ids.is_empty()).then(|| format!("node{plural} {}", ids.join(", ")))

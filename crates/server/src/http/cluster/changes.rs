@@ -1,15 +1,26 @@
 //! Drains and removes nodes, moves the leadership, and finalizes an upgrade.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
-    extract::{Path, State},
-    http::StatusCode,
+    extract::{Path, Request, State},
+    http::{Method, StatusCode},
 };
-use tanda_engine::{ClusterChange, ClusterChangeError, NodeId, admin_call::ChangeCluster};
+use tanda_engine::{
+    ClusterChange, ClusterChangeError, ClusterView, NodeId, admin_call::ChangeCluster,
+};
+use tokio::time::timeout;
 
 use super::PATH;
-use crate::http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routes::Routes};
+use crate::{
+    admin_handle::AdminError,
+    cluster::is_removed,
+    http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routes::Routes},
+};
+
+/// How long a response waits for this node's view to show the change.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
+const REPETITIONS_MAX: usize = 5;
 
 type Api = State<Arc<ApiState>>;
 type Done = Result<StatusCode, Problem>;
@@ -75,8 +86,61 @@ async fn finalize(State(state): Api, auth: AuthContext) -> Done {
 
 /// `id` is the node that the change names, if any.
 async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(), Problem> {
-    let result = state.admin.ask(ChangeCluster { change }).await?;
-    result.map_err(|error| problem(state, error, id))
+    let asked = ask(state, change);
+    let Some(mut views) = state.shard.cluster() else {
+        return asked.await?.map_err(|error| problem(state, error, id));
+    };
+    // The leader does not answer a node that it has removed.
+    let has_left = async {
+        let has_left = |it: &Arc<ClusterView>| {
+            is_removed(it) && it.own_id.map(ClusterChange::Remove) == Some(change)
+        };
+        views.wait_for(has_left).await.is_ok()
+    };
+    let result = tokio::select! {
+        biased;
+        true = has_left => return Ok(()),
+        result = asked => result?,
+    };
+    result.map_err(|error| problem(state, error, id))?;
+    // The operator's next command reads this node's view.
+    drop(timeout(VIEW_TIMEOUT, views.wait_for(|it| shows(it, change))).await);
+    Ok(())
+}
+
+/// Repeats a request that has failed although the change is logged. The leader waits only a few
+/// seconds, and the handovers of a drain may take longer.
+async fn ask(
+    state: &ApiState,
+    change: ClusterChange,
+) -> Result<Result<(), ClusterChangeError>, AdminError> {
+    for _ in 0..REPETITIONS_MAX {
+        let result = state.admin.ask(ChangeCluster { change }).await;
+        let is_logged = super::view(state).is_some_and(|it| it.has_quorum() && shows(&it, change));
+        if matches!(result, Ok(Ok(()) | Err(ClusterChangeError::NodeNotFound))) || !is_logged {
+            return result;
+        }
+    }
+    state.admin.ask(ChangeCluster { change }).await
+}
+
+fn shows(view: &ClusterView, change: ClusterChange) -> bool {
+    let is_draining = |id| view.node(id).is_some_and(|it| it.is_draining);
+    match change {
+        ClusterChange::Drain(id) => is_draining(id),
+        ClusterChange::CancelDrain(id) => !is_draining(id),
+        ClusterChange::MoveLeader(id) => view.leader == Some(id),
+        ClusterChange::MoveGroup(group, id) => view.leader_of(group) == Some(id),
+        ClusterChange::Remove(id) => view.node(id).is_none(),
+        ClusterChange::Finalize => view.nodes.iter().all(|it| it.info.version <= view.version),
+    }
+}
+
+/// Whether a request asks a removed node for its own removal. A client repeats that request while
+/// the replicas move, and the removal may happen between two attempts.
+pub(super) fn is_completed_removal(view: &ClusterView, request: &Request) -> bool {
+    let is_named = |id| request.uri().path() == format!("{PATH}/nodes/{id}");
+    is_removed(view) && request.method() == Method::DELETE && view.own_id.is_some_and(is_named)
 }
 
 pub(super) fn node_id(id: &str) -> Result<NodeId, Problem> {

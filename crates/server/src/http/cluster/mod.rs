@@ -3,6 +3,7 @@
 pub(super) mod availability;
 mod changes;
 mod placement;
+pub(super) mod quorum;
 mod rebalancing;
 #[cfg(test)]
 pub(super) mod tests;
@@ -79,15 +80,18 @@ fn describe(view: &ClusterView) -> Cluster {
         has_quorum: view.has_quorum(),
         commit_index: view.commit_index,
         nodes: view.nodes.iter().map(member).collect(),
-        groups: view.groups.iter().map(group).collect(),
+        groups: view.groups.iter().map(|it| group(view, it)).collect(),
     }
 }
 
-fn group(group: &GroupView) -> api::Group {
+fn group(view: &ClusterView, group: &GroupView) -> api::Group {
     let replica = |it: &ReplicaView| api::Replica {
         node: it.node.0,
         membership: membership(it.membership),
         up: it.is_up,
+        catching_up: !it.is_up
+            && it.lag_entries > 0
+            && view.node(it.node).is_some_and(|node| node.is_reachable),
         lag_entries: it.lag_entries,
     };
     let mut replicas: Vec<_> = group.replicas.iter().map(replica).collect();
@@ -129,6 +133,7 @@ fn member(node: &NodeView) -> Member {
         reachable: node.is_reachable,
         draining: node.is_draining,
         disk_alarm: node.is_disk_short,
+        memory_alarm: node.is_memory_short,
         damaged: node.is_damaged,
         lag_entries: node.lag_entries,
         clock_skew_ms: node.clock_skew_ms,

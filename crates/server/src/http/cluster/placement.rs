@@ -1,6 +1,6 @@
 //! Shows the group of each queue, and moves a queue to another leader.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     extract::{Path, State},
@@ -8,11 +8,12 @@ use axum::{
 };
 use tanda_api::cluster::{PlacedQueue, Placement};
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest,
-    admin_call::InspectQueue,
+    AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
+    QueueKey, VhostInfo, admin_call::InspectQueue,
 };
+use tokio::time::sleep;
 
-use super::{PATH, changes};
+use super::{PATH, changes, quorum};
 use crate::{
     http::{
         ApiState, auth::AuthContext, body::Json, census::sees_all_queues, problem::Problem,
@@ -20,6 +21,10 @@ use crate::{
     },
     listing,
 };
+
+const MOVE_POLL: Duration = Duration::from_millis(200);
+/// The number of polls after which the outcome of a move stays unknown.
+const MOVE_POLLS_MAX: usize = 1_500;
 
 type Api = State<Arc<ApiState>>;
 
@@ -38,11 +43,7 @@ async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, P
     };
     let (mut queues, principal) = (Vec::new(), &auth.principal);
     for vhost in listing::vhosts(&state.admin).await? {
-        let GroupReply::Homes(homes) = state.admin.ask(GroupRequest::ListHomes(vhost.id)).await?
-        else {
-            return Err(Problem::stopped());
-        };
-        for (name, group) in homes {
+        for (name, group) in listing::homes(&state.admin, vhost.id).await? {
             if sees_all_queues(principal) || principal.has_any_permission(&vhost.name, &name) {
                 let moving = census
                     .moves
@@ -69,7 +70,8 @@ async fn move_queue(
     let to = changes::node_id(&id)?;
     let vhosts = listing::vhosts(&state.admin).await?;
     let vhost = vhosts.iter().find(|it| it.name == vhost_name);
-    let vhost = vhost.ok_or_else(|| Problem::queue_not_found(&name))?.id;
+    let info = vhost.ok_or_else(|| Problem::queue_not_found(&name))?;
+    let vhost = info.id;
     let found = state
         .admin
         .ask(InspectQueue {
@@ -80,20 +82,46 @@ async fn move_queue(
     found.map_err(|_not_found| Problem::queue_not_found(&name))?;
     let result = match super::view(&state) {
         Some(_) => {
-            state
-                .admin
-                .ask(MoveQueue(GroupRequest::Move {
-                    vhost,
-                    name: name.clone(),
-                    to,
-                }))
-                .await?
+            let request = GroupRequest::Move {
+                vhost,
+                name: name.clone(),
+                to,
+            };
+            match state.admin.ask(MoveQueue(request)).await {
+                Ok(Ok(())) => Ok(()),
+                // A long move outlasts its request, and a new leader refuses one that is in progress.
+                _ if leader_after_move(&state, info, &name).await == Some(to) => Ok(()),
+                failure => failure?,
+            }
         }
         None => Err(ClusterChangeError::NodeNotFound),
     };
     result.map_err(|error| changes::problem(&state, error, &id))?;
     auth.audit_success("MoveQueueLeader", &name);
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Waits until a queue is not moving, and returns the node that leads it.
+async fn leader_after_move(state: &ApiState, vhost: &VhostInfo, name: &str) -> Option<NodeId> {
+    for _ in 0..MOVE_POLLS_MAX {
+        let GroupReply::Census(census) = state.admin.ask(GroupRequest::Census).await.ok()? else {
+            return None;
+        };
+        if !census
+            .moves
+            .iter()
+            .any(|it| *it.vhost == vhost.name && *it.queue == *name)
+        {
+            break;
+        }
+        sleep(MOVE_POLL).await;
+    }
+    let request = GroupRequest::Locate(vec![(QueueKey::Name(vhost.id, name.into()), None)]);
+    let GroupReply::Located(mut located) = state.admin.ask(request).await.ok()? else {
+        return None;
+    };
+    let group = located.places.pop()??.group;
+    quorum::settled_view(&state.shard).await?.leader_of(group)
 }
 
 struct MoveQueue(GroupRequest);

@@ -1,6 +1,6 @@
-use tanda_engine::NodeInfo;
+use tanda_engine::{GroupId, Millis, NodeInfo};
 
-use super::{availability::*, *};
+use super::{availability::*, quorum::*, *};
 
 /// Node 1's view of three voters and the learner 4.
 pub(in crate::http) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) -> ClusterView {
@@ -15,6 +15,8 @@ pub(in crate::http) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) 
         is_draining: false,
         is_reachable: !down.contains(&id),
         is_disk_short: false,
+        is_memory_short: false,
+        is_caught_up: !down.contains(&id),
         is_damaged: false,
         role: NodeRole::Follower,
         lag_entries: id,
@@ -50,7 +52,7 @@ fn each_state_has_its_outage() {
 
 #[test]
 fn alerts_name_the_missing_nodes() {
-    let cause = |state, down| alert(&view(state, None, down)).map(|it| it.cause);
+    let cause = |state, down| alert(&view(state, Some(2), down)).map(|it| it.cause);
     assert_eq!(cause(OwnState::Current, &[]), None);
     let degraded = "This node does not reach node 4.";
     assert_eq!(cause(OwnState::Current, &[4]).unwrap(), degraded);
@@ -61,11 +63,78 @@ fn alerts_name_the_missing_nodes() {
 
 #[test]
 fn a_voter_is_critical_if_the_others_are_no_majority() {
-    assert!(!is_quorum_critical(&view(OwnState::Current, None, &[4])));
+    assert!(!is_critical(&view(OwnState::Current, None, &[4])));
     let mut degraded = view(OwnState::Current, None, &[3]);
-    assert!(is_quorum_critical(&degraded));
+    assert!(is_critical(&degraded));
     degraded.own_id = Some(NodeId(4));
-    assert!(!is_quorum_critical(&degraded));
+    assert!(!is_critical(&degraded));
+}
+
+/// All nodes are reachable, and group 1 has its replicas on nodes 1, 2 and 4.
+fn with_group(leader: Option<u64>, lagging: &[u64]) -> ClusterView {
+    let replica = |id| ReplicaView {
+        node: NodeId(id),
+        membership: Membership::Voter,
+        is_up: !lagging.contains(&id),
+        lag_entries: 0,
+    };
+    let groups = vec![GroupView {
+        id: GroupId(1),
+        leader: leader.map(NodeId),
+        planned_leader: NodeId(2),
+        planned: [1, 2, 4].map(NodeId).into(),
+        replicas: [1, 2, 4].map(replica).into(),
+    }];
+    ClusterView {
+        groups,
+        ..view(OwnState::Current, Some(2), &[])
+    }
+}
+
+#[test]
+fn a_group_stands_still_without_a_leader_or_a_majority_that_is_up() {
+    assert_eq!(stalled_groups(&with_group(Some(2), &[4])), None);
+    for (view, text) in [
+        (with_group(None, &[]), "group 1 has no leader"),
+        (with_group(Some(2), &[1, 4]), "group 1 has no quorum"),
+        (view(OwnState::Current, None, &[]), "group 0 has no leader"),
+    ] {
+        assert!(stalled_groups(&view).unwrap().starts_with(text), "{text}");
+    }
+}
+
+#[test]
+fn nodes_stop_in_turn_and_only_while_the_other_replicas_are_up() {
+    let times = |view: &ClusterView, id| -> Vec<u64> {
+        let view = ClusterView {
+            own_id: Some(NodeId(id)),
+            ..view.clone()
+        };
+        (20_000..60_000)
+            .step_by(250)
+            .filter(|at| may_stop(&view, Millis(*at)))
+            .collect()
+    };
+    let [first, second] = [1, 2].map(|id| times(&with_group(Some(2), &[]), id));
+    let gaps = first
+        .iter()
+        .flat_map(|a| second.iter().map(|b| a.abs_diff(*b)));
+    assert!(gaps.min() >= Some(4_000));
+    for view in [with_group(Some(2), &[4]), with_group(None, &[])] {
+        assert!(is_critical(&view) && times(&view, 1).is_empty());
+        assert!(!times(&view, 3).is_empty());
+    }
+}
+
+#[test]
+fn only_other_reachable_nodes_have_peer_alarms() {
+    let mut view = view(OwnState::Current, Some(2), &[3]);
+    view.nodes[..3]
+        .iter_mut()
+        .for_each(|it| it.is_memory_short = true);
+    view.nodes[3].is_disk_short = true;
+    let alarms: Vec<_> = peer_alarms(&view).map(|it| (it.0.id.0, it.1)).collect();
+    assert_eq!(alarms, [(2, "memory"), (4, "disk")]);
 }
 
 #[test]

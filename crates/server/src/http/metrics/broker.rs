@@ -86,7 +86,7 @@ pub(super) fn node(out: &mut Families, node: &Node) {
 }
 
 pub(super) fn storage(out: &mut Families, status: &ShardStatus) {
-    let (node, alarms) = (&status.node, status.alarms);
+    let (node, alarms) = (&status.node, status.local_alarms);
     let family = out.family("tanda_alarm", "1 while a resource is low or has failed");
     for (resource, is_raised) in [
         ("memory", alarms.memory || node.memory_full),

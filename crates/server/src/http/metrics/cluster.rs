@@ -44,7 +44,7 @@ const PER_GROUP: [(&str, &str, GroupValue); 3] = [
     ),
     (
         "tanda_cluster_group_replicas_up",
-        "Replicas that the group's leader hears; 0 without a leader",
+        "Replicas that are reachable and have caught up; 0 without a leader",
         |it| {
             let up = it.replicas.iter().filter(|replica| replica.is_up);
             it.leader.map_or(0, |_| up.count() as u64)
@@ -63,7 +63,7 @@ const PER_GROUP: [(&str, &str, GroupValue); 3] = [
     ),
 ];
 
-pub(super) fn add(out: &mut Families, view: &ClusterView) {
+pub(super) fn add(out: &mut Families, view: &ClusterView, snapshots_received: u64) {
     let is_current = view.own_state == OwnState::Current;
     for (name, help, value) in [
         (
@@ -110,7 +110,7 @@ pub(super) fn add(out: &mut Families, view: &ClusterView) {
         (
             "tanda_cluster_snapshots_received_total",
             "Snapshots that this node has received",
-            view.snapshots_received,
+            snapshots_received,
         ),
     ] {
         out.one(name, help, value);
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn the_view_is_exported_and_documented() {
         let mut families = Families::default();
-        add(&mut families, &view(OwnState::Stale, None, &[2, 3]));
+        add(&mut families, &view(OwnState::Stale, None, &[2, 3]), 0);
         let (mut registry, mut text) = (Registry::default(), String::new());
         registry.register_collector(Box::new(families));
         prometheus_text::encode(&mut text, &registry).unwrap();

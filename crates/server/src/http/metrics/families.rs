@@ -16,7 +16,7 @@ pub(super) struct Families(Vec<Family>);
 #[derive(Debug)]
 pub(super) struct Family {
     /// A name that ends in `_total` is a counter, and any other a gauge.
-    name: &'static str,
+    pub(super) name: &'static str,
     help: &'static str,
     series: Vec<(Labels, f64)>,
 }

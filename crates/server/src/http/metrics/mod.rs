@@ -2,6 +2,7 @@
 
 mod broker;
 mod cluster;
+mod counter_history;
 mod families;
 mod queues;
 mod quotas;
@@ -15,8 +16,12 @@ use axum::{
 };
 use prometheus_client::{encoding::prometheus_text, registry::Registry};
 use tanda_engine::{ClusterView, OwnState, manage::monitor::ReadBroker};
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, timeout},
+};
 
+pub(crate) use self::counter_history::CounterHistory;
 use self::{families::Families, queues::TopQueues};
 use super::{
     ApiState, auth::AuthContext, census, nodes, parameters, problem::Problem, routes::Routes,
@@ -44,19 +49,25 @@ async fn scrape(
     broker::connections(&mut families, &state.registry.totals());
     broker::build(&mut families);
     let view = super::cluster::view(&state);
+    // A single node has one engine, whose counters need no history.
+    let history = view.as_ref().map(|_| Arc::clone(&state.counter_history));
+    let mut history = history.unwrap_or_default().lock_owned().await;
     // A failed log or a lost quorum refuses requests, and its alert needs the scrape to succeed.
     let top = match view {
         None if status.failed.is_some() => None,
         None => {
             identity(&mut families, &state).await?;
-            Some(engine(&mut families, &state, &auth).await?)
+            broker::messages(&mut families, &*state.admin.ask(ReadBroker {}).await?);
+            Some(engine(&mut families, &mut history, &state, &auth).await?)
         }
-        Some(view) => member(&mut families, &state, &auth, &view).await,
+        Some(view) => member(&mut families, &mut history, &state, &auth, &view).await,
     };
     let text = spawn_blocking(move || {
         if let Some(top) = top {
-            top.add_to(&mut families);
+            top.add_to(&mut families, &mut history);
         }
+        history.end_scrape(Instant::now());
+        drop(history);
         let mut registry = Registry::default();
         let help = "Time to write and sync one batch of the log";
         registry.register("tanda_commit_duration_seconds", help, status.commits);
@@ -72,14 +83,18 @@ async fn scrape(
     Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response())
 }
 
-/// Only the leader reports queues and messages, so that a sum over all nodes counts them once.
+/// Each node reports the messages of its own engines, and only the leader reports queues. A sum
+/// over all nodes thus counts everything once.
 async fn member(
     families: &mut Families,
+    history: &mut CounterHistory,
     state: &ApiState,
     auth: &AuthContext,
     view: &ClusterView,
 ) -> Option<TopQueues> {
-    cluster::add(families, view);
+    let totals = state.shard.totals();
+    cluster::add(families, view, totals.snapshots_received);
+    broker::messages(families, &totals.messages);
     if view.own_state != OwnState::Current || view.leader.is_none() {
         return None;
     }
@@ -88,9 +103,14 @@ async fn member(
         .ok()?
         .ok()?;
     if !view.is_leader() {
+        let visible = timeout(LEADER_TIMEOUT, super::quotas::visible(state, auth)).await;
+        let limits_max = settings::count(state.config.metrics_queues_max);
+        quotas::add_local(families, history, &visible.ok()?.ok()?, limits_max);
         return None;
     }
-    engine(families, state, auth).await.ok()
+    let mut top = engine(families, history, state, auth).await.ok()?;
+    top.check_leaders(&*super::cluster::view(state)?);
+    Some(top)
 }
 
 async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Problem> {
@@ -101,13 +121,13 @@ async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Probl
 
 async fn engine(
     families: &mut Families,
+    history: &mut CounterHistory,
     state: &ApiState,
     auth: &AuthContext,
 ) -> Result<TopQueues, Problem> {
-    broker::messages(families, &*state.admin.ask(ReadBroker {}).await?);
     let limits_max = settings::count(state.config.metrics_queues_max);
     let visible = super::quotas::visible(state, auth).await?;
-    quotas::add(families, &visible, limits_max);
+    quotas::add(families, history, &visible, limits_max);
     top_queues(state, auth).await
 }
 

@@ -2,11 +2,15 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
+use tanda_engine::ClusterView;
 use tanda_engine::manage::monitor::{
     Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys,
 };
 
-use super::families::{Families, Labels};
+use super::{
+    counter_history::{CounterHistory, Source},
+    families::{Families, Labels},
+};
 use crate::{
     admin_handle::{AdminError, AdminHandle},
     http::census::QueueRow,
@@ -17,12 +21,18 @@ pub(super) struct TopQueues {
     listed: Vec<Listed>,
     /// The sum of all others.
     omitted: Depths,
+    /// Their depths are unknown, so they have only counters.
+    unavailable: Vec<Listed>,
+    /// Includes those without series.
+    unavailable_count: u64,
 }
 
 struct Listed {
     vhost: String,
     sample: QueueSample,
     served: Served,
+    /// `None` if the counters are unknown, or cannot be attributed to one leader.
+    source: Option<Source>,
 }
 
 /// A name, its help text, and its value.
@@ -103,6 +113,7 @@ impl TopQueues {
     /// older queue, so that the choice is stable. A tenth of the places are reserved for the
     /// longest queue of each virtual host.
     pub(super) fn select(mut rows: Vec<QueueRow<'_>>, max: usize) -> Self {
+        let unavailable: Vec<_> = rows.extract_if(.., |it| it.is_unavailable).collect();
         if rows.len() > max {
             let longest = |it: &QueueRow<'_>| (Reverse(it.sample.depths.messages), it.sample.id);
             let busiest = |it: &QueueRow<'_>| {
@@ -125,14 +136,19 @@ impl TopQueues {
             rest.select_nth_unstable_by_key(max / 2, busiest);
         }
         let omitted = rows.iter().skip(max).map(|it| it.sample.depths);
-        let listed = rows.iter().take(max).map(|it| Listed {
-            vhost: it.vhost.to_owned(),
-            sample: it.sample.clone(),
-            served: Served::default(),
-        });
         Self {
             omitted: omitted.fold(Depths::default(), |sum, it| sum + it),
-            listed: listed.collect(),
+            listed: rows.iter().take(max).map(Listed::new).collect(),
+            unavailable: unavailable.iter().take(max).map(Listed::new).collect(),
+            unavailable_count: unavailable.len() as u64,
+        }
+    }
+
+    /// Disregards the counters of each group whose leader has changed during the scrape.
+    pub(super) fn check_leaders(&mut self, view: &ClusterView) {
+        for it in &mut self.listed {
+            it.source
+                .take_if(|it| it.leader != view.leader_of(it.group));
         }
     }
 
@@ -153,12 +169,24 @@ impl TopQueues {
         Ok(())
     }
 
-    pub(super) fn add_to(&self, out: &mut Families) {
+    pub(super) fn add_to(&self, out: &mut Families, history: &mut CounterHistory) {
         let all = self
             .listed
             .iter()
             .fold(self.omitted, |sum, it| sum + it.sample.depths);
-        out.one("rabbitmq_queues", "Queues", all.queues);
+        out.one(
+            "rabbitmq_queues",
+            "Queues",
+            all.queues + self.unavailable_count,
+        );
+        let help = "Queues whose group has no leader or does not answer";
+        out.one("tanda_queues_unavailable", help, self.unavailable_count);
+        let family = out.family("tanda_queue_available", "1 if the queue's group answers");
+        for (queues, value) in [(&self.listed, 1.0), (&self.unavailable, 0.0)] {
+            queues
+                .iter()
+                .for_each(|it| family.add(it.labels(None), value));
+        }
         out.one("rabbitmq_consumers", "Consumers", all.consumers);
         let help = "Queues without series of their own";
         out.one("tanda_metrics_omitted_queues", help, self.omitted.queues);
@@ -171,9 +199,6 @@ impl TopQueues {
             let unnamed = vec![("vhost", String::new()), ("queue", String::new())];
             family.add(unnamed, value(&self.omitted) as f64);
         }
-        for (name, help, value) in COUNTERS {
-            self.each(out, name, help, |it| value(it.readings()) as f64);
-        }
         let help = "Share of recent time in which a consumer could take a message";
         self.each(out, "rabbitmq_queue_consumer_utilisation", help, |it| {
             it.utilisation
@@ -182,14 +207,32 @@ impl TopQueues {
         self.each(out, "tanda_queue_oldest_message_age_seconds", help, |it| {
             it.oldest_at.map_or(0, |at| at.until(it.at)) as f64 / 1000.0
         });
-        let help = "Messages moved to a dead-letter queue or exchange";
-        let family = out.family("tanda_queue_messages_dead_lettered_total", help);
-        for it in &self.listed {
-            for (reason, total) in it.sample.readings().dead_letters().filter(|it| it.1 > 0) {
-                family.add(it.labels(Some(("reason", reason.name()))), total as f64);
+        self.add_counters(out, history);
+        self.add_keys(out, history);
+    }
+
+    fn add_counters(&self, out: &mut Families, history: &mut CounterHistory) {
+        let all = || self.listed.iter().chain(&self.unavailable);
+        for (name, help, value) in COUNTERS {
+            let family = out.family(name, help);
+            for it in all() {
+                history.add(
+                    family,
+                    it.labels(None),
+                    it.reading(value(it.sample.readings())),
+                );
             }
         }
-        self.add_keys(out);
+        let help = "Messages moved to a dead-letter queue or exchange";
+        let family = out.family("tanda_queue_messages_dead_lettered_total", help);
+        for it in all() {
+            for (reason, value) in it.sample.readings().dead_letters() {
+                let labels = it.labels(Some(("reason", reason.name())));
+                if let Some(total @ 1..) = history.total(family, &labels, it.reading(value)) {
+                    family.add(labels, total as f64);
+                }
+            }
+        }
     }
 
     fn each(
@@ -205,14 +248,15 @@ impl TopQueues {
         }
     }
 
-    fn add_keys(&self, out: &mut Families) {
+    fn add_keys(&self, out: &mut Families, history: &mut CounterHistory) {
         let keys = || {
             let queues = self.listed.iter();
             queues.flat_map(|queue| queue.served.keys.iter().map(move |it| (queue, it)))
         };
         let family = out.family("tanda_fairness_key_delivered_total", "Deliveries of a key");
         for (queue, (key, reading)) in keys() {
-            family.add(queue.labels(Some(("key", key))), reading.total as f64);
+            let labels = queue.labels(Some(("key", key)));
+            history.add(family, labels, queue.reading(reading.total));
         }
         let help = "A key's share of its queue's recent deliveries";
         let family = out.family("tanda_fairness_key_share_ratio", help);
@@ -229,6 +273,25 @@ impl TopQueues {
 }
 
 impl Listed {
+    fn new(row: &QueueRow<'_>) -> Self {
+        let (queue, group) = (row.sample.id, row.sample.group);
+        let leader = row.cluster.and_then(|it| it.leader_of(group));
+        Self {
+            vhost: row.vhost.to_owned(),
+            sample: row.sample.clone(),
+            served: Served::default(),
+            source: (!row.is_unavailable).then_some(Source {
+                queue,
+                group,
+                leader,
+            }),
+        }
+    }
+
+    fn reading(&self, value: u64) -> Option<(Source, u64)> {
+        self.source.map(|it| (it, value))
+    }
+
     fn labels(&self, more: Option<(&'static str, &str)>) -> Labels {
         let labels = [("vhost", &*self.vhost), ("queue", &*self.sample.name)];
         let labels = labels.into_iter().chain(more);

@@ -1,0 +1,136 @@
+//! Lists, alarms and metrics while leaders change and nodes fail.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{
+    harness::{Cluster, wait_for},
+    status::get,
+};
+use crate::cli::broker::Broker;
+
+fn get_json(node: &Broker, path: &str) -> Value {
+    serde_json::from_str(&get(node, path).unwrap()).unwrap()
+}
+
+/// Checks that every list has `count` queues, and marks `queue` as unavailable.
+pub(super) fn assert_unavailable(node: &Broker, queue: &str, count: usize) {
+    let path = format!("/api/queues/%2F/{queue}");
+    wait_for("the mark", || {
+        get(node, &path).filter(|it| it.contains("\"down\""))
+    });
+    assert_eq!(node.run("health").code, 1);
+    let all = get_json(node, "/api/queues");
+    let all = all.as_array().unwrap();
+    let listed = all.iter().find(|it| it["name"] == queue).unwrap();
+    assert!(
+        listed["state"] == "down" && listed["messages"].is_null(),
+        "{listed}"
+    );
+    assert_eq!(
+        (all.len(), listed["type"].as_str()),
+        (count, Some("classic"))
+    );
+    let totals = &get_json(node, "/api/overview")["object_totals"];
+    assert!(
+        totals["queues"] == count && totals["unavailable_queues"].is_u64(),
+        "{totals}"
+    );
+    assert!(get_json(node, "/api/vhosts/%2F")["unavailable_queues"].is_u64());
+    for command in ["queue list", "queue list --vhost /", "top --count 1"] {
+        let table = node.ok(command);
+        assert!(
+            table
+                .lines()
+                .any(|it| it.starts_with(queue) && it.contains("unavailable")),
+            "{table}"
+        );
+    }
+    assert_eq!(get(node, "/api/definitions"), None);
+}
+
+/// The newest value of each counter, by node and series.
+#[derive(Default)]
+struct Counters(BTreeMap<(usize, String), f64>);
+
+impl Counters {
+    /// Scrapes all nodes, and checks that no counter has fallen.
+    fn scrape(&mut self, cluster: &Cluster) {
+        for index in cluster.running() {
+            let text = get(cluster.node(index), "/metrics").unwrap();
+            let series = text.lines().filter(|it| !it.starts_with('#'));
+            for line in series.filter(|it| it.contains("_total") || it.contains("_count")) {
+                let (name, value) = line.rsplit_once(' ').unwrap();
+                let value: f64 = value.parse().unwrap();
+                let before = self.0.insert((index, name.to_owned()), value);
+                assert!(before <= Some(value), "{line} after {before:?}");
+            }
+        }
+    }
+
+    fn sum(&self, name: &str) -> f64 {
+        self.0
+            .iter()
+            .filter(|it| it.0.1 == name)
+            .map(|it| it.1)
+            .sum()
+    }
+}
+
+#[test]
+fn counters_outlast_leaders_and_a_node_confirms_its_own_removal() {
+    let mut cluster = Cluster::start();
+    let (node, mut counters) = (cluster.node(0), Counters::default());
+    node.ok("queue create jobs");
+    let [second, third] = [1, 2].map(|index| cluster.id(index));
+    for change in [
+        format!("move jobs {second}"),
+        format!("move jobs {third}"),
+        format!("drain {third}"),
+    ] {
+        node.ok("send jobs hello");
+        counters.scrape(&cluster);
+        node.ok(&format!("cluster {change}"));
+        counters.scrape(&cluster);
+    }
+    let commits = counters.sum("tanda_commit_duration_seconds_count");
+    (0..10).for_each(|_| drop(node.ok("send jobs hello")));
+    counters.scrape(&cluster);
+    assert!(counters.sum("tanda_commit_duration_seconds_count") >= commits + 20.0);
+    node.ok("queue delete jobs --yes");
+    counters.scrape(&cluster);
+    assert_eq!(
+        counters.sum("rabbitmq_global_messages_received_total"),
+        13.0
+    );
+
+    cluster.node(2).ok(&format!("cluster remove {third} --yes"));
+    cluster.wait_for_exit(2);
+    counters.scrape(&cluster);
+}
+
+#[test]
+fn an_alarm_names_the_node_that_has_it() {
+    let mut cluster = Cluster::new(2);
+    cluster.start_node(0, &[]);
+    cluster.start_node(1, &["--disk-alarm=1000000GiB"]);
+    let name = format!("on node {}", cluster.id(1));
+    for index in [0, 1] {
+        let node = cluster.node(index);
+        wait_for("readiness", || get(node, "/readyz"));
+        wait_for("the alarm", || {
+            node.run("health").out.contains(&name).then_some(())
+        });
+        assert_eq!(get(node, "/api/health/checks/alarms"), None);
+        assert_eq!(
+            get(node, "/api/health/checks/local-alarms").is_some(),
+            index == 0
+        );
+        let nodes = get_json(node, "/api/nodes");
+        assert_eq!(
+            [0, 1].map(|at| nodes[at]["disk_free_alarm"] == true),
+            [index == 1, index == 0]
+        );
+    }
+}

@@ -1,0 +1,100 @@
+//! Which members of a group have caught up, and how far the others lag.
+//!
+//! A status alone does not say that: a restarted member reports itself as a follower before it
+//! knows what it has missed, and reports a snapshot as applied from its first part on.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{Millis, NodeId, NodeRole};
+
+use crate::peers::{Peers, Status};
+
+/// A member has fallen behind if it lacks an entry that was committed this long ago.
+const BEHIND_MS: u64 = 5_000;
+/// How long the leaders of data groups may still report the replicas of a process that has ended.
+const OUTDATED_MS: u64 = 2_400;
+
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The newest commit index that any member has reported.
+    commit: u64,
+    members: BTreeMap<NodeId, MemberProgress>,
+}
+
+#[derive(Debug, Default)]
+struct MemberProgress {
+    incarnation: u64,
+    /// The applied index, without a snapshot in transfer.
+    applied: u64,
+    is_incomplete: bool,
+    /// The commit index that the member should reach next, and since when.
+    target: Option<(u64, Millis)>,
+    is_caught_up: bool,
+    /// When the process was last heard, unless it has announced its end.
+    heard_at: Option<Millis>,
+    /// The same for the previous process.
+    crashed_at: Option<Millis>,
+}
+
+impl Progress {
+    pub(crate) fn follow(&mut self, now: Millis, own_id: NodeId, own: &Status, peers: &Peers) {
+        let statuses = || peers.ids().filter_map(|id| Some((id, peers.status(id)?)));
+        self.commit = statuses().map(|it| it.1.commit).fold(own.commit, u64::max);
+        self.members
+            .retain(|id, _| *id == own_id || peers.get(*id).is_some());
+        for (id, status) in statuses().chain([(own_id, own)]) {
+            let it = self.members.entry(id).or_default();
+            it.on_status(status, peers.get(id).and_then(|peer| peer.heard_at));
+            let is_reachable = id == own_id || peers.is_reachable(now, id);
+            if is_reachable && !status.is_leaving && !it.is_incomplete {
+                it.pursue(now, self.commit);
+            } else {
+                (it.target, it.is_caught_up) = (None, false);
+            }
+        }
+    }
+
+    pub(crate) fn is_caught_up(&self, id: NodeId) -> bool {
+        self.members.get(&id).is_some_and(|it| it.is_caught_up)
+    }
+
+    /// Never 0 while the member has no complete state.
+    pub(crate) fn lag_entries(&self, id: NodeId) -> u64 {
+        self.members.get(&id).map_or(0, |it| {
+            self.commit
+                .saturating_sub(it.applied)
+                .max(it.is_incomplete.into())
+        })
+    }
+
+    /// Whether a node has restarted so quickly that reports may describe its previous process.
+    pub(crate) fn has_just_restarted(&self, now: Millis, id: NodeId) -> bool {
+        let crashed_at = self.members.get(&id).and_then(|it| it.crashed_at);
+        crashed_at.is_some_and(|at| now < at.after_ms(OUTDATED_MS))
+    }
+}
+
+impl MemberProgress {
+    fn on_status(&mut self, status: &Status, heard_at: Option<Millis>) {
+        if core::mem::replace(&mut self.incarnation, status.incarnation) != status.incarnation {
+            (self.target, self.is_caught_up, self.crashed_at) = (None, false, self.heard_at);
+        }
+        self.heard_at = heard_at.filter(|_| !status.is_leaving);
+        self.is_incomplete = status.role == NodeRole::CatchingUp;
+        if !self.is_incomplete {
+            self.applied = status.applied;
+        }
+    }
+
+    /// Under load, a status is always behind the commit index, so it is compared with an older one.
+    fn pursue(&mut self, now: Millis, commit: u64) {
+        let (index, since) = *self.target.get_or_insert((commit, now));
+        let is_in_time = now < since.after_ms(BEHIND_MS);
+        if self.applied >= index.min(commit) {
+            self.is_caught_up = is_in_time || self.applied >= commit;
+            self.target = Some((commit, now));
+        } else {
+            self.is_caught_up &= is_in_time;
+        }
+    }
+}
