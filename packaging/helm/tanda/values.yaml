@@ -8,6 +8,9 @@ image:
 # Three nodes tolerate one failure, and five tolerate two. Further nodes do not vote.
 replicas: 3
 
+# How long a terminating pod waits for the other replicas of its groups before it is killed.
+terminationGracePeriodSeconds: 3600
+
 # The Secret with the keys cluster-secret, username and password. Empty: the release's name.
 secretName: ""
 
@@ -26,6 +29,8 @@ resources:
 
 service:
   type: ClusterIP
+  # ClientIP or None. Empty: None for a LoadBalancer, because AWS refuses ClientIP, else ClientIP.
+  sessionAffinity: ""
   annotations: {}
 
 # Further options, such as TANDA_LOG_FORMAT: json.

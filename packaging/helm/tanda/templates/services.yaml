@@ -7,8 +7,8 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "tanda.selector" . | nindent 4 }}
-  # A session of the web UI belongs to one node.
-  sessionAffinity: ClientIP
+  {{- $affinity := ternary "None" "ClientIP" (eq .Values.service.type "LoadBalancer") }}
+  sessionAffinity: {{ .Values.service.sessionAffinity | default $affinity }}
   ports:
     {{- range $name, $port := include "tanda.clientPorts" . | fromYaml }}
     - name: {{ $name }}

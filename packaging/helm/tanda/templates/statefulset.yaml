@@ -17,6 +17,7 @@ spec:
       labels: {{- include "tanda.labels" . | nindent 8 }}
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       automountServiceAccountToken: false
       # The variables of a service named tanda would look like options.
       enableServiceLinks: false
@@ -46,6 +47,9 @@ spec:
       containers:
         - name: tanda
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          envFrom:
+            - configMapRef:
+                name: {{ .Release.Name }}-members
           env:
             - name: POD_NAME
               valueFrom:
@@ -70,14 +74,10 @@ spec:
             # One node founds the cluster, once all have said that they have none.
             - name: TANDA_CLUSTER_INIT
               value: "true"
-            - name: TANDA_CLUSTER_JOIN
-              value: {{ include "tanda.peers" . }}
             - name: TANDA_CLUSTER_ZONE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: TANDA_CLUSTER_REPLICATION
-              value: {{ ternary "5" "3" (ge (int .Values.replicas) 5) | quote }}
             {{- range $name, $value := .Values.env }}
             - name: {{ $name }}
               value: {{ $value | quote }}
@@ -89,6 +89,12 @@ spec:
             - name: {{ $name }}
               containerPort: {{ $port }}
             {{- end }}
+          # Rollouts and shrinks ignore the disruption budget. Unlike node-is-quorum-critical, this
+          # check also holds for pods that terminate together.
+          lifecycle:
+            preStop:
+              exec:
+                command: [tanda, health, --wait-to-stop]
           # Recovery of a large backlog takes minutes.
           startupProbe:
             httpGet:
