@@ -1,4 +1,7 @@
 # Prometheus alert rules for Tanda. TandaDown assumes that the scrape job is named "tanda".
+#
+# In a cluster, the series of a queue move to another node with a leader, and may be missing for a
+# scrape. Their rules therefore drop the node's labels, and hold a condition for three minutes.
 groups:
   - name: tanda
     rules:
@@ -26,6 +29,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The queues of a group stand still. Run `tanda cluster status --queues`.
+      - alert: TandaQueuesUnavailable
+        expr: max without (instance, pod) (last_over_time(tanda_queues_unavailable[3m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Some queues do not answer. Run `tanda health` and `tanda queue list`.
       - alert: TandaAlarm
         expr: tanda_alarm == 1
         for: 1m
@@ -33,7 +42,7 @@ groups:
         annotations:
           summary: Publishing has stopped. Run `tanda health` for the cause.
       - alert: TandaMemoryRestricted
-        expr: tanda_memory_restricted_bytes > 0
+        expr: max without (instance, pod) (last_over_time(tanda_memory_restricted_bytes[3m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -66,37 +75,45 @@ groups:
           summary: Snapshots fail, so the log grows. Check the broker's log.
       - alert: TandaQueueStalled
         expr: >-
-          tanda_queue_oldest_message_age_seconds > 900 and rabbitmq_queue_consumers > 0
-          and rate(tanda_queue_messages_delivered_total[5m]) == 0
+          max without (instance, pod) (last_over_time((
+            tanda_queue_oldest_message_age_seconds > 900 and rabbitmq_queue_consumers > 0
+            and rate(tanda_queue_messages_delivered_total[5m]) == 0
+          )[3m:30s]))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The queue has consumers but delivers nothing. Run `tanda queue explain`.
       - alert: TandaQueueLostConsumers
         expr: >-
-          rabbitmq_queue_messages_ready{queue!=""} > 0 and rabbitmq_queue_consumers == 0
-          and max_over_time(rabbitmq_queue_consumers[1d]) > 0
-          and rate(tanda_queue_messages_delivered_total[5m]) == 0
+          max without (instance, pod) (last_over_time((
+            rabbitmq_queue_messages_ready{queue!=""} > 0 and rabbitmq_queue_consumers == 0
+            and rate(tanda_queue_messages_delivered_total[5m]) == 0
+          )[3m:30s]))
+          and max without (instance, pod) (max_over_time(rabbitmq_queue_consumers[1d])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The queue has messages, and its consumers have left.
       - alert: TandaMessagesParked
-        expr: tanda_queue_messages_parked > 0
+        expr: max without (instance, pod) (last_over_time(tanda_queue_messages_parked[3m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The queue's on_enqueue script fails. Run `tanda queue explain`.
       - alert: TandaDeadLetters
-        expr: rate(tanda_messages_dead_lettered_total{reason!="expired"}[5m]) > 0
+        expr: >-
+          sum without (instance, pod)
+          (rate(tanda_messages_dead_lettered_total{reason!="expired"}[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Messages keep failing. Run `tanda queue peek` on the dead-letter queue.
       - alert: TandaUnroutableMessages
         expr: >-
-          rate(rabbitmq_global_messages_unroutable_dropped_total[5m]) > 0
-          and on (job, instance) tanda_build_info
+          sum without (instance, pod) (
+            rate(rabbitmq_global_messages_unroutable_dropped_total[5m])
+            and on (job, instance) last_over_time(tanda_build_info[5m])
+          ) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

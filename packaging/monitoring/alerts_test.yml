@@ -204,3 +204,66 @@ tests:
           - exp_labels: {severity: critical, group: "2"}
             exp_annotations:
               summary: The queues of a group stand still. Run `tanda cluster status --queues`.
+  # The leader a fails after 30 minutes. One scrape has no leader, and then b reports.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_queue_oldest_message_age_seconds{instance="a",queue="stalled"}'
+        values: 1000x30 stale
+      - series: 'tanda_queue_oldest_message_age_seconds{instance="b",queue="stalled"}'
+        values: _x32 1000x30
+      - series: 'rabbitmq_queue_consumers{instance="a",queue="stalled"}'
+        values: 1x30 stale
+      - series: 'rabbitmq_queue_consumers{instance="b",queue="stalled"}'
+        values: _x32 1x30
+      - series: 'tanda_queue_messages_delivered_total{instance="a",queue="stalled"}'
+        values: 7x30 stale
+      - series: 'tanda_queue_messages_delivered_total{instance="b",queue="stalled"}'
+        values: _x32 0x30
+      - series: 'rabbitmq_queue_messages_ready{instance="a",queue="left"}'
+        values: 5x30 stale
+      - series: 'rabbitmq_queue_messages_ready{instance="b",queue="left"}'
+        values: _x32 5x30
+      - series: 'rabbitmq_queue_consumers{instance="a",queue="left"}'
+        values: 1 0x29 stale
+      - series: 'rabbitmq_queue_consumers{instance="b",queue="left"}'
+        values: _x32 0x30
+      - series: 'tanda_queue_messages_delivered_total{instance="a",queue="left"}'
+        values: 7x30 stale
+      - series: 'tanda_queue_messages_delivered_total{instance="b",queue="left"}'
+        values: _x32 0x30
+      - series: 'tanda_queue_messages_parked{instance="a",queue="jobs"}'
+        values: 1x30 stale
+      - series: 'tanda_queue_messages_parked{instance="b",queue="jobs"}'
+        values: _x32 1x30
+      - series: 'tanda_memory_restricted_bytes{instance="a",queue="jobs"}'
+        values: 1x30 stale
+      - series: 'tanda_memory_restricted_bytes{instance="b",queue="jobs"}'
+        values: _x32 1x30
+      - series: 'tanda_queues_unavailable{instance="a"}'
+        values: 1x30 stale
+      - series: 'tanda_queues_unavailable{instance="b"}'
+        values: _x32 1x30
+      - series: 'tanda_messages_dead_lettered_total{instance="a"}'
+        values: 0+1x30 stale
+      - series: 'tanda_messages_dead_lettered_total{instance="b"}'
+        values: _x32 0+1x30
+      - series: 'rabbitmq_global_messages_unroutable_dropped_total{instance="a"}'
+        values: 0+1x30 stale
+      - series: 'rabbitmq_global_messages_unroutable_dropped_total{instance="b"}'
+        values: _x32 0+1x30
+      - series: 'tanda_build_info{instance="a"}'
+        values: 1x30 stale
+      - series: 'tanda_build_info{instance="b"}'
+        values: _x32 1x30
+    promql_expr_test:
+      # Each alert has fired in every minute since before the change, under the same labels.
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[29m30s]) == 30)
+        eval_time: 55m
+        exp_samples:
+          - {labels: '{alertname="TandaQueueStalled"}', value: 1}
+          - {labels: '{alertname="TandaQueueLostConsumers"}', value: 1}
+          - {labels: '{alertname="TandaMessagesParked"}', value: 1}
+          - {labels: '{alertname="TandaMemoryRestricted"}', value: 1}
+          - {labels: '{alertname="TandaQueuesUnavailable"}', value: 1}
+          - {labels: '{alertname="TandaDeadLetters"}', value: 1}
+          - {labels: '{alertname="TandaUnroutableMessages"}', value: 1}

@@ -164,3 +164,38 @@ fn the_queries_of_the_dashboard_parse() {
     let groups = json!({"groups": [{"name": "dashboard", "rules": rules}]});
     promtool(&["check", "rules", "/dev/stdin"], &groups.to_string());
 }
+
+#[test]
+fn the_dashboard_shows_queues_whichever_node_reports_them() {
+    let text = fs::read_to_string(shipped("dashboard.json")).unwrap();
+    let text = text
+        .replace("$__rate_interval", "5m")
+        .replace("$job", "tanda");
+    let text = text
+        .replace("$instance", "a")
+        .replace("$vhost", ".+")
+        .replace("$queue", ".+");
+    let dashboard: Value = serde_json::from_str(&text).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let of_cluster = panels.filter(|it| !it["title"].as_str().unwrap().ends_with(" of a"));
+    // Each query has one series, without a gap, while the metrics move from node a to node b.
+    let checks = of_cluster
+        .flat_map(|it| it["targets"].as_array().unwrap())
+        .map(|it| {
+            let query = it["expr"].as_str().unwrap();
+            let expr = format!("count(count_over_time(({query})[14m30s:1m]) == 15)");
+            json!({"expr": expr, "eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}]})
+        });
+    let series = metric_names(&text).into_iter().flat_map(|name| {
+        [("a", "1+1x10 stale"), ("b", "_x11 1+1x10")].map(|(node, values)| {
+            let labels = format!(r#"job="tanda",instance="{node}",vhost="/",queue="q""#);
+            json!({"series": format!("{name}{{{labels}}}"), "values": values})
+        })
+    });
+    let (series, checks): (Value, Value) = (series.collect(), checks.collect());
+    let test = json!({"interval": "1m", "input_series": series, "promql_expr_test": checks});
+    promtool(
+        &["test", "rules", "/dev/stdin"],
+        &json!({"tests": [test]}).to_string(),
+    );
+}
