@@ -109,7 +109,7 @@ bench-sdks: ## each SDK beside its language's usual AMQP client
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
 
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
-	packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
+	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
 
 lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
 
@@ -128,7 +128,7 @@ lint-broker: clients
 COMPOSE ?= docker-compose
 
 lint-containers: ## the Helm chart and the Compose files; needs helm and Docker Compose
-	helm lint --strict --quiet packaging/helm/tanda --set image.repository=tanda
+	packaging/helm/check.sh
 	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f compose.yaml config --quiet
 	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f packaging/compose.cluster.yaml config --quiet
 
