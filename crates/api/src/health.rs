@@ -42,7 +42,9 @@ pub struct Alert {
 
 string_enum! {
     /// The most severe condition that applies.
-    Status { Ok, Restricted, Alarm, MemoryFull, StorageFull, QueuesUnavailable, Unavailable, Failed }
+    Status {
+        Ok, Restricted, Alarm, MemoryFull, StorageFull, QueuesUnavailable, Unavailable, Failed,
+    }
 }
 
 /// `GET /api/health/checks/{check}` and `GET /api/aliveness-test/{vhost}`.

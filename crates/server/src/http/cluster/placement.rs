@@ -89,7 +89,7 @@ async fn move_queue(
             };
             match state.admin.ask(MoveQueue(request)).await {
                 Ok(Ok(())) => Ok(()),
-                // A long move outlasts its request, and a new leader refuses one that is in progress.
+                // A long move outlasts its request, and a new leader refuses one in progress.
                 _ if leader_after_move(&state, info, &name).await == Some(to) => Ok(()),
                 failure => failure?,
             }
