@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::rates::{MessageStats, Rate};
+use crate::{
+    partial::MissingNode,
+    rates::{MessageStats, Rate},
+};
 
 string_enum! {
     /// `blocked`: a resource alarm or a memory restriction stops the client's publishes.
@@ -15,7 +18,8 @@ string_enum! {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Connection {
-    /// `client address -> broker address`.
+    /// `client address -> broker address`. In a cluster, ` on NODE` follows unless the broker
+    /// address identifies the node.
     pub name: String,
     /// The client property `connection_name`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,9 +124,9 @@ string_enum! {
 pub struct Consumer {
     pub consumer_tag: String,
     pub queue: ConsumedQueue,
-    /// Has only `number` if the consumer is connected to another node.
+    /// Has only `number` if the consumer's node did not answer.
     pub channel_details: ChannelDetails,
-    /// The connection's protocol; empty if it is on another node.
+    /// The connection's protocol; empty if its node did not answer.
     pub protocol: String,
     pub ack_required: bool,
     pub exclusive: bool,
@@ -179,4 +183,7 @@ pub struct QueueConsumers {
     pub consumers: Vec<Consumer>,
     /// The number of all consumers of the queue.
     pub total: usize,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
 }

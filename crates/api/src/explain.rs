@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::queue::{Counts, Throttle};
+use crate::{
+    partial::MissingNode,
+    queue::{Counts, Throttle},
+};
 
 /// `GET /api/tanda/queues/{name}/explain`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -14,6 +17,9 @@ pub struct Explanation {
     pub summary: String,
     /// What the queue or the requested message waits for, most important first.
     pub findings: Vec<Finding>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
     pub counts: Counts,
     pub memory: Memory,
     /// Consumers with credit and buffer space.

@@ -53,6 +53,7 @@ pub mod key;
 pub mod message;
 pub mod node;
 pub mod overview;
+pub mod partial;
 pub mod policy;
 pub mod queue;
 pub mod quota;

@@ -160,7 +160,7 @@ pub struct Limits {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Node {
     pub name: String,
-    /// Whether this node answered the request. The measurements of other nodes are zero or null.
+    /// Whether this node answered the request. The measurements of a missing node are zero or null.
     #[serde(default)]
     pub local: bool,
     /// Always `disc`.

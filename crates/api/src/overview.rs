@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rates::{ChurnRates, MessageStats, Rate};
+use crate::{
+    partial::MissingNode,
+    rates::{ChurnRates, MessageStats, Rate},
+};
 
 /// `GET /api/overview`. Totals cover the objects that the caller may access. Optional fields are
 /// only for a caller who may monitor the whole broker.
@@ -35,6 +38,9 @@ pub struct Overview {
     pub listeners: Option<Vec<Listener>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub contexts: Option<Vec<Context>>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -100,6 +106,9 @@ pub struct History {
     pub interval_ms: u64,
     /// The oldest first.
     pub samples: Vec<Sample>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
 }
 
 /// The whole broker at one time. Rates are per second, and depths are numbers of messages.

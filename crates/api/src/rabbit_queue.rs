@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::{
     connection::Consumer,
+    partial::MissingNode,
     rates::{MessageStats, Rate},
 };
 
@@ -115,6 +116,9 @@ pub struct Queue {
     /// Only for a single queue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_details: Option<Vec<Consumer>>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
     /// The share of recent time, 0 to 1, in which a consumer could take a message.
     pub consumer_utilisation: f64,
     /// The same as `consumer_utilisation`.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::message::Filter;
+use crate::{message::Filter, partial::MissingNode};
 
 /// The body of `POST .../queues/{name}/redrives`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -31,6 +31,9 @@ string_enum! {
 #[serde(default)]
 pub struct List {
     pub redrives: Vec<Job>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
 }
 
 /// A job and its progress. In a dry run, `moved` and `destinations` count what would move.
@@ -38,6 +41,8 @@ pub struct List {
 #[serde(default)]
 pub struct Job {
     pub id: String,
+    /// The node that runs the job.
+    pub node: String,
     /// The dead-letter queue.
     pub queue: String,
     pub state: State,

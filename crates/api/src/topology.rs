@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::rates::MessageStats;
+use crate::{partial::MissingNode, rates::MessageStats};
 
 /// A complete list, or one page of it when the query has `page`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +30,9 @@ pub struct Page<T> {
     pub page_size: usize,
     pub page_count: usize,
     pub items: Vec<T>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -71,14 +71,16 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         Some(vhost) => format!("/api/vhosts/{}/connections", segment(vhost)),
         None => "/api/connections".to_owned(),
     };
-    let connections = target.http()?.read(&path).await;
+    let connections = target.http()?.read_and_warn(&path).await;
     let connections = connections.map_err(|failure| name_missing_vhost(failure, vhost))?;
     let mut out = Output::new();
     if target.json {
         out.document(&connections)?;
         return out.flush();
     }
-    let texts = ["NAME", "PROTOCOL", "USER", "VHOST", "STATE", "CLIENT"];
+    let texts = [
+        "NAME", "NODE", "PROTOCOL", "USER", "VHOST", "STATE", "CLIENT",
+    ];
     let mut table = Table::new(&texts, &["CHANNELS", "AGE"]);
     let now_ms = now_ms();
     for it in decode::<Vec<Connection>>(&connections)? {
@@ -86,6 +88,7 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         let client = it.user_provided_name.as_deref().or(product);
         table.row([
             it.name,
+            it.node,
             it.protocol,
             it.user,
             it.vhost,
@@ -95,6 +98,7 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
             rough(now_ms.saturating_sub(it.connected_at)),
         ]);
     }
+    table.omit_single_node();
     out.table(&table)?;
     out.flush()
 }
@@ -136,6 +140,7 @@ fn details(it: &Connection) -> Vec<(&'static str, String)> {
     let tls = it.ssl_protocol.as_deref().unwrap_or("off");
     let mut lines = vec![
         ("name", it.name.clone()),
+        ("node", it.node.clone()),
         ("protocol", it.protocol.clone()),
         ("state", it.state.to_string()),
         ("user", it.user.clone()),
@@ -189,7 +194,7 @@ async fn close(args: CloseArgs, before: TargetArgs) -> Result<(), Failure> {
     let api = target.http()?;
     let (path, closed, what) = if let Some(user) = args.of_user {
         let path = format!("/api/connections/username/{}", segment(&user));
-        let closed = names(&api, &format!("{path}?columns=name")).await?;
+        let closed = names(&api.read_and_warn(&format!("{path}?columns=name")).await?)?;
         let count = counted(closed.len() as u64, "connection");
         let what = format!("{count} of user {user:?}");
         args.confirm
@@ -213,8 +218,26 @@ fn path(name: &str) -> String {
 /// Completes a client's address to its connection's name, which needs quotes in a shell.
 async fn full_name(api: &HttpClient, given: &str) -> Result<String, Failure> {
     let query = format!("/api/connections?columns=name&name={}", segment(given));
-    let mut found = names(api, &query).await?;
-    found.retain(|name| name == given || name.split(" -> ").next() == Some(given));
+    let (listed, missing) = api.read_partial(&query).await?;
+    let mut found = names(&listed)?;
+    if found.iter().any(|name| name == given) {
+        return Ok(given.to_owned());
+    }
+    found.retain(|name| {
+        [" -> ", " on "]
+            .iter()
+            .any(|it| name.split(it).next() == Some(given))
+    });
+    if let Some(missing) = missing {
+        // Another client of a missing node may have the same address.
+        let advice = match found.first() {
+            Some(name) => format!("give the full name, such as {name:?}"),
+            None => "send the command to the connection's node, or try again later".to_owned(),
+        };
+        return Err(Failure::Refused(format!(
+            "{given:?} may name a connection of another node, and {missing}; {advice}"
+        )));
+    }
     match <[String; 1]>::try_from(found) {
         Ok([name]) => Ok(name),
         Err(found) if found.is_empty() => Err(Failure::NotFound(format!(
@@ -226,7 +249,7 @@ async fn full_name(api: &HttpClient, given: &str) -> Result<String, Failure> {
     }
 }
 
-async fn names(api: &HttpClient, path: &str) -> Result<Vec<String>, Failure> {
-    let connections: Vec<Connection> = decode(&api.read(path).await?)?;
+fn names(connections: &Value) -> Result<Vec<String>, Failure> {
+    let connections: Vec<Connection> = decode(connections)?;
     Ok(connections.into_iter().map(|it| it.name).collect())
 }

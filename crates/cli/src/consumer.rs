@@ -37,7 +37,7 @@ pub(crate) async fn run(command: ConsumerCommand, before: TargetArgs) -> Result<
         segment(vhost.as_deref().unwrap_or_default()),
         segment(args.queue.as_deref().unwrap_or_default()),
     );
-    let consumers = target.http()?.read(&path).await;
+    let consumers = target.http()?.read_and_warn(&path).await;
     let mut consumers = consumers.map_err(|failure| name_missing_vhost(failure, vhost))?;
     // The server's filter also matches parts of names.
     if let (Some(queue), Some(all)) = (&args.queue, consumers.as_array_mut()) {
@@ -53,7 +53,7 @@ pub(crate) async fn run(command: ConsumerCommand, before: TargetArgs) -> Result<
 }
 
 fn table(consumers: Vec<Consumer>) -> Table {
-    let texts = ["QUEUE", "VHOST", "TAG", "CONNECTION", "STATE"];
+    let texts = ["QUEUE", "VHOST", "TAG", "CONNECTION", "NODE", "STATE"];
     let mut table = Table::new(&texts, &["PREFETCH", "UNACKED", "OLDEST"]);
     let dash = || "-".to_owned();
     for it in consumers {
@@ -66,16 +66,19 @@ fn table(consumers: Vec<Consumer>) -> Table {
         let unacked = grouped(it.messages_unacknowledged.into()) + at_least;
         let oldest = it.oldest_unacknowledged;
         let connection = Some(it.channel_details.connection_name).filter(|it| !it.is_empty());
+        let node = Some(it.channel_details.node).filter(|it| !it.is_empty());
         table.row([
             it.queue.name,
             it.queue.vhost,
             it.consumer_tag,
             connection.unwrap_or_else(|| "(on another node)".to_owned()),
+            node.unwrap_or_else(dash),
             it.state.to_string().replace('_', " "),
             prefetch.map_or_else(dash, grouped),
             unacked,
             oldest.map_or_else(dash, |it| rough(it.age_ms)),
         ]);
     }
+    table.omit_single_node();
     table
 }

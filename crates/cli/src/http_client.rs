@@ -19,7 +19,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tanda_api::{ErrorResponse, definitions::ImportReport};
+use tanda_api::{ErrorResponse, definitions::ImportReport, partial};
 use tanda_client::Tls;
 use tanda_text::{Endpoint, redact_url};
 use tokio::{
@@ -33,6 +33,7 @@ use crate::{
     credentials::HOW_TO_GIVE,
     failure::{Failure, IS_IT_RUNNING},
     login::Credentials,
+    note::note,
     target::Guard,
 };
 
@@ -119,6 +120,26 @@ impl HttpClient {
     /// Sends a GET request.
     pub(crate) async fn read(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::GET, path, None).await
+    }
+
+    /// Like [`Self::read`], and warns if the answer lacks some nodes of a cluster.
+    pub(crate) async fn read_and_warn(&self, path: &str) -> Result<Value, Failure> {
+        let (value, missing) = self.read_partial(path).await?;
+        if let Some(missing) = missing {
+            note(format_args!("warning: the answer is partial: {missing}"));
+        }
+        Ok(value)
+    }
+
+    /// Like [`Self::read`], and also returns which nodes the answer lacks and why.
+    pub(crate) async fn read_partial(
+        &self,
+        path: &str,
+    ) -> Result<(Value, Option<String>), Failure> {
+        let response = self.response(Method::GET, path, None).await?;
+        let missing = response.headers().get(partial::HEADER);
+        let missing = missing.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
+        Ok((self.parse(path, &response)?, missing))
     }
 
     /// Sends a GET request and returns only the status.
@@ -208,11 +229,15 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<Value, Failure> {
-        let (status, body) = self.fetch(method, path, request_body).await?;
+        self.parse(path, &self.response(method, path, request_body).await?)
+    }
+
+    fn parse(&self, path: &str, response: &Response<Bytes>) -> Result<Value, Failure> {
+        let (status, body) = (response.status(), response.body());
         if status.is_success() && body.is_empty() {
             return Ok(Value::Null);
         }
-        let Ok(value) = serde_json::from_slice::<Value>(&body) else {
+        let Ok(value) = serde_json::from_slice::<Value>(body) else {
             return Err(Failure::Refused(format!(
                 "{} returned {status} for {path} with a body that is not JSON; another program \
                  listens there",
@@ -234,6 +259,16 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<(StatusCode, Bytes), Failure> {
+        let response = self.response(method, path, request_body).await?;
+        Ok((response.status(), response.into_body()))
+    }
+
+    async fn response(
+        &self,
+        method: Method,
+        path: &str,
+        request_body: Option<&Value>,
+    ) -> Result<Response<Bytes>, Failure> {
         // The server ignores a trailing slash, so an empty name would select all objects.
         if path.ends_with('/') {
             return Err(Failure::NotFound(
@@ -252,17 +287,17 @@ impl HttpClient {
         method: Method,
         path: &str,
         request_body: Option<&Value>,
-    ) -> Result<(StatusCode, Bytes), TransportError> {
+    ) -> Result<Response<Bytes>, TransportError> {
         let (response, connection) = self.begin(method, path, request_body).await?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX);
         let body = body
             .collect()
             .await
             .map_err(TransportError::http)?
             .to_bytes();
         connection.abort();
-        Ok((status, body))
+        Ok(Response::from_parts(head, body))
     }
 
     /// Sends a request. Returns the response head and the task that drives the connection while the

@@ -43,6 +43,21 @@ impl Table {
         self.row(cells.take(self.sides.len()));
     }
 
+    /// Removes the column `NODE` unless it names the nodes of a cluster, such as `tanda@2`.
+    pub(crate) fn omit_single_node(&mut self) {
+        let heading = self.rows.first();
+        let Some(column) = heading.and_then(|row| row.iter().position(|it| it == "NODE")) else {
+            return;
+        };
+        let is_single = |row: &Vec<String>| row.get(column).is_some_and(|it| !it.contains('@'));
+        if self.rows.iter().all(is_single) {
+            self.sides.remove(column);
+            self.rows
+                .iter_mut()
+                .for_each(|row| drop(row.remove(column)));
+        }
+    }
+
     fn width(&self, column: usize) -> usize {
         let cells = self.rows.iter().filter_map(|row| row.get(column));
         cells.map(|cell| cell.chars().count()).max().unwrap_or(0)

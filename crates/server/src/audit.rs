@@ -48,6 +48,25 @@ impl Audit {
     }
 }
 
+/// An event that is logged when it is dropped.
+pub(crate) struct Attempt<'a> {
+    pub(crate) audit: &'a Audit,
+    pub(crate) peer: Option<SocketAddr>,
+    pub(crate) event: AuditEvent,
+}
+
+impl Attempt<'_> {
+    pub(crate) fn succeed(mut self) {
+        self.event.outcome = AuditOutcome::Done;
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        self.audit.note(self.peer, &self.event);
+    }
+}
+
 fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
     let AuditEvent {
         by,

@@ -29,7 +29,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     let query = args.message.map(|id| format!("?message={id}"));
     let queue = queue_path(vhost.as_deref(), &name);
     let path = format!("{queue}/explain{}", query.unwrap_or_default());
-    let response = target.http()?.read(&path).await?;
+    let response = target.http()?.read_and_warn(&path).await?;
     let explained: Explanation = decode(&response)?;
     let mut out = Output::new();
     if target.json {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use serde_json::Value;
 use tanda_api::redrive::{Job, List, Start, State};
 use tokio::time::sleep;
 
@@ -60,14 +61,24 @@ impl Redrives {
 
     /// Cancels the running job that moves messages.
     pub(super) async fn cancel_running(&self) -> Result<Job, Failure> {
-        let List { redrives } = decode(&self.api.read(&self.path).await?)?;
+        let (list, missing) = self.api.read_partial(&self.path).await?;
+        let List { redrives, .. } = decode(&list)?;
         let mut running = redrives.iter().filter(|it| it.state == State::Running);
-        match running.find(|it| !it.dry_run) {
-            Some(job) => self.cancel(job).await,
-            None => Err(Failure::NotFound(
+        match (running.find(|it| !it.dry_run), missing) {
+            (Some(job), _) => self.cancel(job).await,
+            (None, Some(missing)) => Err(Failure::Refused(format!(
+                "a redrive may be running on another node, and {missing}; send the command to \
+                 that node, or try again later"
+            ))),
+            (None, None) => Err(Failure::NotFound(
                 "the queue has no running redrive".to_owned(),
             )),
         }
+    }
+
+    /// The running and recently ended jobs.
+    pub(super) async fn list(&self) -> Result<Value, Failure> {
+        self.api.read_and_warn(&self.path).await
     }
 
     async fn cancel(&self, job: &Job) -> Result<Job, Failure> {

@@ -2,6 +2,7 @@
 
 mod fila;
 mod job;
+mod list;
 
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
@@ -63,6 +64,12 @@ struct JobArgs {
         "state", "fairness_key", "header", "contains", "reason",
     ])]
     cancel: bool,
+    /// List the queue's running and recently ended redrives, and start none
+    #[arg(long, conflicts_with_all = [
+        "cancel", "count", "reclassify", "rate", "to", "dry_run",
+        "state", "fairness_key", "header", "contains", "reason",
+    ])]
+    list: bool,
     #[command(flatten)]
     filter: FilterArgs,
 }
@@ -127,6 +134,9 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
             )));
         }
     };
+    if flags.list {
+        return list::print(&redrives.list().await?, target.json);
+    }
     if flags.cancel {
         return report(&redrives.cancel_running().await?, None, target.json);
     }

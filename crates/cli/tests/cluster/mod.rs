@@ -10,6 +10,7 @@ mod groups;
 pub(crate) mod harness;
 mod monitoring;
 mod network;
+mod one_view;
 mod operation;
 mod startup;
 mod status;

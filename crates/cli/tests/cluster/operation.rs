@@ -35,7 +35,8 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
 
     let mut consumer = amqp(&cluster, followers[1]);
     consumer.consume("jobs", false).unwrap();
-    assert!(node.ok("consumer list").contains("(on another node)"));
+    let consumer_node = format!("tanda@{}", cluster.id(followers[1]));
+    assert!(node.ok("consumer list").contains(&consumer_node));
     let nodes = get_json(node, "/api/nodes");
     assert_eq!(nodes.as_array().unwrap().len(), 3);
     assert_eq!(nodes[0]["name"], format!("tanda@{id}"));

@@ -6,6 +6,7 @@ mod changes;
 pub(crate) mod group_dirs;
 pub(crate) mod link;
 pub(crate) mod rebuild;
+pub(crate) mod rpc;
 
 use std::{
     future::pending,

@@ -10,10 +10,7 @@ use axum::{
     routing::get,
 };
 use serde_json::Value;
-use tanda_api::{
-    node::Metrics,
-    queue::{CheckScripts, ScriptsChecked},
-};
+use tanda_api::queue::{CheckScripts, ScriptsChecked};
 use tanda_engine::{CheckScriptsError, admin_call};
 
 use super::{
@@ -23,7 +20,7 @@ use super::{
     body::{Json, fields},
     broker, cluster, connections, definitions,
     guard::guard,
-    health_checks, json, keys, limits, login, overview, parameters, permissions, policies, probe,
+    health_checks, keys, limits, login, overview, parameters, permissions, policies, probe,
     problem::{Problem, format_error},
     queues, quotas,
     routes::Routes,
@@ -46,6 +43,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     quotas::routes,
     super::history::routes,
     super::metrics::routes,
+    super::node_metrics::routes,
     super::nodes::routes,
     overview::routes,
     parameters::routes,
@@ -63,7 +61,6 @@ const MODULES: &[fn(&mut Routes)] = &[
 pub(super) fn router(state: Arc<ApiState>) -> Router {
     let mut routes = Routes::default();
     routes.get(OPEN_PATH, "Show the broker's health", super::health::health);
-    routes.get("/api/tanda/node", "Show the node's internal metrics", node);
     routes.get("/api/tanda/backup", "Stream a backup", backup);
     routes
         .post("/api/tanda/scripts/check", "Check scripts", check_scripts)
@@ -94,12 +91,6 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         .merge(ui::router())
         .layer(middleware::map_response(ui::add_security_headers))
         .with_state(state)
-}
-
-async fn node(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Metrics> {
-    auth.require_monitoring("node")?;
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    Ok(Json(json::node(&state, &snapshot)))
 }
 
 /// Loads scripts as a queue would, and reports why one is invalid, which the messaging protocols

@@ -25,7 +25,7 @@ use super::{
     ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
     problem::Problem, tenant_requests,
 };
-use crate::{config::Config, users::GUEST};
+use crate::{audit::Attempt, config::Config, users::GUEST};
 
 /// The health endpoint, which process supervisors can call without credentials.
 pub(super) const OPEN_PATH: &str = "/api/tanda/health";
@@ -53,8 +53,7 @@ pub(super) async fn authenticate(
     let mut login = None;
     let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
-        None => login::resume(&state, peer, request.headers())
-            .ok_or(AuthError::Rejected(CredentialError::Missing)),
+        None => resume(&state, peer, request.headers()).await,
         Some(presented)
             if unknown_host.is_some()
                 && presented.is_default_login()
@@ -86,7 +85,9 @@ pub(super) async fn authenticate(
             request.extensions_mut().insert(auth);
             next.run(request).await
         }
-        Err(_) if presented.is_none() && login::is_optional(&request) => next.run(request).await,
+        Err(AuthError::Rejected(_)) if presented.is_none() && login::is_optional(&request) => {
+            next.run(request).await
+        }
         Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
             audit_denial(&state, peer, &request, error);
             let is_ui = cookie::is_from_ui(request.headers());
@@ -139,6 +140,18 @@ impl AuthError {
             Self::LoopbackOnly(_) => Ok(()),
             Self::Rejected(_) | Self::Overloaded => Err(self),
         }
+    }
+}
+
+/// The principal of the request's session.
+async fn resume(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    headers: &HeaderMap,
+) -> Result<Principal, AuthError> {
+    match login::resume(state, peer, headers).await {
+        Ok(found) => found.ok_or(AuthError::Rejected(CredentialError::Missing)),
+        Err(_) => Err(AuthError::Overloaded),
     }
 }
 
@@ -298,6 +311,16 @@ impl AuthContext {
         self.note(action, object, AuditOutcome::Done);
     }
 
+    /// Audits an action that other nodes may carry out although the request fails or is dropped.
+    pub(super) fn audit_attempt(&self, action: &str, object: &str) -> Attempt<'_> {
+        let outcome = AuditOutcome::Refused("a node did not confirm, and may have acted");
+        Attempt {
+            audit: &self.state.audit,
+            peer: self.peer,
+            event: self.event(action, object, outcome),
+        }
+    }
+
     /// Whether the credentials still have full access. Checked repeatedly while a response is
     /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {
@@ -315,9 +338,13 @@ impl AuthContext {
     }
 
     fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
-        let event = AuditEvent::new(self.principal.key(), action, object, outcome);
-        let event = event.by_user(self.principal.user_name());
+        let event = self.event(action, object, outcome);
         self.state.audit.note(self.peer, &event);
+    }
+
+    fn event(&self, action: &str, object: &str, outcome: AuditOutcome) -> AuditEvent {
+        let event = AuditEvent::new(self.principal.key(), action, object, outcome);
+        event.by_user(self.principal.user_name())
     }
 }
 

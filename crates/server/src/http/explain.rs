@@ -6,7 +6,15 @@ use tanda_engine::{
     VhostId,
 };
 
-use super::{ApiState, json, principal::Principal};
+use super::{
+    ApiState,
+    connections::Clients,
+    json,
+    messages::ListRedrives,
+    peers::{Missing, Nodes},
+    principal::Principal,
+    problem::Problem,
+};
 use crate::explain::{self, Facts, Visibility};
 
 /// A caller's request about a queue of `vhost`.
@@ -18,11 +26,16 @@ pub(super) struct Viewer<'a> {
 }
 
 impl Viewer<'_> {
-    pub(super) fn explanation(
+    pub(super) async fn explanation(
         &self,
         queue: &QueueExplanation,
         message: Option<MessageId>,
-    ) -> Explanation {
+    ) -> Result<(Missing, Explanation), Problem> {
+        let ((clients, mut missing), (redrives, also_missing)) = tokio::try_join!(
+            Clients::of(self.state, &queue.details.consumers),
+            ListRedrives::Moving(self.vhost_id).on(self.state, Nodes::All),
+        )?;
+        missing.extend(also_missing);
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
@@ -30,15 +43,20 @@ impl Viewer<'_> {
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: *self.state.shard.alarms().borrow(),
             reached_rate: self.reached_rate(self.state.clock.now()),
-            redrives: &self.state.browsing.running_redrives(self.vhost_id, now),
+            redrives: &redrives,
             now,
-            visibility: self,
+            visibility: &Visible {
+                viewer: self,
+                clients,
+            },
         };
-        Explanation {
+        let explanation = Explanation {
+            missing_nodes: missing.nodes(),
             summary: explain::summary(queue),
             findings: explain::findings(&facts, message),
             ..json::explanation(queue)
-        }
+        };
+        Ok((missing, explanation))
     }
 
     fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {
@@ -56,16 +74,17 @@ impl Viewer<'_> {
     }
 }
 
-impl Visibility for Viewer<'_> {
+struct Visible<'a> {
+    viewer: &'a Viewer<'a>,
+    clients: Clients,
+}
+
+impl Visibility for Visible<'_> {
     fn can_read(&self, name: &str) -> bool {
-        self.principal
-            .has_permission(Permission::Consume, self.vhost, name)
+        (self.viewer.principal).has_permission(Permission::Consume, self.viewer.vhost, name)
     }
 
     fn connection_name(&self, conn: ConnId) -> Option<String> {
-        let entry = self.state.registry.find(conn)?;
-        let status = entry.status();
-        let is_own = status.is_user && self.principal.user_name() == Some(&status.session.user);
-        (is_own || self.principal.can_monitor()).then(|| entry.name.clone())
+        self.clients.name(conn, self.viewer.principal)
     }
 }

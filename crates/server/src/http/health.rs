@@ -35,7 +35,7 @@ pub(super) async fn health(
     let viewer = if is_open || !matches!(auth.principal, Principal::Caller(Caller::Anyone, _)) {
         Some(auth.principal)
     } else {
-        login::resume(&state, peer, &headers)
+        login::resume(&state, peer, &headers).await.ok().flatten()
     };
     let view = quorum::settled_view(&state.shard).await;
     let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;

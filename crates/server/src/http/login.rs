@@ -17,10 +17,12 @@ use super::{
     auth::{AuthContext, Peer},
     body::{Json, bad},
     cookie::{self, OverTls},
+    credential::Credential,
+    peers::{self, Missing},
     principal::Principal,
     problem::Problem,
     routes::Routes,
-    sessions::{LIFETIME_SECONDS, Login},
+    sessions::{self, LIFETIME_SECONDS, Login},
 };
 use crate::random;
 
@@ -45,17 +47,21 @@ pub(super) fn is_optional(request: &Request) -> bool {
 }
 
 /// The principal of the request's session, if its credentials are still valid.
-pub(super) fn resume(
+pub(super) async fn resume(
     state: &ApiState,
     peer: Option<SocketAddr>,
     headers: &HeaderMap,
-) -> Option<Principal> {
-    let token = cookie::token(headers)?;
-    let login = state.sessions.find(token, state.clock.now())?;
-    if login.is_loopback && !is_loopback(peer) {
-        return None;
-    }
-    login.principal.renew(state)
+) -> Result<Option<Principal>, Problem> {
+    let Some(token) = cookie::token(headers) else {
+        return Ok(None);
+    };
+    let login = sessions::find(state, token).await?;
+    let login = login.filter(|it| !it.is_loopback_only || is_loopback(peer));
+    let principal = login.and_then(|it| it.credential.principal(state));
+    Ok(principal.filter(|it| match it {
+        Principal::User { user, .. } => state.authenticator.check_loopback(user, peer).is_ok(),
+        Principal::Caller(..) => true,
+    }))
 }
 
 fn is_loopback(peer: Option<SocketAddr>) -> bool {
@@ -65,9 +71,9 @@ fn is_loopback(peer: Option<SocketAddr>) -> bool {
 async fn show(
     State(state): State<Arc<ApiState>>,
     auth: Option<Extension<AuthContext>>,
-) -> Json<Session> {
+) -> (Missing, Json<Session>) {
     let account = auth.map(|auth| account(&state, &auth.principal));
-    Json(Session { account })
+    (Missing::until_finalized(&state), Json(Session { account }))
 }
 
 /// `authenticate` has checked the `Authorization` header, as for any other request.
@@ -77,7 +83,7 @@ async fn log_in(
     Extension(Peer(peer)): Extension<Peer>,
     Extension(tls): Extension<OverTls>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<(Missing, Response), Problem> {
     // Otherwise a session could extend itself forever.
     let credentials = headers.get(header::AUTHORIZATION);
     if credentials.is_none_or(|it| it.is_empty()) {
@@ -92,22 +98,23 @@ async fn log_in(
             "ask an administrator for the tag management, policymaker or monitoring",
         ));
     }
-    let is_anonymous = account.kind == AccountKind::Anonymous;
     let body = Json(Session {
         account: Some(account),
     });
-    if is_anonymous {
-        return Ok(body.into_response());
-    }
+    let Some(credential) = Credential::of(&auth.principal) else {
+        return Ok((Missing::default(), body.into_response()));
+    };
     let token = BASE64URL_NOPAD.encode(&random::secret().ok_or_else(Problem::busy)?);
     let login = Login {
-        principal: auth.principal.clone(),
-        is_loopback: is_loopback(peer),
+        credential,
+        // A load balancer may share its machine with one node of a cluster.
+        is_loopback_only: is_loopback(peer) && peers::is_alone(&state),
     };
-    state.sessions.insert(&token, login, state.clock.now());
+    let missing = sessions::begin(&state, &token, login).await?;
     auth.audit_success("Login", "");
     let cookie = cookie::set(&headers, tls, &token, LIFETIME_SECONDS);
-    Ok(([(header::SET_COOKIE, cookie)], body).into_response())
+    let response = ([(header::SET_COOKIE, cookie)], body).into_response();
+    Ok((missing, response))
 }
 
 async fn log_out(
@@ -115,15 +122,16 @@ async fn log_out(
     auth: Option<Extension<AuthContext>>,
     Extension(tls): Extension<OverTls>,
     headers: HeaderMap,
-) -> Response {
+) -> Result<Response, Problem> {
     if let Some(token) = cookie::token(&headers) {
-        state.sessions.remove(token);
-        if let Some(auth) = auth {
-            auth.audit_success("Logout", "");
+        let audit = auth.as_ref().map(|it| it.audit_attempt("Logout", ""));
+        sessions::end(&state, token).await?;
+        if let Some(audit) = audit {
+            audit.succeed();
         }
     }
     let cookie = cookie::set(&headers, tls, "", 0);
-    (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response()
+    Ok((StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response())
 }
 
 fn account(state: &ApiState, principal: &Principal) -> Account {

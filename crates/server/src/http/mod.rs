@@ -15,6 +15,7 @@ mod census;
 mod cluster;
 mod connections;
 mod cookie;
+mod credential;
 mod definitions;
 mod explain;
 mod fairness;
@@ -30,12 +31,15 @@ mod login;
 mod message_state;
 mod messages;
 mod metrics;
+mod node_metrics;
+mod node_totals;
 mod nodes;
 mod openapi;
 mod overview;
 mod pagination;
 mod parameters;
 mod partial_list;
+mod peers;
 mod permissions;
 mod policies;
 mod principal;
@@ -61,6 +65,7 @@ pub(crate) use fire::Fire;
 pub(crate) use history::History;
 pub(crate) use json::config as queue_config;
 pub(crate) use messages::Browsing;
+pub(crate) use peers::serve_peers;
 pub(crate) use serve::Server;
 pub(crate) use sessions::Sessions;
 
@@ -114,6 +119,7 @@ pub(crate) struct ApiState {
     pub(crate) census: Census,
     /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
     pub(crate) counter_history: Arc<tokio::sync::Mutex<metrics::CounterHistory>>,
+    pub(crate) connection_lists: connections::ListLimit,
     pub(crate) history: Arc<History>,
 }
 
@@ -133,4 +139,12 @@ impl Listener {
             name => name.replace(" tls", "/ssl"),
         }
     }
+}
+
+/// A healthy cluster of four nodes, as the node `own` sees it.
+#[cfg(test)]
+pub(crate) fn test_view(own: u64) -> tanda_engine::ClusterView {
+    let mut view = cluster::tests::view(tanda_engine::OwnState::Current, Some(1), &[]);
+    (view.own_id, view.version) = (Some(tanda_engine::NodeId(own)), 2);
+    view
 }

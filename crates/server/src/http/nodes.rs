@@ -6,6 +6,7 @@ use axum::{
     extract::{Path, RawQuery, State},
     http::StatusCode,
 };
+use serde::{Deserialize, Serialize};
 use tanda_api::{
     node::{MemoryBreakdown, MemoryTotals, Node, NodeMemory},
     topology::Listing,
@@ -20,6 +21,7 @@ use super::{
     body::Json,
     cluster,
     pagination::{LIST_OPTIONS, Pages},
+    peers::{Call, Missing, Nodes, id_of},
     problem::Problem,
     routes::Routes,
 };
@@ -47,26 +49,29 @@ async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     query: RawQuery,
-) -> Answer<Listing<Node>> {
+) -> Result<(Missing, Json<Listing<Node>>), Problem> {
     auth.require_monitoring("ListNodes")?;
     let pages = Pages::read(query.0.as_deref())?;
-    let status = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    let mut nodes = vec![describe(&state, &status).await];
-    nodes.extend(peers(&state));
-    Ok(Json(pages.of(nodes, |it| &it.name)?))
+    let mut nodes = vec![DescribeNode {}.answer(&state).await?];
+    let (others, missing) = measured_peers(&state, Nodes::Others).await?;
+    nodes.extend(others);
+    Ok((missing, Json(pages.of(nodes, |it| &it.name)?)))
 }
 
 async fn one(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
-) -> Answer<Node> {
+) -> Result<(Missing, Json<Node>), Problem> {
     auth.require_monitoring("GetNode")?;
-    if let Some(peer) = peers(&state).into_iter().find(|it| it.name == name) {
-        return Ok(Json(peer));
+    if let Some(id) = id_of(&name).filter(|_| name != cluster::own_name(&state)) {
+        let (others, missing) = measured_peers(&state, Nodes::One(id)).await?;
+        if let Some(peer) = others.into_iter().find(|it| it.name == name) {
+            return Ok((missing, Json(peer)));
+        }
     }
     let status = status_of(&state, &name).await?;
-    Ok(Json(describe(&state, &status).await))
+    Ok((Missing::default(), Json(describe(&state, &status).await)))
 }
 
 async fn memory(
@@ -118,7 +123,33 @@ pub(super) fn not_local(state: &ApiState, name: &str) -> String {
     }
 }
 
-/// The other members. This node knows only the alarms of their resources.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct DescribeNode {}
+
+impl Call for DescribeNode {
+    const METHOD: &str = "node.describe";
+    type Reply = Node;
+
+    async fn answer(self, state: &ApiState) -> Result<Node, Problem> {
+        let status = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+        Ok(describe(state, &status).await)
+    }
+}
+
+/// The other members, with the resources of those among `asked` that answer.
+async fn measured_peers(state: &ApiState, asked: Nodes) -> Result<(Vec<Node>, Missing), Problem> {
+    let (measured, missing) = asked.ask(state, DescribeNode {}).await?.into_parts();
+    let mut all = peers(state);
+    for mut node in measured {
+        node.local = false;
+        if let Some(peer) = all.iter_mut().find(|it| it.name == node.name) {
+            *peer = node;
+        }
+    }
+    Ok((all, missing))
+}
+
+/// The other members, with their alarms but no measurements.
 fn peers(state: &ApiState) -> Vec<Node> {
     let view = cluster::view(state).unwrap_or_default();
     let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);

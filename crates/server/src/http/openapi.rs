@@ -12,7 +12,7 @@ use axum::{
 };
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
-use tanda_api::{ErrorResponse, RabbitError};
+use tanda_api::{ErrorResponse, RabbitError, partial};
 
 use super::{ApiState, routes::Route};
 
@@ -73,6 +73,13 @@ impl Schemas {
         let mut success = Map::from_iter([("description".to_owned(), json!("Success"))]);
         if let Some(schema) = route.response {
             success.insert("content".to_owned(), content(&schema(&mut self.responses)));
+        }
+        if route.may_be_partial {
+            let header = json!({
+                "description": "Present if the answer lacks some nodes; names them and says why",
+                "schema": {"type": "string"},
+            });
+            success.insert("headers".to_owned(), json!({partial::HEADER: header}));
         }
         let error = if route.has_rabbitmq_errors {
             self.responses.subschema_for::<RabbitError>()

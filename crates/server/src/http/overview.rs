@@ -13,10 +13,11 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState, Listener, auth::AuthContext, body::Json, census, cluster, parameters,
-    principal::Principal, problem::Problem, queue_list::message_stats, routes::Routes,
+    ApiState, Listener, auth::AuthContext, body::Json, census, cluster, node_totals::NodeTotals,
+    parameters, peers::Missing, principal::Principal, problem::Problem, queue_list::message_stats,
+    routes::Routes,
 };
-use crate::{definitions::RABBITMQ_VERSION, listing, registry::Totals};
+use crate::{definitions::RABBITMQ_VERSION, listing};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -27,7 +28,7 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn show(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-) -> Result<Json<Overview>, Problem> {
+) -> Result<(Missing, Json<Overview>), Problem> {
     let principal = &auth.principal;
     let mut vhosts = listing::vhosts(&state.admin).await?;
     vhosts.retain(|it| principal.can_see_vhost(&it.name));
@@ -42,9 +43,11 @@ async fn show(
     } else {
         visible_totals(&state, principal, vhosts).await?
     };
-    let totals = principal.can_monitor().then(|| state.registry.totals());
-    let listeners = || state.listeners.iter();
-    Ok(Json(Overview {
+    let (totals, missing) = match principal.can_monitor() {
+        true => NodeTotals::sum(&state).await.map(|it| (Some(it.0), it.1))?,
+        false => (None, Missing::default()),
+    };
+    let mut overview = Overview {
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
         rabbitmq_version: RABBITMQ_VERSION.to_owned(),
@@ -61,15 +64,18 @@ async fn show(
             queues: depths.queues,
             unavailable_queues: Some(unavailable).filter(|it| *it > 0),
             consumers: depths.consumers,
-            connections: totals.map(|_| state.fila.now()),
-            channels: totals.map(|it| it.channels),
+            connections: totals.as_ref().map(|it| it.connections),
+            channels: totals.as_ref().map(|it| it.channels),
         },
         queue_totals: queue_totals(&depths),
         message_stats,
-        churn_rates: totals.map(|it| churn(&state, &it, &broker)),
-        listeners: totals.map(|_| listeners().map(|it| listener(&state, it)).collect()),
-        contexts: totals.map(|_| listeners().filter_map(|it| context(&state, it)).collect()),
-    }))
+        churn_rates: totals.as_ref().map(|it| churn(it, &broker)),
+        listeners: None,
+        contexts: None,
+        missing_nodes: missing.nodes(),
+    };
+    (overview.listeners, overview.contexts) = totals.map(|it| (it.listeners, it.contexts)).unzip();
+    Ok((missing, Json(overview)))
 }
 
 async fn count_exchanges(
@@ -131,13 +137,12 @@ fn queue_totals(depths: &Depths) -> QueueTotals {
     }
 }
 
-fn churn(state: &ApiState, totals: &Totals, broker: &BrokerReadings) -> ChurnRates {
-    let rated = |of| state.history.rated(state.clock.now(), totals, of);
+fn churn(totals: &NodeTotals, broker: &BrokerReadings) -> ChurnRates {
     ChurnRates::default()
-        .connection_created(rated(|it| it.connections_opened))
-        .connection_closed(rated(|it| it.connections_closed))
-        .channel_created(rated(|it| it.channels_opened))
-        .channel_closed(rated(|it| it.channels_closed))
+        .connection_created(totals.connections_opened)
+        .connection_closed(totals.connections_closed)
+        .channel_created(totals.channels_opened)
+        .channel_closed(totals.channels_closed)
         .queue_declared(broker.queues_declared)
         .queue_created(broker.queues_created)
         .queue_deleted(broker.queues_deleted)
@@ -161,7 +166,7 @@ pub(super) fn listener(state: &ApiState, it: &Listener) -> overview::Listener {
     }
 }
 
-fn context(state: &ApiState, it: &Listener) -> Option<Context> {
+pub(super) fn context(state: &ApiState, it: &Listener) -> Option<Context> {
     it.name.starts_with("http").then(|| Context {
         node: cluster::own_name(state),
         description: "Tanda Management".to_owned(),

@@ -3,12 +3,14 @@
 
 mod columns;
 mod filter;
+mod part;
 mod query;
 mod sort_key;
 #[cfg(test)]
 mod tests;
 
 pub(super) use columns::Columns;
+pub(super) use part::{Part, Spread};
 pub(super) use query::{Query, bad_query};
 pub(super) use sort_key::SortKey;
 
@@ -164,6 +166,7 @@ impl Pages {
             page,
             page_size: size,
             page_count,
+            missing_nodes: Vec::new(),
             items,
         })
     }
@@ -194,6 +197,7 @@ impl Pages {
             page: page.page,
             page_size: page.page_size,
             page_count: page.page_count,
+            missing_nodes: page.missing_nodes,
             items,
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_engine::{ApiKey, Caller, Permission, Subject, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
-use super::ApiState;
+use super::{ApiState, credential::Credential};
 
 #[derive(Clone, Debug)]
 pub(super) enum Principal {
@@ -142,29 +142,7 @@ impl Principal {
 
     /// The principal with its current permissions; `None` if its credentials are no longer valid.
     pub(super) fn renew(&self, state: &ApiState) -> Option<Self> {
-        let newest = state.authenticator.newest();
-        Some(match self {
-            Self::Caller(Caller::Anyone, _) => self.clone(),
-            Self::Caller(Caller::Key(key), vhost) => {
-                let key = newest.keys.find(key.id);
-                let key = key.filter(|key| !key.is_expired(state.clock.wall_now()))?;
-                Self::Caller(Caller::Key(Arc::clone(key)), Arc::clone(vhost))
-            }
-            Self::User { user: old, .. } => {
-                let user = newest.users.find(&old.name).filter(|user| {
-                    user.id == old.id && user.password_version == old.password_version
-                })?;
-                Self::User {
-                    user: Arc::clone(user),
-                    identity: state.authenticator.identity_of(user),
-                }
-            }
-        })
-    }
-
-    pub(super) fn is_same_account(&self, other: &Self) -> bool {
-        let key_id = |it: &Self| it.key().map(|key| key.id);
-        key_id(self) == key_id(other) && self.user_name() == other.user_name()
+        Credential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(state))
     }
 
     pub(super) const fn key(&self) -> Option<&Arc<ApiKey>> {

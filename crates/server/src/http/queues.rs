@@ -29,6 +29,7 @@ use super::{
     explain::Viewer,
     fairness, json,
     pagination::{Columns, Query, Row},
+    peers::Missing,
     problem::Problem,
     routes::Routes,
     users::no_vhost,
@@ -164,7 +165,7 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
-    async fn describe(&self, vhost: &str) -> Result<ListedQueue, Problem> {
+    async fn describe(&self, vhost: &str) -> Result<(Missing, ListedQueue), Problem> {
         let state = self.state;
         let walk = Walk::begin(&state.shard, &state.admin).await;
         let unavailable = walk.unavailable_queues(Some(self.vhost)).await?;
@@ -181,13 +182,16 @@ impl<'a> QueueRef<'a> {
             is_unavailable,
         };
         if is_unavailable {
-            return Ok(row.json());
+            return Ok((Missing::default(), row.json()));
         }
-        let consumers = consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
-        Ok(ListedQueue::Running(Box::new(Queue {
+        let (missing, consumers) =
+            consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
+        let queue = Queue {
             consumer_details: Some(consumers.consumers),
+            missing_nodes: consumers.missing_nodes,
             ..row.running()
-        })))
+        };
+        Ok((missing, ListedQueue::Running(Box::new(queue))))
     }
 
     fn not_found(&self) -> Problem {
@@ -229,7 +233,7 @@ async fn explain_root(
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
-) -> Answer<Explanation> {
+) -> Result<(Missing, Json<Explanation>), Problem> {
     let vhost = state.config.fila_vhost.clone();
     explain(state, auth, Path((vhost, name)), query).await
 }
@@ -287,7 +291,7 @@ async fn explain(
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
-) -> Answer<Explanation> {
+) -> Result<(Missing, Json<Explanation>), Problem> {
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "explain").await?;
     let message = message_of(query.as_deref())?;
     let request = admin_call::Explain {
@@ -311,7 +315,8 @@ async fn explain(
         vhost: &vhost,
         vhost_id: queue.vhost,
     };
-    Ok(Json(viewer.explanation(&explanation, message)))
+    let (missing, explanation) = viewer.explanation(&explanation, message).await?;
+    Ok((missing, Json(explanation)))
 }
 
 async fn purge(
@@ -344,16 +349,17 @@ async fn one(
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<(Missing, Response), Problem> {
     if !auth.principal.has_any_permission(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }
     let queue = QueueRef::open(&state, &vhost, &name).await?;
-    let json = queue.describe(&vhost).await?;
-    Ok(match Columns::read(&Query::read(query.as_deref())?) {
+    let (missing, json) = queue.describe(&vhost).await?;
+    let response = match Columns::read(&Query::read(query.as_deref())?) {
         Some(columns) => Json(columns.of(&json)).into_response(),
         None => Json(json).into_response(),
-    })
+    };
+    Ok((missing, response))
 }
 
 async fn remove(

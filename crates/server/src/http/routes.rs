@@ -12,7 +12,7 @@ use axum::{
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
-use super::{ApiState, body::Json, openapi, problem::Problem};
+use super::{ApiState, body::Json, openapi, peers::Missing, problem::Problem};
 
 /// Generates the schema of a body.
 pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
@@ -31,6 +31,8 @@ pub(super) struct Route {
     pub(super) query: Vec<Parameter>,
     pub(super) request: Option<SchemaOf>,
     pub(super) response: Option<SchemaOf>,
+    /// Whether the answer can lack the part of some nodes.
+    pub(super) may_be_partial: bool,
     /// Whether errors have RabbitMQ's format, in which `error` is a string.
     pub(super) has_rabbitmq_errors: bool,
     handler: MethodRouter<Arc<ApiState>>,
@@ -55,6 +57,7 @@ macro_rules! methods {
                 query: Vec::new(),
                 request: None,
                 response: H::RESPONSE,
+                may_be_partial: H::MAY_BE_PARTIAL,
                 has_rabbitmq_errors: path.starts_with("/api/") && !path.starts_with("/api/tanda/"),
                 handler: routing::$name(handler),
             })
@@ -126,6 +129,7 @@ impl ErrorFormats {
 /// A handler's return type, and the schema of its body if that is known.
 pub(super) trait Output {
     const SCHEMA: Option<SchemaOf> = None;
+    const MAY_BE_PARTIAL: bool = false;
 }
 
 impl Output for Response {}
@@ -138,15 +142,23 @@ impl<T: JsonSchema> Output for Json<T> {
 
 impl<T: Output> Output for (StatusCode, T) {
     const SCHEMA: Option<SchemaOf> = T::SCHEMA;
+    const MAY_BE_PARTIAL: bool = T::MAY_BE_PARTIAL;
+}
+
+impl<T: Output> Output for (Missing, T) {
+    const SCHEMA: Option<SchemaOf> = T::SCHEMA;
+    const MAY_BE_PARTIAL: bool = true;
 }
 
 impl<T: Output> Output for Result<T, Problem> {
     const SCHEMA: Option<SchemaOf> = T::SCHEMA;
+    const MAY_BE_PARTIAL: bool = T::MAY_BE_PARTIAL;
 }
 
 /// An async function with the arguments `A`.
 pub(super) trait Signature<A> {
     const RESPONSE: Option<SchemaOf>;
+    const MAY_BE_PARTIAL: bool;
 }
 
 macro_rules! signatures {
@@ -157,6 +169,7 @@ macro_rules! signatures {
             R: Future<Output: Output>,
         {
             const RESPONSE: Option<SchemaOf> = <R::Output as Output>::SCHEMA;
+            const MAY_BE_PARTIAL: bool = <R::Output as Output>::MAY_BE_PARTIAL;
         }
     )*};
 }

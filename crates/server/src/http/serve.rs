@@ -69,9 +69,9 @@ struct Client {
 }
 
 impl Server {
-    pub(crate) fn new(state: ApiState, fire: Option<Fire>) -> Self {
+    pub(crate) const fn new(state: Arc<ApiState>, fire: Option<Fire>) -> Self {
         Self {
-            state: Arc::new(state),
+            state,
             router: OnceLock::new(),
             fire,
         }

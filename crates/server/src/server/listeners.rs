@@ -142,13 +142,15 @@ impl Listeners<'_> {
     /// HTTP accepts at once, for health checks, and holds other requests itself.
     fn open_http(&mut self, sockets: SocketPair, messaging: &Messaging, fire: Option<http::Fire>) {
         let count = sockets.iter().flatten().count();
-        if count == 0 {
+        // A node of a cluster answers the other nodes even without an HTTP listener.
+        if count == 0 && self.deps.config.cluster_listen.is_none() {
             return;
         }
         // A listener evicts only its own connections, so each has its own share of the limit.
-        let share = settings::count(self.deps.http_connections_max) / count;
+        let share = settings::count(self.deps.http_connections_max) / count.max(1);
         let limits: Vec<_> = (0..count).map(|_| ConnectionLimit::new(share)).collect();
-        let state = self.deps.api_state(messaging, limits.clone());
+        let state = Arc::new(self.deps.api_state(messaging, limits.clone()));
+        self.helpers.spawn(http::serve_peers(Arc::clone(&state)));
         self.helpers.spawn(http::History::record(&state));
         let service = Arc::new(http::Server::new(state, fire));
         for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
@@ -236,6 +238,7 @@ impl ListenerDeps {
             tenant_requests: Default::default(),
             census: http::Census::default(),
             counter_history: Arc::default(),
+            connection_lists: Default::default(),
             history: Arc::default(),
         }
     }

@@ -78,7 +78,10 @@ use crate::{
     alarms::Alarms,
     backup::Transfers,
     clock::Clock,
-    cluster::group_dirs::GroupDirs,
+    cluster::{
+        group_dirs::GroupDirs,
+        rpc::{Rpc, RpcPacket},
+    },
     disk::RealDisk,
     random,
     script::{Done, ScriptHost},
@@ -145,6 +148,8 @@ pub(crate) struct Shard {
     counters: Arc<NodeCounters>,
     /// `None` on a single node with one shard.
     transfers: Option<Arc<Transfers>>,
+    /// `None` on a single node with one shard.
+    rpc: Option<Arc<Rpc>>,
     /// For small packets and for large ones.
     packet_memory: [Arc<Semaphore>; 2],
     quotas: Arc<Ledger>,
@@ -201,6 +206,7 @@ impl Shard {
         let (mut shard, watches) = Self::new(limits, tables_of(&member), prefix + 1);
         let (view, cluster) = watch::channel(Arc::clone(member.view()));
         shard.transfers = Some(Arc::new(Transfers::new(Arc::clone(&send), cluster.clone())));
+        shard.rpc = Some(Arc::new(Rpc::new(Arc::clone(&send), cluster.clone())));
         shard.cluster = Some(cluster);
         let node = NodeParts {
             send,
@@ -245,6 +251,7 @@ impl Shard {
             members: Arc::default(),
             counters: Arc::default(),
             transfers: None,
+            rpc: None,
             packet_memory: [(); 2].map(|()| Arc::new(Semaphore::new(PACKET_BYTES_MAX as usize))),
         };
         shard.quotas.set_table(Arc::clone(tables.quotas));
@@ -262,6 +269,9 @@ impl Shard {
     pub(crate) async fn on_packet(&self, packet: Bytes) {
         if let Some((transfers, packet)) = self.transfers().zip(BackupPacket::decode(&packet)) {
             return transfers.on_packet(self, packet);
+        }
+        if let Some((rpc, packet)) = self.rpc().zip(RpcPacket::decode(&packet)) {
+            return rpc.on_packet(packet);
         }
         let Some(inbox) = self.members.inbox(Packet::group_of(&packet)) else {
             return;
@@ -416,6 +426,11 @@ impl Shard {
     /// The backups that pass between this node and others.
     pub(crate) const fn transfers(&self) -> Option<&Arc<Transfers>> {
         self.transfers.as_ref()
+    }
+
+    /// The calls between this node and others.
+    pub(crate) const fn rpc(&self) -> Option<&Arc<Rpc>> {
+        self.rpc.as_ref()
     }
 
     /// Tells the shard that startup is complete.

@@ -113,7 +113,11 @@ impl Authenticator {
         Ok(admitted)
     }
 
-    fn check_loopback(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
+    pub(crate) fn check_loopback(
+        &self,
+        user: &User,
+        peer: Option<SocketAddr>,
+    ) -> Result<(), LoginError> {
         let is_loopback = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
         let rules = self.guest_rules.get().ok_or(LoginError::Overloaded)?;
         let mut bound = rules.loopback_users.iter();

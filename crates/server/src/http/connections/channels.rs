@@ -1,9 +1,12 @@
 //! Lists AMQP channels.
 
+use std::sync::Arc;
+
 use axum::{
     extract::{Path, RawQuery, State},
     response::Response,
 };
+use serde::{Deserialize, Serialize};
 use tanda_api::{
     connection::{Channel, ChannelState, ConnectionDetails},
     rates::MessageStats,
@@ -13,13 +16,23 @@ use tanda_engine::manage::consumers::ConsumersOfConnection;
 use tanda_session::status::ChannelStatus;
 
 use super::{
-    Api, COLUMNS, consumers::ConsumerRow, find, respond_with_item, respond_with_list,
-    row::ConnectionRow, visible_in,
+    Api, COLUMNS,
+    clients::Client,
+    consumers::ConsumerRow,
+    find::find,
+    list::{Kind, ListRows, Listed},
+    names::Names,
+    respond_with_item,
+    row::ConnectionRow,
+    selection::Selection,
+    visible_in,
 };
 use crate::{
     http::{
+        ApiState,
         auth::AuthContext,
         pagination::{LIST_OPTIONS, Row, SortKey},
+        peers::{Call, Nodes},
         problem::Problem,
         routes::Routes,
     },
@@ -43,10 +56,10 @@ async fn list(
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
-) -> Result<Response, Problem> {
-    let connections = visible_in(&state, &auth, vhost).await?;
-    let rows = move || connections.iter().flat_map(channels_of).collect();
-    respond_with_list(&query, rows).await
+) -> Listed {
+    let selection = visible_in(&state, &auth, vhost).await?;
+    let list = ListRows::new(Kind::Channels, selection, query);
+    list.respond(&state, &auth.principal, Nodes::All).await
 }
 
 async fn list_of_connection(
@@ -55,8 +68,11 @@ async fn list_of_connection(
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Result<Response, Problem> {
-    let connection = find(&state, &auth, &name)?;
-    respond_with_list(&query, move || channels_of(&connection).collect()).await
+    let found = find(&state, &auth, &name).await?;
+    let list = ListRows::new(Kind::Channels, found.selection, query);
+    let (missing, response) = list.respond(&state, &auth.principal, found.node).await?;
+    missing.check(&format!("the channels of {name:?} are unknown"))?;
+    Ok(response)
 }
 
 async fn show(
@@ -65,38 +81,82 @@ async fn show(
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Result<Response, Problem> {
-    let (connection, _) = name.rsplit_once(" (").unwrap_or_default();
-    let connection = find(&state, &auth, connection)?;
-    let row = channels_of(&connection).find(|it| it.name == name);
-    let row = row.ok_or_else(|| Problem::not_found(format!("there is no channel {name:?}")))?;
-    let mut channel = row.json();
-    let request = ConsumersOfConnection {
-        conn: connection.entry.conn,
-        channel: Some(channel.number),
+    let (connection, number) = name.rsplit_once(" (").unwrap_or_default();
+    let found = find(&state, &auth, connection).await?;
+    let not_found = || Problem::not_found(format!("there is no channel {name:?}"));
+    let number = number.strip_suffix(')').and_then(|it| it.parse().ok());
+    let call = ShowChannel {
+        connection: found.selection,
+        number: number.ok_or_else(not_found)?,
     };
-    let consumers = state.admin.ask(request).await?.into_iter();
-    let consumers = consumers.map(|it| ConsumerRow::new(connection.clone(), it).json());
-    channel.consumer_details = Some(consumers.collect());
-    respond_with_item(&query, &channel)
+    let replies = found.node.ask(&state, call).await?;
+    let channel = replies.found(&format!("the channel {name:?}"))?;
+    respond_with_item(&query, &channel.ok_or_else(not_found)?)
 }
 
-struct ChannelRow {
-    connection: ConnectionRow,
+/// The engine tells a connection's consumers only to the node that has the connection.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) struct ShowChannel {
+    connection: Selection,
+    number: u16,
+}
+
+impl Call for ShowChannel {
+    const METHOD: &str = "connections.channel";
+    type Reply = Option<Channel>;
+
+    async fn answer(self, state: &ApiState) -> Result<Option<Channel>, Problem> {
+        let Some(entry) = self.connection.entries(&state.registry).pop() else {
+            return Ok(None);
+        };
+        let request = ConsumersOfConnection {
+            conn: entry.conn,
+            channel: Some(self.number),
+        };
+        let consumers = state.admin.ask(request).await?.into_iter();
+        let (names, now) = (Names::of(state), state.clock.wall_now());
+        let client = Arc::new(Client::new(&entry, &names));
+        let consumers = consumers.map(|it| ConsumerRow::new(&client, it, now).json());
+        let connection = ConnectionRow::new(entry, &names, &state.clock);
+        let row = channels_of(&connection).find(|it| it.status().0.number == self.number);
+        Ok(row.map(|it| Channel {
+            consumer_details: Some(consumers.collect()),
+            ..it.json()
+        }))
+    }
+}
+
+/// The name of a channel, or of the connection if `number` is 0.
+pub(super) fn channel_name(connection: &str, number: u16) -> String {
+    match number {
+        0 => connection.to_owned(),
+        _ => format!("{connection} ({number})"),
+    }
+}
+
+pub(super) struct ChannelRow<'a> {
+    connection: &'a ConnectionRow<'a>,
     /// The channel's position in the connection's status.
     index: usize,
     name: String,
 }
 
-fn channels_of(connection: &ConnectionRow) -> impl Iterator<Item = ChannelRow> {
+pub(super) fn channels_of<'a>(
+    connection: &'a ConnectionRow<'a>,
+) -> impl Iterator<Item = ChannelRow<'a>> {
     let channels = connection.status.session.channels.iter().enumerate();
     channels.map(|(index, channel)| ChannelRow {
-        connection: connection.clone(),
+        connection,
         index,
-        name: connection.channel_name(channel.number),
+        name: channel_name(&connection.name, channel.number),
     })
 }
 
-impl ChannelRow {
+impl ChannelRow<'_> {
+    pub(super) const fn connected_at(&self) -> u64 {
+        self.connection.connected_at
+    }
+
     fn status(&self) -> (ChannelStatus, ChannelMeters) {
         let status = &self.connection.status;
         let channel = status.session.channels.get(self.index).copied();
@@ -105,7 +165,7 @@ impl ChannelRow {
     }
 }
 
-impl Row for ChannelRow {
+impl Row for ChannelRow<'_> {
     type Json = Channel;
 
     fn name(&self) -> &str {
@@ -119,7 +179,7 @@ impl Row for ChannelRow {
             node,
             now,
             ..
-        } = &self.connection;
+        } = self.connection;
         let (channel, meters) = self.status();
         Channel {
             name: self.name.clone(),
@@ -133,7 +193,7 @@ impl Row for ChannelRow {
                 ChannelState::Running
             },
             connection_details: ConnectionDetails {
-                name: entry.name.clone(),
+                name: self.connection.name.clone(),
                 peer_host: entry.transport.peer.ip().to_string(),
                 peer_port: entry.transport.peer.port(),
             },
@@ -156,9 +216,10 @@ impl Row for ChannelRow {
     }
 
     fn sort_key(&self, path: &str) -> Option<SortKey<'_>> {
-        let ConnectionRow { status, now, .. } = &self.connection;
+        let ConnectionRow { status, now, .. } = self.connection;
         let (channel, meters) = self.status();
         let number = match path {
+            "node" => return Some(self.connection.node.into()),
             "user" => return Some(status.session.user.as_str().into()),
             "vhost" => return Some(status.session.vhost.as_str().into()),
             "consumer_count" => channel.consumers as u64,

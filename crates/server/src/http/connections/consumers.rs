@@ -1,11 +1,8 @@
-//! Lists consumers: the engine describes them, and the registry names their connections.
+//! Lists consumers: the engine describes them, and the nodes name their connections.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, iter::once, sync::Arc};
 
-use axum::{
-    extract::{Path, RawQuery, State},
-    response::Response,
-};
+use axum::extract::{Path, RawQuery, State};
 use tanda_api::{
     connection::{
         ActivityStatus, ChannelDetails, ConsumedQueue, Consumer, ConsumerState,
@@ -14,23 +11,32 @@ use tanda_api::{
     topology::Listing,
 };
 use tanda_engine::{
-    LeaseMode, Millis, QueueNotFound, VhostId,
+    GroupId, LeaseMode, Millis, Outcome, QueueNotFound, VhostId,
     manage::consumers::{
         CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfQueue, Cursor, ListConsumers,
     },
+    manage::monitor::GROUP_SHIFT,
 };
 
-use super::{Api, find_vhost, respond_with_list, row::ConnectionRow};
+use super::{
+    Api,
+    channels::channel_name,
+    clients::{Client, Clients},
+    find_vhost,
+    list::{Listed, in_background, merge},
+    selection::Access,
+};
 use crate::http::{
     ApiState,
     auth::AuthContext,
     body::Json,
-    cluster,
-    pagination::{LIST_OPTIONS, Query, Row, SortKey, bad_query},
+    cluster::{self, quorum},
+    pagination::{LIST_OPTIONS, Pages, Part, Query, Row, SortKey, Spread, bad_query},
+    peers::Missing,
     problem::Problem,
     routes::Routes,
 };
-use crate::listing;
+use crate::{admin_handle::AdminError, listing};
 
 /// Consumers of a queue that are returned by default.
 const LIMIT_DEFAULT: usize = 100;
@@ -51,18 +57,20 @@ pub(in crate::http) async fn of_queue(
     vhost: VhostId,
     name: &str,
     max: usize,
-) -> Result<QueueConsumers, Problem> {
+) -> Result<(Missing, QueueConsumers), Problem> {
     let queue = name.to_owned();
     let found = state
         .admin
         .ask(ConsumersOfQueue { vhost, queue, max })
         .await?;
     let found = found.map_err(|QueueNotFound| Problem::queue_not_found(name))?;
-    let rows = with_connections(state, found.consumers).await?;
-    Ok(QueueConsumers {
+    let (rows, missing) = with_clients(state, found.consumers).await?;
+    let consumers = QueueConsumers {
         consumers: rows.iter().map(Row::json).collect(),
         total: found.total,
-    })
+        missing_nodes: missing.nodes(),
+    };
+    Ok((missing, consumers))
 }
 
 async fn list(
@@ -70,25 +78,59 @@ async fn list(
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
-) -> Result<Response, Problem> {
+) -> Listed {
     auth.check(auth.principal.can_manage(), "consumers", "")?;
     let vhost = match vhost {
         Some(Path(name)) => Some(find_vhost(&state, &auth, &name).await?),
         None => None,
     };
-    let mut consumers = Vec::new();
-    let mut next = Some(Cursor::default());
-    while let Some(from) = next {
+    let view = quorum::settled_view(&state.shard).await.unwrap_or_default();
+    let mut consumers = of_group(&state, GroupId::META, vhost).await?;
+    let mut has_all_groups = true;
+    for group in view.groups.iter().map(|it| it.id) {
+        match of_group(&state, group, vhost).await {
+            Err(AdminError::Unavailable(_)) => has_all_groups = false,
+            more => consumers.extend(more?),
+        }
+    }
+    let _permit = state.connection_lists.acquire(&auth.principal).await;
+    let (mut rows, missing) = with_clients(&state, consumers).await?;
+    // Only a missing node marks the answer as partial.
+    if !has_all_groups && missing.is_empty() {
+        return Err(Problem::unavailable(Outcome::NotExecuted));
+    }
+    in_background(move || {
+        let access = Access::to_see(&auth.principal);
+        rows.retain(|it| match &it.client {
+            Some(client) => access.includes(&client.owner, &it.vhost),
+            None => auth.principal.can_monitor_vhost(&it.vhost),
+        });
+        let pages = || Pages::read(query.0.as_deref());
+        let part = Part::of(pages()?, &rows, |_| 0, Spread::OneNode)?;
+        merge(pages()?, once(part), missing)
+    })
+    .await
+}
+
+/// The consumers of one group's queues. Fails at once if the group has no leader.
+async fn of_group(
+    state: &ApiState,
+    group: GroupId,
+    vhost: Option<VhostId>,
+) -> Result<Vec<ConsumerInfo>, AdminError> {
+    let view = cluster::view(state).unwrap_or_default();
+    if !group.is_meta() && view.leader_of(group).is_none() {
+        return Err(AdminError::Unavailable(Outcome::NotExecuted));
+    }
+    let (number, mut first) = (u32::from(group.0), Cursor::default());
+    first.queue = number << GROUP_SHIFT;
+    let (mut consumers, mut next) = (Vec::new(), Some(first));
+    while let Some(from) = next.filter(|it| it.queue >> GROUP_SHIFT == number) {
         let slice = state.admin.ask(ListConsumers { vhost, from }).await?;
         consumers.extend(slice.consumers);
         next = slice.next;
     }
-    let mut rows = with_connections(&state, consumers).await?;
-    rows.retain(|it| match &it.connection {
-        Some(connection) => connection.is_visible_to(&auth.principal),
-        None => auth.principal.can_monitor_vhost(&it.vhost),
-    });
-    respond_with_list(&query, move || rows).await
+    Ok(consumers)
 }
 
 async fn list_of_queue(
@@ -96,7 +138,7 @@ async fn list_of_queue(
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     query: RawQuery,
-) -> Result<Json<QueueConsumers>, Problem> {
+) -> Result<(Missing, Json<QueueConsumers>), Problem> {
     let may = auth.principal.has_any_permission(&vhost, &name);
     auth.check(may, "consumers", &name)?;
     let limit = Query::read(query.0.as_deref())?.number("limit")?;
@@ -106,75 +148,70 @@ async fn list_of_queue(
         return Err(bad_query(text));
     }
     let vhost = find_vhost(&state, &auth, &vhost).await?;
-    Ok(Json(of_queue(&state, vhost, &name, limit).await?))
+    let (missing, consumers) = of_queue(&state, vhost, &name, limit).await?;
+    Ok((missing, Json(consumers)))
 }
 
-/// A single node omits the consumers whose connections are closing. In a cluster, a connection that
-/// is not registered here belongs to another node.
-async fn with_connections(
+/// If all nodes answer, a connection that none has is closing, and its consumers are omitted.
+async fn with_clients(
     state: &ApiState,
     consumers: Vec<ConsumerInfo>,
-) -> Result<Vec<ConsumerRow>, Problem> {
-    let vhosts = match state.shard.cluster() {
-        Some(_) => listing::vhosts(&state.admin).await?,
-        None => Vec::new(),
+) -> Result<(Vec<ConsumerRow>, Missing), Problem> {
+    let (clients, missing) = Clients::of(state, &consumers).await?;
+    let vhosts = match missing.is_empty() {
+        true => Vec::new(),
+        false => listing::vhosts(&state.admin).await?,
     };
     let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect();
-    let (node, now) = (Arc::from(cluster::own_name(state)), state.clock.wall_now());
+    let now = state.clock.wall_now();
     let rows = consumers.into_iter().filter_map(|info| {
-        Some(match state.registry.find(info.conn) {
-            Some(entry) => ConsumerRow::new(ConnectionRow::new(entry, &node, &state.clock), info),
+        Some(match clients.0.get(&info.conn) {
+            Some(client) => ConsumerRow::new(client, info, now),
             None => ConsumerRow {
-                connection: None,
+                client: None,
                 vhost: vhosts.get(&info.vhost)?.clone(),
                 now,
                 info,
             },
         })
     });
-    Ok(rows.collect())
+    Ok((rows.collect(), missing))
 }
 
 pub(super) struct ConsumerRow {
-    /// `None` if the consumer is connected to another node.
-    connection: Option<ConnectionRow>,
+    /// `None` if the consumer's node did not answer.
+    client: Option<Arc<Client>>,
     vhost: String,
     now: Millis,
     info: ConsumerInfo,
 }
 
 impl ConsumerRow {
-    pub(super) fn new(connection: ConnectionRow, info: ConsumerInfo) -> Self {
+    pub(super) fn new(client: &Arc<Client>, info: ConsumerInfo, now: Millis) -> Self {
         Self {
-            vhost: connection.status.session.vhost.clone(),
-            now: connection.wall_offset.to_wall(connection.now),
-            connection: Some(connection),
+            client: Some(Arc::clone(client)),
+            vhost: client.vhost.clone(),
+            now,
             info,
         }
     }
 
     fn channel_details(&self) -> ChannelDetails {
         let number = self.info.channel;
-        let Some(connection) = &self.connection else {
+        let Some(client) = &self.client else {
             return ChannelDetails {
                 number,
                 ..ChannelDetails::default()
             };
         };
-        let ConnectionRow {
-            entry,
-            status,
-            node,
-            ..
-        } = connection;
         ChannelDetails {
-            name: connection.channel_name(number),
+            name: channel_name(&client.name, number),
             number,
-            connection_name: entry.name.clone(),
-            node: node.to_string(),
-            peer_host: entry.transport.peer.ip().to_string(),
-            peer_port: entry.transport.peer.port(),
-            user: status.session.user.clone(),
+            connection_name: client.name.clone(),
+            node: client.node.clone(),
+            peer_host: client.peer.ip().to_string(),
+            peer_port: client.peer.port(),
+            user: client.owner.name.clone(),
         }
     }
 }
@@ -189,10 +226,7 @@ impl Row for ConsumerRow {
 
     fn json(&self) -> Consumer {
         let info = &self.info;
-        let protocol = self
-            .connection
-            .as_ref()
-            .map(|it| it.entry.transport.protocol);
+        let protocol = self.client.as_ref().map(|it| it.protocol.as_str());
         let is_standby = info.status == ConsumerStatus::Standby;
         let priority = (info.priority != 0).then(|| ("x-priority".into(), info.priority.into()));
         Consumer {

@@ -7,70 +7,48 @@ use tanda_api::{
     connection::{Connection, ConnectionState},
     rates::Rate,
 };
-use tanda_engine::{Millis, WallOffset};
+use tanda_engine::Millis;
 use tokio_rustls::rustls::ProtocolVersion;
 
+use super::names::Names;
 use crate::{
     clock::Clock,
     definitions::arguments_json,
-    http::{
-        pagination::{Row, SortKey},
-        principal::Principal,
-    },
+    http::pagination::{Row, SortKey},
     registry::{Entry, Snapshot},
 };
 
-#[derive(Clone, Debug)]
-pub(super) struct ConnectionRow {
+#[derive(Debug)]
+pub(super) struct ConnectionRow<'a> {
     pub(super) entry: Arc<Entry>,
     pub(super) status: Arc<Snapshot>,
+    pub(super) name: String,
     /// The name of this node.
-    pub(super) node: Arc<str>,
+    pub(super) node: &'a str,
     /// The time of the request.
     pub(super) now: Millis,
-    pub(super) wall_offset: WallOffset,
+    /// Unix time in milliseconds.
+    pub(super) connected_at: u64,
 }
 
-impl ConnectionRow {
-    pub(super) fn new(entry: Arc<Entry>, node: &Arc<str>, clock: &Clock) -> Self {
-        let status = entry.status();
+impl<'a> ConnectionRow<'a> {
+    pub(super) fn new(entry: Arc<Entry>, names: &'a Names, clock: &Clock) -> Self {
         Self {
-            entry,
-            status,
-            node: Arc::clone(node),
+            status: entry.status(),
+            name: names.name(&entry.name, entry.transport.local).into_owned(),
+            node: &names.node,
             now: clock.now(),
-            wall_offset: clock.wall_offset(),
-        }
-    }
-
-    pub(super) fn is_visible_to(&self, principal: &Principal) -> bool {
-        principal.can_monitor_vhost(&self.status.session.vhost) || self.belongs_to(principal)
-    }
-
-    /// Whether the client logged in as the principal. A user may be named like a key's id.
-    pub(super) fn belongs_to(&self, principal: &Principal) -> bool {
-        let name = self.status.session.user.as_str();
-        if self.status.is_user {
-            principal.user_name() == Some(name)
-        } else {
-            principal.key().is_some_and(|it| it.id.to_string() == name)
-        }
-    }
-
-    /// The name of a channel, or of the connection if `number` is 0.
-    pub(super) fn channel_name(&self, number: u16) -> String {
-        match number {
-            0 => self.entry.name.clone(),
-            _ => format!("{} ({number})", self.entry.name),
+            connected_at: clock.wall_offset().to_wall(entry.connected_at).0,
+            entry,
         }
     }
 }
 
-impl Row for ConnectionRow {
+impl Row for ConnectionRow<'_> {
     type Json = Connection;
 
     fn name(&self) -> &str {
-        &self.entry.name
+        &self.name
     }
 
     fn json(&self) -> Connection {
@@ -82,7 +60,7 @@ impl Row for ConnectionRow {
         let received = self.status.received.read(self.now);
         let sent = self.status.sent.read(self.now);
         Connection {
-            name: self.entry.name.clone(),
+            name: self.name.clone(),
             user_provided_name: given_name.and_then(Value::as_str).map(str::to_owned),
             node: self.node.to_string(),
             kind: "network".to_owned(),
@@ -106,7 +84,7 @@ impl Row for ConnectionRow {
             ssl: transport.tls.is_some(),
             ssl_protocol: transport.tls.map(|it| tls_version(it.version).to_owned()),
             ssl_cipher: transport.tls.map(|it| format!("{:?}", it.cipher)),
-            connected_at: self.wall_offset.to_wall(self.entry.connected_at).0,
+            connected_at: self.connected_at,
             timeout: session.heartbeat_ms / 1000,
             frame_max: session.frame_max,
             channel_max: session.channel_max,
@@ -129,7 +107,8 @@ impl Row for ConnectionRow {
             "protocol" => self.entry.transport.protocol.into(),
             // "blocked" sorts before "running".
             "state" => u64::from(!status.is_blocked).into(),
-            "connected_at" => self.entry.connected_at.0.into(),
+            "connected_at" => self.connected_at.into(),
+            "node" => self.node.into(),
             "channels" => (status.session.channels.len() as u64).into(),
             "recv_oct" => status.received.total().into(),
             "send_oct" => status.sent.total().into(),

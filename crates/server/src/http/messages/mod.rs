@@ -14,16 +14,14 @@ use axum::{
     http::StatusCode,
 };
 use serde::Deserialize;
-use tanda_api::redrive::Job;
 use tanda_api::{
     message::{Get, Got},
     redrive::Start,
 };
-use tanda_engine::{
-    Millis, Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError,
-};
+use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError};
 use tokio::sync::Semaphore;
 
+pub(super) use self::redrive::{FindRedrive, ListRedrives};
 use super::{ApiState, auth::AuthContext, problem::Problem, routes::Routes, users::no_vhost};
 
 pub(super) fn routes(routes: &mut Routes) {
@@ -61,12 +59,6 @@ const PEEKS_MAX: usize = 8;
 pub(crate) struct Browsing {
     peeks: Arc<Semaphore>,
     redrives: redrive::Jobs,
-}
-
-impl Browsing {
-    pub(super) fn running_redrives(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
-        self.redrives.moving(vhost, now)
-    }
 }
 
 impl Default for Browsing {

@@ -2,11 +2,11 @@
 
 use std::{borrow::Cow, cmp::Ordering};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Missing values come first, then numbers, then text.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(in crate::http) enum SortKey<'a> {
     Missing,
     Number(f64),
@@ -23,6 +23,14 @@ impl SortKey<'_> {
             Some(Value::Number(it)) => it.as_f64().map_or(Self::Missing, Self::Number),
             Some(Value::String(it)) => Self::Text(Cow::Owned(it.clone())),
             Some(other) => Self::Text(Cow::Owned(other.to_string())),
+        }
+    }
+
+    pub(super) fn into_owned(self) -> SortKey<'static> {
+        match self {
+            Self::Missing => SortKey::Missing,
+            Self::Number(number) => SortKey::Number(number),
+            Self::Text(text) => SortKey::Text(text.into_owned().into()),
         }
     }
 

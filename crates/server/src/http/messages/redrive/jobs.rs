@@ -1,13 +1,13 @@
-//! The running and recently ended redrive jobs. They are kept in memory only.
+//! This node's running and recently ended redrive jobs. They are kept in memory only.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use axum::http::StatusCode;
 use tanda_api::redrive::{Job, State};
-use tanda_engine::{Millis, UsageByVhost, VhostId};
+use tanda_engine::{Millis, NodeId, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
 
-use crate::http::{messages::Source, problem::Problem};
+use crate::http::{peers, problem::Problem};
 
 const RUNNING_MAX: usize = 16;
 /// Lower than the total, so that one tenant cannot use it up.
@@ -15,6 +15,7 @@ const RUNNING_PER_VHOST_MAX: usize = 4;
 /// Per virtual host, so that a client can read its result however many jobs others run.
 const ENDED_MAX: usize = 100;
 const KEPT_MS: u64 = 10 * 60 * 1000;
+const NODE_SEPARATOR: &str = "-n";
 
 #[derive(Debug, Default)]
 pub(in crate::http::messages) struct Jobs(Mutex<Table>);
@@ -33,32 +34,64 @@ pub(super) struct Entry {
     pub(super) cancelled: Notify,
 }
 
+/// A registered job that has not started. Dropping it withdraws the job.
+pub(super) struct Reservation<'a> {
+    jobs: &'a Jobs,
+    entry: Arc<Entry>,
+    is_kept: bool,
+}
+
+/// The node that runs the job with this ID, if the ID names one.
+pub(super) fn node_of(id: &str) -> Option<NodeId> {
+    id.split_once(NODE_SEPARATOR)?.1.parse().ok().map(NodeId)
+}
+
+/// Fails if one of the `running` jobs moves the messages that `new` would move.
+pub(super) fn check_conflict(running: &[Job], new: &Job) -> Result<(), Problem> {
+    let conflicts = |it: &&Job| it.queue == new.queue && !it.dry_run && !new.dry_run;
+    let Some(other) = running.iter().find(conflicts) else {
+        return Ok(());
+    };
+    Err(Problem::new(
+        StatusCode::CONFLICT,
+        "redrive_running",
+        format!("the redrive {} of {:?} is running", other.id, other.queue),
+        "wait for it, or cancel it with `tanda redrive QUEUE --cancel`",
+    ))
+}
+
 impl Jobs {
     /// Registers a job and gives it an ID.
-    pub(super) fn add(&self, vhost: VhostId, mut job: Job) -> Result<Arc<Entry>, Problem> {
+    pub(super) fn reserve(&self, vhost: VhostId, mut job: Job) -> Result<Reservation<'_>, Problem> {
         let mut table = self.table(Millis(job.started_at_ms));
         table.check_room(vhost, &job)?;
         table.started += 1;
         // With the time, an ID from before a restart names no new job.
         job.id = format!("{:x}-{}", job.started_at_ms, table.started);
+        if let Some(node) = peers::id_of(&job.node) {
+            job.id = format!("{}{NODE_SEPARATOR}{node}", job.id);
+        }
         let entry = Arc::new(Entry {
             vhost,
             status: watch::Sender::new(job),
             cancelled: Notify::new(),
         });
         table.entries.push(Arc::clone(&entry));
-        Ok(entry)
+        Ok(Reservation {
+            jobs: self,
+            entry,
+            is_kept: false,
+        })
     }
 
-    pub(super) fn of(&self, queue: &Source, now: Millis) -> Vec<Arc<Entry>> {
+    pub(super) fn of(&self, vhost: VhostId, queue: &str, now: Millis) -> Vec<Arc<Entry>> {
         let table = self.table(now);
-        let is_of_queue =
-            |it: &&Arc<Entry>| it.vhost == queue.vhost && it.status.borrow().queue == queue.name;
+        let is_of_queue = |it: &&Arc<Entry>| it.vhost == vhost && it.status.borrow().queue == queue;
         table.entries.iter().filter(is_of_queue).cloned().collect()
     }
 
     /// The jobs that are moving messages in a virtual host.
-    pub(in crate::http::messages) fn moving(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
+    pub(super) fn moving(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
         let table = self.table(now);
         let running = table
             .entries
@@ -94,15 +127,7 @@ impl Table {
         let running = self.entries.iter().filter(|it| it.is_running());
         let in_vhost = running.clone().filter(|it| it.vhost == vhost);
         let in_vhost: Vec<_> = in_vhost.map(|it| it.job()).collect();
-        let conflicts = |it: &&Job| it.queue == new.queue && !it.dry_run && !new.dry_run;
-        if let Some(other) = in_vhost.iter().find(conflicts) {
-            return Err(Problem::new(
-                StatusCode::CONFLICT,
-                "redrive_running",
-                format!("the redrive {} of {:?} is running", other.id, other.queue),
-                "wait for it, or cancel it with `tanda redrive QUEUE --cancel`",
-            ));
-        }
+        check_conflict(&in_vhost, new)?;
         // Every virtual host can run one job.
         let is_full = running.count() >= RUNNING_MAX && !in_vhost.is_empty();
         if is_full || in_vhost.len() >= RUNNING_PER_VHOST_MAX {
@@ -111,12 +136,30 @@ impl Table {
                 "too_many_redrives",
                 format!(
                     "at most {RUNNING_PER_VHOST_MAX} redrives run in a virtual host, and \
-                     {RUNNING_MAX} in the broker"
+                     {RUNNING_MAX} in all, on each node"
                 ),
                 "wait for one to end, or cancel one",
             ));
         }
         Ok(())
+    }
+}
+
+impl Reservation<'_> {
+    pub(super) fn keep(mut self) -> Arc<Entry> {
+        self.is_kept = true;
+        Arc::clone(&self.entry)
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            let mut table = self.jobs.0.lock().unwrap_or_else(PoisonError::into_inner);
+            table.entries.retain(|it| !Arc::ptr_eq(it, &self.entry));
+            // A cancellation may already wait for the job.
+            (self.entry.status).send_modify(|it| it.state = State::Cancelled);
+        }
     }
 }
 
@@ -147,7 +190,23 @@ mod tests {
             state: State::Running,
             ..Job::default()
         };
-        jobs.add(VhostId(vhost), job).ok()
+        jobs.reserve(VhostId(vhost), job)
+            .ok()
+            .map(Reservation::keep)
+    }
+
+    #[test]
+    fn an_id_names_its_node_and_a_withdrawn_job_frees_its_queue() {
+        let jobs = Jobs::default();
+        for (node, id) in [("tanda", None), ("tanda@12", Some(NodeId(12)))] {
+            let job = Job {
+                node: node.to_owned(),
+                state: State::Running,
+                ..Job::default()
+            };
+            let reservation = jobs.reserve(VhostId(0), job).unwrap();
+            assert_eq!(node_of(&reservation.entry.job().id), id);
+        }
     }
 
     #[test]

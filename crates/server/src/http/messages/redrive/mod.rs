@@ -1,9 +1,11 @@
 //! `.../queues/{name}/redrives`: starts, shows and cancels redrive jobs.
 
+mod calls;
 mod jobs;
 mod runner;
 mod tally;
 
+pub(in crate::http) use calls::{FindRedrive, ListRedrives};
 pub(super) use jobs::Jobs;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -21,12 +23,14 @@ use tanda_engine::{
     manage::browse::{OpenRedrive, RedriveStep},
 };
 
-use self::{jobs::Entry, runner::Runner};
+use self::{calls::Action, runner::Runner};
 use super::{QueuePath, Source, filter};
 use crate::http::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object},
+    cluster,
+    peers::{Missing, Nodes},
     problem::Problem,
 };
 
@@ -40,7 +44,7 @@ pub(super) async fn start(
     auth: AuthContext,
     path: QueuePath,
     body: Bytes,
-) -> Result<(StatusCode, Json<Job>), Problem> {
+) -> Result<(StatusCode, (Missing, Json<Job>)), Problem> {
     let queue = Source::open(&state, &auth, path, "redrive").await?;
     let start = read(&body)?;
     if let Some(to) = &start.to {
@@ -55,13 +59,14 @@ pub(super) async fn start(
     let source = source.map_err(|error| queue.problem(error))?;
     let job = Job {
         queue: queue.name.clone(),
+        node: cluster::own_name(&state),
         state: redrive::State::Running,
         dry_run: start.dry_run,
         total: source.messages,
         started_at_ms: state.clock.wall_now().0,
         ..Job::default()
     };
-    let entry = state.browsing.redrives.add(queue.vhost, job)?;
+    let (entry, missing) = calls::register(&state, queue.vhost, job).await?;
     if !start.dry_run {
         auth.audit_success("redrive", &queue.audit_name());
     }
@@ -84,7 +89,7 @@ pub(super) async fn start(
         entry,
     };
     tokio::spawn(runner.run());
-    Ok((StatusCode::CREATED, Json(job)))
+    Ok((StatusCode::CREATED, (missing, Json(job))))
 }
 
 /// Unknown fields are errors, because a misspelt filter or `dry_run` would move every message.
@@ -117,11 +122,16 @@ pub(super) async fn list(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     path: QueuePath,
-) -> Result<Json<List>, Problem> {
+) -> Result<(Missing, Json<List>), Problem> {
     let queue = Source::open(&state, &auth, path, "redrives").await?;
-    let entries = state.browsing.redrives.of(&queue, state.clock.wall_now());
-    let redrives = entries.iter().map(|it| it.job()).collect();
-    Ok(Json(List { redrives }))
+    let call = ListRedrives::OfQueue(queue.vhost, queue.name);
+    let (redrives, missing) = call.on(&state, Nodes::All).await?;
+    let missing_nodes = missing.nodes();
+    let list = List {
+        redrives,
+        missing_nodes,
+    };
+    Ok((missing, Json(list)))
 }
 
 pub(super) async fn show(
@@ -131,7 +141,7 @@ pub(super) async fn show(
     Path(job): Path<JobPath>,
 ) -> Result<Json<Job>, Problem> {
     let queue = Source::open(&state, &auth, path, "redrives").await?;
-    Ok(Json(find(&state, &queue, &job.id)?.job()))
+    Ok(Json(find(&state, &queue, &job.id, Action::Show).await?))
 }
 
 /// Responds once the job has stopped, so that its counts are final.
@@ -142,22 +152,30 @@ pub(super) async fn cancel(
     Path(job): Path<JobPath>,
 ) -> Result<Json<Job>, Problem> {
     let queue = Source::open(&state, &auth, path, "cancel redrive").await?;
-    let entry = find(&state, &queue, &job.id)?;
-    auth.audit_success("cancel redrive", &queue.audit_name());
-    entry.cancel().await;
-    Ok(Json(entry.job()))
+    find(&state, &queue, &job.id, Action::Show).await?;
+    let audit = auth.audit_attempt("cancel redrive", &queue.audit_name());
+    let job = find(&state, &queue, &job.id, Action::Cancel).await?;
+    audit.succeed();
+    Ok(Json(job))
 }
 
-fn find(state: &ApiState, queue: &Source, id: &str) -> Result<Arc<Entry>, Problem> {
-    let entries = state.browsing.redrives.of(queue, state.clock.wall_now());
-    let found = entries.into_iter().find(|it| it.job().id == id);
+async fn find(state: &ApiState, queue: &Source, id: &str, action: Action) -> Result<Job, Problem> {
+    let call = FindRedrive {
+        vhost: queue.vhost,
+        queue: queue.name.clone(),
+        id: id.to_owned(),
+        action,
+    };
+    let nodes = jobs::node_of(id).map_or(Nodes::All, Nodes::One);
+    let replies = nodes.ask(state, call).await?;
+    let found = replies.found(&format!("the redrive {id:?}"))?;
     found.ok_or_else(|| {
         Problem::new(
             StatusCode::NOT_FOUND,
             "redrive_not_found",
             format!("the queue {:?} has no redrive {id:?}", queue.name),
-            "a job is forgotten 10 minutes after it ends, and a restart stops it; start another \
-             to move the remaining messages",
+            "a job is forgotten 10 minutes after it ends, and a restart of its node stops it; \
+             start another to move the remaining messages",
         )
     })
 }

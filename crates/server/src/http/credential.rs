@@ -1,0 +1,58 @@
+//! Identifies the password or API key of a login, without its secret and alike on every node.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::{ApiKeyId, Caller};
+
+use super::{ApiState, principal::Principal};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Credential {
+    Key(ApiKeyId),
+    Password {
+        user: Arc<str>,
+        user_id: u64,
+        version: u64,
+    },
+}
+
+impl Credential {
+    /// `None` for an anonymous caller.
+    pub(super) fn of(principal: &Principal) -> Option<Self> {
+        match principal {
+            Principal::Caller(caller, _) => caller.key().map(|it| Self::Key(it.id)),
+            Principal::User { user, .. } => Some(Self::Password {
+                user: Arc::clone(&user.name),
+                user_id: user.id.0,
+                version: user.password_version,
+            }),
+        }
+    }
+
+    /// The principal with its current permissions; `None` if the credential is no longer valid.
+    pub(super) fn principal(&self, state: &ApiState) -> Option<Principal> {
+        let newest = state.authenticator.newest();
+        let principal = match self {
+            Self::Key(id) => {
+                let key = newest.keys.find(*id);
+                let key = key.filter(|key| !key.is_expired(state.clock.wall_now()))?;
+                let vhost = state.authenticator.grants_vhost();
+                Principal::Caller(Caller::Key(Arc::clone(key)), vhost)
+            }
+            Self::Password { user, .. } => {
+                let user = Arc::clone(newest.users.find(user)?);
+                let identity = state.authenticator.identity_of(&user);
+                Principal::User { user, identity }
+            }
+        };
+        Some(principal).filter(|it| Self::of(it).as_ref() == Some(self))
+    }
+
+    pub(super) fn is_same_account(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Password { user: a, .. }, Self::Password { user: b, .. }) => a == b,
+            _ => self == other,
+        }
+    }
+}
