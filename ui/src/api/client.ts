@@ -27,6 +27,13 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
+
+  /** Whether the object may be on a node of the cluster that did not answer. */
+  get isNodeMissing(): boolean {
+    const error = (this.body as Schemas["ErrorResponse"] | Schemas["RabbitError"])?.error;
+    const code = typeof error === "string" ? error : error?.code;
+    return code === "node_unreachable" || code === "not_finalized";
+  }
 }
 
 /** The outcome of the latest request. */
@@ -45,7 +52,23 @@ export async function request(url: string, init?: RequestInit): Promise<unknown>
   return parse(await requestText(url, init));
 }
 
-export async function requestText(url: string, init: RequestInit = {}): Promise<string> {
+/** Like `request`. `partial` says which nodes of a cluster the answer lacks, and why. */
+export async function requestPartial(
+  url: string,
+  init?: RequestInit,
+): Promise<{ data: unknown; partial?: string }> {
+  const { text, headers } = await exchange(url, init);
+  return { data: parse(text), partial: headers.get("x-tanda-partial") ?? undefined };
+}
+
+export async function requestText(url: string, init?: RequestInit): Promise<string> {
+  return (await exchange(url, init)).text;
+}
+
+async function exchange(
+  url: string,
+  init: RequestInit = {},
+): Promise<{ text: string; headers: Headers }> {
   // A browser removes these segments, so the request would address another object.
   if (/\/\.\.?(\/|\?|$)/.test(url.split("?")[0] ?? "")) {
     throw new ApiError(400, 'A browser cannot address the names "." and "..". Use the CLI.');
@@ -62,7 +85,7 @@ export async function requestText(url: string, init: RequestInit = {}): Promise<
     throw new ApiError(0, "The broker does not answer. Check that it is running.");
   }
   link.set(response.status === 401 ? "unauthorized" : "ok");
-  if (response.ok) return text;
+  if (response.ok) return { text, headers: response.headers };
   const body = parse(text);
   throw new ApiError(response.status, describe(response, body), body);
 }

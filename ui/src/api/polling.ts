@@ -8,17 +8,22 @@ import {
   type PathOf,
   type Query,
   type Reply,
-  request,
+  requestPartial,
   urlOf,
 } from "./client";
 
 export interface Resource<T> {
   data?: T;
   error?: ApiError;
+  /** Which nodes of a cluster `data` lacks, and why. */
+  partial?: string;
 }
 
 const RETRY_MS = 2000;
 const generation = createStore(0);
+
+/** The `partial` of each polled resource on the page. */
+export const partialReasons = createStore(new Map<symbol, string>());
 
 /** Reloads everything on the page, after a change. */
 export function refresh() {
@@ -49,14 +54,14 @@ export function useApi<P extends PathOf<"get">>(
       }
       let delayMs = everyMs;
       try {
-        setState({ object, data: await request(url, { signal }) });
+        setState({ object, ...(await requestPartial(url, { signal })) });
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiError ? error : new ApiError(0, String(error));
         const isFinal = failure.status >= 400 && failure.status < 500;
         setState((old) => {
-          const data = isFinal || old.object !== object ? undefined : old.data;
-          return { object, data, error: failure };
+          const kept = isFinal || old.object !== object ? {} : old;
+          return { ...kept, object, error: failure };
         });
         delayMs = isFinal ? 0 : everyMs || RETRY_MS;
       }
@@ -70,7 +75,21 @@ export function useApi<P extends PathOf<"get">>(
   }, [object, url, everyMs, reloads]);
 
   // When only the query changes, the old rows stay until the new ones arrive.
-  return (state.object === object ? state : {}) as Resource<Reply<P>>;
+  const resource = (state.object === object ? state : {}) as Resource<Reply<P>>;
+  // The last values of an object on a missing node stay visible, so the page must say so.
+  const stale = resource.data && resource.error?.isNodeMissing ? resource.error.message : undefined;
+  usePartialReason(everyMs > 0 ? (stale ?? resource.partial) : undefined);
+  return resource;
+}
+
+function usePartialReason(text: string | undefined): void {
+  useEffect(() => {
+    if (text === undefined) return;
+    const key = Symbol();
+    partialReasons.set(new Map(partialReasons.value).set(key, text));
+    return () =>
+      partialReasons.set(new Map([...partialReasons.value].filter(([it]) => it !== key)));
+  }, [text]);
 }
 
 /** The items of a list, whether or not it is paged. */

@@ -361,6 +361,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -1479,6 +1480,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -1720,6 +1722,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -2175,6 +2178,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3146,6 +3150,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3360,7 +3365,9 @@ export interface paths {
         };
         get: {
             parameters: {
-                query?: never;
+                query?: {
+                    node?: string;
+                };
                 header?: never;
                 path?: never;
                 cookie?: never;
@@ -3456,6 +3463,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3484,6 +3492,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3790,6 +3799,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3835,6 +3845,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3935,6 +3946,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -3983,6 +3995,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -4604,6 +4617,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -4945,6 +4959,7 @@ export interface components {
             last_script_error: string | null;
             memory: components["schemas"]["Memory2"];
             message: components["schemas"]["Location"] | null;
+            missing_nodes?: components["schemas"]["MissingNode"][];
             name: string;
             next_due_at_ms: number | null;
             next_lease_end_at_ms: number | null;
@@ -5029,6 +5044,7 @@ export interface components {
         };
         History: {
             interval_ms: number;
+            missing_nodes?: components["schemas"]["MissingNode"][];
             samples: components["schemas"]["Sample"][];
         };
         ImportError: string | components["schemas"]["Error"];
@@ -5051,6 +5067,7 @@ export interface components {
             id: string;
             matched: number;
             moved: number;
+            node: string;
             queue: string;
             skipped: number;
             skipped_reasons: components["schemas"]["Skipped"][];
@@ -5091,6 +5108,7 @@ export interface components {
             used: number | null;
         };
         List: {
+            missing_nodes?: components["schemas"]["MissingNode"][];
             redrives: components["schemas"]["Job"][];
         };
         ListedQueue: components["schemas"]["Queue2"] | components["schemas"]["DownQueue"];
@@ -5285,7 +5303,13 @@ export interface components {
             uptime_ms: number;
             version: string;
         };
+        MissingNode: {
+            message: string;
+            node: string;
+            reason: components["schemas"]["MissingReason"];
+        };
         MissingOrderingKey: ("reject" | "unordered") | string;
+        MissingReason: ("unreachable" | "not_finalized" | "failed") | string;
         MissingThrottleKey: ("shared_bucket" | "unthrottled") | string;
         Node: {
             being_drained: boolean;
@@ -5350,6 +5374,7 @@ export interface components {
             listeners?: components["schemas"]["Listener"][] | null;
             management_version: string;
             message_stats: components["schemas"]["MessageStats"];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             node: string;
             object_totals: components["schemas"]["ObjectTotals"];
             product_name: string;
@@ -5363,6 +5388,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Connection"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5372,6 +5398,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Channel"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5381,6 +5408,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["ApiKey"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5394,6 +5422,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Node"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5403,6 +5432,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["ListedQueue"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5412,6 +5442,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Binding"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5421,6 +5452,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Exchange"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5430,6 +5462,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["User2"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5439,6 +5472,7 @@ export interface components {
             filtered_count: number;
             item_count: number;
             items: components["schemas"]["Vhost2"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             page: number;
             page_count: number;
             page_size: number;
@@ -5530,6 +5564,7 @@ export interface components {
             messages_throttled: number;
             messages_unacknowledged: number;
             messages_unacknowledged_details: components["schemas"]["Rate"];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             name: string;
             node: string;
             oldest_message_age_ms: number | null;
@@ -5543,6 +5578,7 @@ export interface components {
         };
         QueueConsumers: {
             consumers: components["schemas"]["Consumer"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
             total: number;
         };
         QueueTotals: {

@@ -47,6 +47,7 @@ function Details({ connection: it }: { connection: Schemas["Connection"] }) {
       <Card title="Connection">
         <Facts
           rows={[
+            ["Node", it.node],
             ["Protocol", it.protocol],
             ["User", it.user],
             ["Virtual host", it.vhost],

@@ -3,12 +3,12 @@ import { Page } from "../components/layout";
 import { PagedTable } from "../components/PagedTable";
 import { Empty } from "../components/status";
 import { Badge, Count, Link, Time } from "../components/values";
-import { scoped, useOwnNode, useVhostColumn } from "./scope";
+import { scoped, useIsCluster, useVhostColumn } from "./scope";
 
 export function Connections() {
-  const node = useOwnNode();
+  const isCluster = useIsCluster();
   return (
-    <Page title="Connections" subtitle={node && `Only those ${node}`}>
+    <Page title="Connections">
       <PagedTable
         {...scoped("/api/connections", "/api/vhosts/{name}/connections")}
         noun="connection"
@@ -24,6 +24,7 @@ export function Connections() {
               </>
             ),
           },
+          isCluster && { label: "Node", sort: "node", cell: (it) => it.node },
           useVhostColumn(),
           { label: "Protocol", sort: "protocol", minor: true, cell: (it) => it.protocol },
           {

@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import type { Schemas } from "../api/client";
 import { itemsOf, useApi } from "../api/polling";
 import { Chart } from "../components/Chart";
@@ -9,7 +10,7 @@ import * as format from "../format";
 import { href } from "../state/route";
 import { account } from "../state/session";
 import { NoQueues, QUEUE_COLUMNS } from "./queue/Queues";
-import { useOwnNode } from "./scope";
+import { isClusterNode } from "./scope";
 import { RATES, STATES } from "./states";
 
 export function Overview() {
@@ -21,7 +22,8 @@ export function Overview() {
       <Badge tone={isHealthy ? "ok" : health.status === "restricted" ? "warning" : "critical"}>
         {isHealthy ? "healthy" : format.words(health.status)}
       </Badge>
-      Version {health.version} · up {format.duration(health.uptime_ms)}
+      Version {health.version}
+      {!isClusterNode(overview.data?.node) && ` · up ${format.duration(health.uptime_ms)}`}
     </span>
   );
   return (
@@ -34,12 +36,7 @@ export function Overview() {
               <History isPaused={Boolean(data.object_totals.unavailable_queues)} />
             )}
             <LongestQueues />
-            {account().can_monitor && (
-              <div class="columns">
-                <Resources />
-                <Listeners listeners={data.listeners ?? []} />
-              </div>
-            )}
+            {account().can_monitor && <NodeCards overview={data} />}
           </>
         )}
       </Loaded>
@@ -58,7 +55,6 @@ export function Overview() {
 function Totals({ overview }: { overview: Schemas["Overview"] }) {
   const { queues, consumers, exchanges, connections } = overview.object_totals;
   const unavailable = overview.object_totals.unavailable_queues;
-  const label = ["Connections", useOwnNode()].join(" ").trim();
   return (
     <div class="card stats">
       <Stat
@@ -76,7 +72,7 @@ function Totals({ overview }: { overview: Schemas["Overview"] }) {
       )}
       <Stat label="Exchanges" value={format.count(exchanges)} />
       <Stat label="Consumers" value={format.count(consumers)} />
-      {connections != null && <Stat label={label} value={format.count(connections)} />}
+      {connections != null && <Stat label="Connections" value={format.count(connections)} />}
     </div>
   );
 }
@@ -129,39 +125,62 @@ function LongestQueues() {
   );
 }
 
-function Resources() {
-  const node = itemsOf(useApi("/api/nodes", {}, { everyMs: 5000 }).data)[0];
-  const metrics = useApi("/api/tanda/node", {}, { everyMs: 5000 });
+/** Stays with one node, although a load balancer may send each request to another. */
+function NodeCards({ overview }: { overview: Schemas["Overview"] }) {
+  const [name, setName] = useState(overview.node);
+  const nodes = itemsOf(useApi("/api/nodes", {}, { query: { sort: "name" }, everyMs: 5000 }).data);
+  const selector = nodes.length > 1 && (
+    <select aria-label="Node" value={name} onChange={(event) => setName(event.currentTarget.value)}>
+      {nodes.map((it) => (
+        <option key={it.name} value={it.name}>
+          {it.name}
+        </option>
+      ))}
+    </select>
+  );
+  const node = nodes.find((it) => it.name === name);
   return (
-    <Card title="Resources" aside={useOwnNode()}>
-      <Loaded from={metrics}>
-        {({ memory, log, connections, storage_low }) => (
-          <div class="stack">
-            <Gauge
-              label="Memory"
-              used={memory.bytes}
-              limit={memory.limit_bytes}
-              unit={format.bytes}
-              alarm={memory.short}
-            />
-            <Gauge
-              label="Disk"
-              used={log.bytes_on_disk}
-              limit={node?.disk_free == null ? 0 : node.disk_free + log.bytes_on_disk}
-              unit={format.bytes}
-              alarm={storage_low}
-            />
-            <Gauge
-              label="Connections"
-              used={connections.fila}
-              limit={connections.fila_max}
-              unit={format.count}
-              alarm={connections.fila >= connections.fila_max}
-            />
-          </div>
-        )}
-      </Loaded>
-    </Card>
+    <div class="columns">
+      <Card title="Resources" aside={selector}>
+        <Resources key={name} name={name} node={node} />
+      </Card>
+      <Card title="Listeners" aside={selector && `on ${name}`}>
+        <Listeners listeners={overview.listeners?.filter((it) => it.node === name) ?? []} />
+      </Card>
+    </div>
+  );
+}
+
+function Resources({ name, node }: { name: string; node?: Schemas["Node"] }) {
+  const metrics = useApi("/api/tanda/node", {}, { query: { node: name }, everyMs: 5000 });
+  return (
+    <Loaded from={metrics}>
+      {({ memory, log, connections, storage_low }) => (
+        <div class="stack">
+          <Gauge
+            label="Memory"
+            used={memory.bytes}
+            limit={memory.limit_bytes}
+            unit={format.bytes}
+            alarm={memory.short}
+          />
+          <Gauge
+            label="Disk"
+            used={log.bytes_on_disk}
+            limit={node?.disk_free == null ? 0 : node.disk_free + log.bytes_on_disk}
+            unit={format.bytes}
+            alarm={storage_low}
+          />
+          <Gauge
+            label="Connections"
+            used={connections.fila}
+            limit={connections.fila_max}
+            unit={format.count}
+            alarm={connections.fila >= connections.fila_max}
+          />
+        </div>
+      )}
+    </Loaded>
   );
 }
 
@@ -192,9 +211,5 @@ function Gauge(props: {
 function Listeners({ listeners }: { listeners: Schemas["Listener"][] }) {
   const address = ({ ip_address: ip, port }: Schemas["Listener"]) =>
     ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
-  return (
-    <Card title="Listeners" aside={useOwnNode()}>
-      <Facts rows={listeners.map((it) => [it.protocol, address(it)])} />
-    </Card>
-  );
+  return <Facts rows={listeners.map((it) => [it.protocol, address(it)])} />;
 }

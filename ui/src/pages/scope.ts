@@ -3,7 +3,6 @@
 import { useApi } from "../api/polling";
 import type { Column } from "../components/Table";
 import { scope, vhostNames } from "../state/preferences";
-import { account } from "../state/session";
 import { useStore } from "../state/store";
 
 /** The route of a list and its parameters: `all`, or `one` when a virtual host is chosen. */
@@ -21,9 +20,12 @@ export function useVhostColumn(): Column<{ vhost?: string | null }> | false {
   return isMixed && { label: "Virtual host", sort: "vhost", cell: (it) => it.vhost };
 }
 
-/** In a cluster, says that a value covers only the node that serves this page. */
-export function useOwnNode(): string | undefined {
-  const params = account().can_monitor ? {} : null;
-  const id = useApi("/api/tanda/cluster", params, { everyMs: 0 }).data?.node_id;
-  return id == null ? undefined : `on node ${id}`;
+/** Whether the name is that of a cluster's node, such as `tanda@2`. */
+export function isClusterNode(name: string | undefined): boolean {
+  return name?.includes("@") ?? false;
+}
+
+/** Whether the broker is a cluster. It needs no monitoring access. */
+export function useIsCluster(): boolean {
+  return isClusterNode(useApi("/api/overview", {}, { everyMs: 0 }).data?.node);
 }

@@ -9,6 +9,7 @@ import { type Account, session } from "../state/session";
 import { useStore } from "../state/store";
 import { Banners } from "./Banners";
 import { Login } from "./Login";
+import { PartialNotice } from "./PartialNotice";
 import { Sidebar } from "./Sidebar";
 import { CurrentPage } from "./sections";
 
@@ -42,6 +43,7 @@ function Shell({ account }: { account: Account }) {
       <Sidebar account={account} section={segments[0] ?? ""} />
       <main ref={main} tabIndex={-1}>
         <Banners />
+        <PartialNotice />
         <CurrentPage key={page + vhost} account={account} segments={segments} />
       </main>
       <DialogHost />

@@ -1,12 +1,15 @@
 import { useState } from "preact/hooks";
 import { ApiError } from "../api/client";
+import { useApi } from "../api/polling";
 import { Input } from "../components/fields";
 import { useSubmit } from "../components/form";
-import { Failure } from "../components/status";
+import { Failure, Notice } from "../components/status";
+import { Prose } from "../components/values";
 import { logIn } from "../state/session";
 
 export function Login() {
   const [usesKey, setUsesKey] = useState(false);
+  const { partial } = useApi("/api/tanda/session", {}, { everyMs: 0 });
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     try {
       await logIn(values.text("user"), values.text("password") || values.text("key").trim());
@@ -28,6 +31,13 @@ export function Login() {
           <h1>Log in to Tanda</h1>
           <p class="muted">{location.host}</p>
         </div>
+        {partial && (
+          <Notice tone="warning" title="A login is valid on one node only.">
+            <p>
+              <Prose text={`${partial}. Until then, connect to a node without a load balancer.`} />
+            </p>
+          </Notice>
+        )}
         {usesKey ? (
           <Input key="key" name="key" label="API key" type="password" required />
         ) : (

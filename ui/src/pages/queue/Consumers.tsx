@@ -4,6 +4,7 @@ import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Count, Link, type Tone } from "../../components/values";
 import * as format from "../../format";
+import { isClusterNode } from "../scope";
 import type { QueueId } from "./Queue";
 
 const SHOWN = 50;
@@ -30,6 +31,11 @@ export function Consumers({ queue }: { queue: QueueId }) {
                   ) : (
                     <span class="muted">on another node</span>
                   ),
+              },
+              consumers.some((it) => isClusterNode(it.channel_details.node)) && {
+                label: "Node",
+                minor: true,
+                cell: (it) => it.channel_details.node || "–",
               },
               { label: "Tag", minor: true, cell: (it) => <p>{it.consumer_tag}</p> },
               {

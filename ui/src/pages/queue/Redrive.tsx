@@ -12,6 +12,7 @@ import { Empty, Failure, Loaded } from "../../components/status";
 import { toast } from "../../components/toast";
 import { Badge, Bar, Link, Prose, Time, type Tone } from "../../components/values";
 import * as format from "../../format";
+import { isClusterNode } from "../scope";
 import { originFilter, type Source } from "./deadLetters";
 import type { QueueId } from "./Queue";
 
@@ -147,6 +148,7 @@ function Progress({ job, queue }: { job: Job; queue: QueueId }) {
         {job.dry_run && <Badge>dry run</Badge>}
         <span class="muted small">
           <Time at={job.started_at_ms} />
+          {isClusterNode(job.node) && ` on ${job.node}`}
         </span>
       </p>
       {job.destinations.map((it) => (
