@@ -1,6 +1,6 @@
 //! Lists consumers: the engine describes them, and the nodes name their connections.
 
-use std::{collections::BTreeMap, iter::once, sync::Arc};
+use std::{collections::BTreeMap, iter::once, sync::Arc, time::Duration};
 
 use axum::extract::{Path, RawQuery, State};
 use tanda_api::{
@@ -17,6 +17,7 @@ use tanda_engine::{
     },
     manage::monitor::GROUP_SHIFT,
 };
+use tokio::time::timeout;
 
 use super::{
     Api,
@@ -40,6 +41,8 @@ use crate::{admin_handle::AdminError, listing};
 
 /// Consumers of a queue that are returned by default.
 const LIMIT_DEFAULT: usize = 100;
+/// Longer than the election after a leader has failed.
+const GROUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/consumers", "/api/consumers/{vhost}"] {
@@ -126,7 +129,12 @@ async fn of_group(
     first.queue = number << GROUP_SHIFT;
     let (mut consumers, mut next) = (Vec::new(), Some(first));
     while let Some(from) = next.filter(|it| it.queue >> GROUP_SHIFT == number) {
-        let slice = state.admin.ask(ListConsumers { vhost, from }).await?;
+        let asked = state.admin.ask(ListConsumers { vhost, from });
+        let silent = Err(AdminError::Unavailable(Outcome::NotExecuted));
+        let slice = match group.is_meta() {
+            true => asked.await?,
+            false => timeout(GROUP_TIMEOUT, asked).await.unwrap_or(silent)?,
+        };
         consumers.extend(slice.consumers);
         next = slice.next;
     }
