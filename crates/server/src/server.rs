@@ -123,7 +123,7 @@ impl Server {
         let certificates = files.map(Certificates::load).transpose();
         let certificates = certificates.map_err(StartError::Tls)?;
         let bootstrap_secret = keys::bootstrap_secret(&config).map_err(StartError::Bootstrap)?;
-        let cluster_secret = cluster::secret(&config).map_err(StartError::Limits)?;
+        let cluster_secrets = cluster::secrets::read(&config).map_err(StartError::Limits)?;
         let mut sockets = Sockets::bind(&config)?;
         let addresses = sockets.addresses();
         let temporary = config.ephemeral.then(|| use_temp_dir(&mut config));
@@ -144,7 +144,7 @@ impl Server {
         };
         let anchor = anchor_file::read(&config.data_dir).map_err(StartError::DataDir)?;
         let clock = Clock::start(ClockWatcher::resume(&config, anchor));
-        let listener = sockets.cluster.take().zip(cluster_secret);
+        let listener = sockets.cluster.take().zip(cluster_secrets);
         let (running, cluster) = if listener.is_some() || config.shards > 1 {
             let (running, cluster) =
                 Cluster::start(&recovery, clock, listener, &addresses, belonging.as_ref())?;

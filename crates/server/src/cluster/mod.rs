@@ -7,6 +7,7 @@ pub(crate) mod group_dirs;
 pub(crate) mod link;
 pub(crate) mod rebuild;
 pub(crate) mod rpc;
+pub(crate) mod secrets;
 
 use std::{
     future::pending,
@@ -33,7 +34,7 @@ use crate::{
     clock::Clock,
     config::{Config, ConfiguredSecret},
     data_dir::DataDirError,
-    random, secret_file,
+    random,
     server::{
         RunningShard, StartError,
         recovery::Recovery,
@@ -64,7 +65,7 @@ impl Cluster {
     pub(crate) fn start(
         recovery: &Recovery<'_>,
         clock: Clock,
-        listener: Option<(Socket, ConfiguredSecret)>,
+        listener: Option<(Socket, Vec<ConfiguredSecret>)>,
         addresses: &[(&'static str, SocketAddr)],
         belonging: Option<&Belonging>,
     ) -> Result<(RunningShard, Self), StartError> {
@@ -80,8 +81,8 @@ impl Cluster {
             let groups = GroupDirs::new(&config.data_dir, settings.clone());
             Ok((Member::open(disk, settings, clock.now(), progress)?, groups))
         })?;
-        let (socket, secret) = listener.unzip();
-        let links = secret.map(|it| Links::start(LinkSettings::new(it)));
+        let (socket, secrets) = listener.unzip();
+        let links = secrets.map(|it| Links::start(LinkSettings::new(it)));
         let links = links.transpose().map_err(StartError::Thread)?;
         let send: Arc<dyn Fn(Packet) + Send + Sync> = match &links {
             Some(it) => Arc::new(it.sender()),
@@ -189,24 +190,6 @@ impl Receiver for Shard {
     }
 }
 
-/// The secret in `cluster.secret_file`, if that is set.
-pub(crate) fn secret(config: &Config) -> Result<Option<ConfiguredSecret>, String> {
-    let Some(path) = &config.cluster_secret_file else {
-        return Ok(None);
-    };
-    let shown = path.display();
-    match secret_file::read(path, "the cluster secret") {
-        Ok(Ok(secret)) => Ok(Some(secret)),
-        Ok(Err(problem)) => Err(format!(
-            "{shown} (cluster.secret_file): {problem}; `openssl rand -hex 32` prints a suitable \
-             secret"
-        )),
-        Err(error) => Err(format!(
-            "cannot read {shown} (cluster.secret_file): {error}"
-        )),
-    }
-}
-
 fn member_config(
     config: &Config,
     node: NodeConfig,
@@ -305,10 +288,7 @@ pub(crate) fn check_alone(config: &Config) -> Result<(), DataDirError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        config::{Sources, load},
-        temp_dir::TempDir,
-    };
+    use crate::config::{Sources, load};
 
     #[test]
     fn clients_get_the_advertised_host_for_a_wildcard_listener() {
@@ -331,25 +311,5 @@ mod tests {
         let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.listener("fila"), Some("public:4"));
         assert_eq!(info.listener("amaquet-native"), Some("127.0.0.1:5"));
-    }
-
-    #[test]
-    fn a_secret_file_may_come_from_any_editor_and_errors_do_not_show_it() {
-        let (directory, text) = (TempDir::new(), "hush".repeat(8));
-        std::fs::create_dir_all(directory.path()).unwrap();
-        let mut config = load(&Sources::default()).unwrap().config;
-        let path = directory.path().join("secret");
-        config.cluster_secret_file = Some(path.clone());
-        assert!(secret(&config).unwrap_err().starts_with("cannot read"));
-        for file in [format!("{text}\n"), format!("\u{feff}{text}\r\n")] {
-            std::fs::write(&path, file).unwrap();
-            assert_eq!(secret(&config).unwrap().unwrap().reveal(), text);
-        }
-        std::fs::write(&path, &text[..31]).unwrap();
-        let error = secret(&config).unwrap_err();
-        assert!(
-            error.contains("not 31") && !error.contains("hush"),
-            "{error}"
-        );
     }
 }

@@ -222,7 +222,8 @@ options! {
     /// `HOST` or `HOST:PORT` that other nodes dial to reach this one; the host may be a name.
     /// Required if `cluster.listen` is a wildcard address. Empty: the address of the listener.
     cluster_advertise: String = "cluster.advertise", "";
-    /// File that contains only the secret that all nodes share: at least 32 characters.
+    /// File that contains the secret that all nodes share: at least 32 characters. During a
+    /// rotation, it has the old and the new secret on one line each.
     cluster_secret_file: Option<PathBuf> = "cluster.secret_file", "";
     /// Found a cluster with this node's data, unless the node or a peer in `cluster.join` already
     /// belongs to one. Set it on one node, or on several if each lists all the others.

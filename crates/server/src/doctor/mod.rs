@@ -91,7 +91,7 @@ fn check_configuration(loaded: &Loaded, report: &mut Report) {
             .err()
             .map(|it| it.to_string()),
     );
-    errors.extend(crate::cluster::secret(config).err());
+    errors.extend(crate::cluster::secrets::read(config).err());
     for error in errors {
         report.add(Level::Error, "configuration", error);
     }

@@ -13,7 +13,7 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use super::{
     LinkSettings,
-    codec::{Decoder, Greeting},
+    codec::{Decoder, Greeting, Refusal},
     failure::{Failure, FailureLog, within},
     tls,
 };
@@ -74,10 +74,15 @@ impl<R: Receiver> Acceptor<R> {
         let greet = async {
             let socket = BufReader::with_capacity(READ_BYTES, socket);
             let mut stream = self.tls.accept(socket).await?;
-            let handshake = self.settings.handshake(stream.get_ref().1)?;
             let mut hello: Greeting = [0; _];
             stream.read_exact(&mut hello).await?;
-            let (reply, lane) = handshake.on_hello(&hello);
+            let (mut reply, mut lane): (Greeting, _) = ([0; _], Err(Refusal::Secret));
+            for secret in &self.settings.secrets {
+                if lane == Err(Refusal::Secret) {
+                    let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
+                    (reply, lane) = handshake.on_hello(&hello);
+                }
+            }
             stream.write_all(&reply).await?;
             stream.flush().await?;
             Ok((stream, lane))

@@ -17,11 +17,12 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{
     LinkSettings,
-    codec::{self, KEEPALIVE},
+    codec::{self, KEEPALIVE, Refusal},
     failure::{Failure, FailureLog, within},
     outbox::{Destination, Outbox},
     tls,
 };
+use crate::config::ConfiguredSecret;
 
 /// The pause before a redial doubles up to the maximum, which is small beside an election timeout.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -57,13 +58,28 @@ impl Dialer {
         })
     }
 
-    /// Connects, and authenticates both ends.
+    /// Connects, and authenticates both ends. A greeting has room for one proof, so each secret
+    /// needs its own connection.
     pub(super) async fn dial(&self, to: &Destination) -> Result<TlsStream<TcpStream>, Failure> {
+        for secret in &self.settings.secrets {
+            let dialed = self.dial_with(secret, to).await;
+            if !matches!(dialed, Err(Failure::Refused(Refusal::Secret))) {
+                return dialed;
+            }
+        }
+        Err(Refusal::Secret.into())
+    }
+
+    async fn dial_with(
+        &self,
+        secret: &ConfiguredSecret,
+        to: &Destination,
+    ) -> Result<TlsStream<TcpStream>, Failure> {
         let socket = self.connect(&to.address).await.map_err(Failure::Connect)?;
         let greet = async {
             let name = socket.peer_addr()?.ip().into();
             let mut stream = self.tls.connect(name, socket).await?;
-            let handshake = self.settings.handshake(stream.get_ref().1)?;
+            let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
             stream.write_all(&handshake.hello(to.lane)).await?;
             stream.flush().await?;
             let mut reply: codec::Greeting = [0; _];

@@ -1,4 +1,4 @@
-//! What both ends of a link need: the secret, the version and the timeouts.
+//! What both ends of a link need: the secrets, the version and the timeouts.
 
 use std::{io, time::Duration};
 
@@ -14,7 +14,8 @@ const BINDING: &[u8] = b"EXPORTER-tanda-link";
 
 #[derive(Clone, Debug)]
 pub(crate) struct LinkSettings {
-    pub(super) secret: ConfiguredSecret,
+    /// A peer must know one of these.
+    pub(super) secrets: Vec<ConfiguredSecret>,
     pub(super) version: u16,
     /// Time to connect, and then again for TLS and the greetings.
     pub(super) handshake_timeout: Duration,
@@ -32,9 +33,9 @@ pub(crate) struct LinkSettings {
 }
 
 impl LinkSettings {
-    pub(crate) fn new(secret: ConfiguredSecret) -> Self {
+    pub(crate) fn new(secrets: Vec<ConfiguredSecret>) -> Self {
         Self {
-            secret,
+            secrets,
             version: PROTOCOL_VERSION,
             handshake_timeout: Duration::from_secs(2),
             keepalive: Duration::from_millis(500),
@@ -53,11 +54,15 @@ impl LinkSettings {
         self.epoch + self.keepalive.mul_f64(periods)
     }
 
-    /// Starts the proof of the secret on a connection whose TLS handshake is complete.
-    pub(super) fn handshake<D>(&self, tls: &ConnectionCommon<D>) -> io::Result<Handshake> {
+    /// Starts the proof of a secret on a connection whose TLS handshake is complete.
+    pub(super) fn handshake<D>(
+        &self,
+        secret: &ConfiguredSecret,
+        tls: &ConnectionCommon<D>,
+    ) -> io::Result<Handshake> {
         let binding = tls.export_keying_material([0; 32], BINDING, None);
         let binding = binding.map_err(io::Error::other)?;
-        let secret = self.secret.reveal().as_bytes();
+        let secret = secret.reveal().as_bytes();
         Ok(Handshake::new(secret, binding, self.version))
     }
 }

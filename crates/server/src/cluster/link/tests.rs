@@ -28,8 +28,12 @@ fn settings() -> LinkSettings {
         handshake_timeout: PATIENCE,
         silence_timeout: PATIENCE,
         stall_timeout: PATIENCE,
-        ..LinkSettings::new(ConfiguredSecret::new(&"s".repeat(32)).unwrap())
+        ..LinkSettings::new(vec![secret('s')])
     }
+}
+
+fn secret(letter: char) -> ConfiguredSecret {
+    ConfiguredSecret::new(&letter.to_string().repeat(32)).unwrap()
 }
 
 struct Peer {
@@ -130,13 +134,12 @@ async fn packets_arrive_whole_and_in_order_also_at_shutdown() {
 #[tokio::test]
 async fn another_secret_or_version_is_refused_by_name() {
     let peer = Peer::start(settings()).await;
-    let secret = ConfiguredSecret::new(&"t".repeat(32)).unwrap();
     let (own, theirs) = (settings().version + 1, settings().version);
     let version = Refusal::Version { own, peer: theirs };
     for (settings, expected) in [
         (
             LinkSettings {
-                secret,
+                secrets: vec![secret('t')],
                 ..settings()
             },
             Refusal::Secret,
@@ -158,6 +161,23 @@ async fn another_secret_or_version_is_refused_by_name() {
 }
 
 #[tokio::test]
+async fn nodes_connect_exactly_if_they_share_a_secret() {
+    let with = |letters: &str| LinkSettings {
+        secrets: letters.chars().map(secret).collect(),
+        ..settings()
+    };
+    let files = ["a", "ab", "ba", "b", "cd"];
+    for listener in files {
+        let peer = Peer::start(with(listener)).await;
+        for dialer in files {
+            let is_shared = dialer.chars().any(|it| listener.contains(it));
+            let dialed = dial(with(dialer), peer.addr).await;
+            assert_eq!(dialed.is_ok(), is_shared, "{dialer} to {listener}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_proof_from_another_connection_admits_no_packet() {
     let mut peer = Peer::start(settings()).await;
     let connect = || async {
@@ -168,7 +188,9 @@ async fn a_proof_from_another_connection_admits_no_packet() {
         connecting.await.unwrap()
     };
     let (first, mut second) = (connect().await, connect().await);
-    let handshake = settings().handshake(first.get_ref().1).unwrap();
+    let handshake = settings()
+        .handshake(&secret('s'), first.get_ref().1)
+        .unwrap();
     let bytes = [&handshake.hello(Lane::Control)[..], &[0, 0, 0, 1, 7]].concat();
     second.write_all(&bytes).await.unwrap();
     let mut reply = [1; 35];
@@ -256,7 +278,9 @@ async fn accept_silently(listener: &TcpListener) -> impl Sized + use<> {
     let mut stream = tls::acceptor().unwrap().accept(socket).await.unwrap();
     let mut hello = [0; 35];
     stream.read_exact(&mut hello).await.unwrap();
-    let handshake = settings().handshake(stream.get_ref().1).unwrap();
+    let handshake = settings()
+        .handshake(&secret('s'), stream.get_ref().1)
+        .unwrap();
     stream
         .write_all(&handshake.on_hello(&hello).0)
         .await
