@@ -6,7 +6,7 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks fuzz
+.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks fuzz soak test-upgrade
 .PHONY: lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -45,7 +45,7 @@ QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script -
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
 PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluster::failover:: cluster::forming:: \
-	cluster::backup:: cluster::groups:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
+	cluster::backup:: cluster::groups:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
@@ -56,6 +56,24 @@ SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
+
+DURATION ?= 30m
+# Runs one of the CLI's long tests, with the build of `make cluster` or the binary that BROKER names.
+long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
+	$(CARGO) test --profile quick --test integration -- --ignored --nocapture $(1)
+
+soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::)
+
+# The commit of release 0.1.1.
+PREVIOUS_COMMIT := 5efdc5ee
+PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
+
+test-upgrade: $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
+	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster)
+
+target/releases/%/tanda:
+	CARGO="$(CARGO)" tests/build-release.sh $* $@
 
 CLIENTS := target/clients
 
@@ -109,7 +127,8 @@ bench-sdks: ## each SDK beside its language's usual AMQP client
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
 
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
-	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm)
+	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
+	tests/build-release.sh crates/cli/tests/cluster/upgrade/workload.sh
 
 lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
 

@@ -29,6 +29,8 @@ mod probe;
 mod progress;
 mod published;
 mod readiness;
+#[cfg(test)]
+mod released_packets;
 mod replication;
 mod role;
 mod roster;

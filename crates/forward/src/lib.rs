@@ -18,5 +18,5 @@ mod undo;
 
 pub use gateway::Gateway;
 pub use multiplexer::{Caller, Multiplexer};
-pub use packet::{Downstream, Upstream};
+pub use packet::{Downstream, GatewayMessage, RouterMessage, Upstream};
 pub use router::{Leader, Router};

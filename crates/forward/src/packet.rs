@@ -45,19 +45,23 @@ pub(crate) enum DownstreamBody {
     Data(Packet<GatewayMessage>),
 }
 
+/// A message in the data of an [`Upstream`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(
     clippy::large_enum_variant,
     reason = "nearly all messages are requests"
 )]
-pub(crate) enum RouterMessage {
+pub enum RouterMessage {
+    /// A request for the engine.
     Request(Request),
     /// The router has paused, and only blocking requests are unanswered.
     Quiet,
 }
 
+/// A message in the data of a [`Downstream`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum GatewayMessage {
+pub enum GatewayMessage {
+    /// An event for a connection.
     Event(ConnId, Event),
     /// The router must hold its requests for the next leader.
     Pause,

@@ -99,17 +99,43 @@ impl AmqpPeer {
 
     /// Publishes a persistent message to a queue.
     pub(crate) fn publish(&mut self, queue: &str, body: &str, reply_to: Option<&str>) {
+        let method = basic::Publish {
+            routing_key: short(queue),
+            ..basic::Publish::default()
+        };
+        self.publish_all(&method, [body], reply_to);
+    }
+
+    /// Publishes persistent messages with one write.
+    pub(crate) fn publish_all(
+        &mut self,
+        method: &basic::Publish<'_>,
+        bodies: impl IntoIterator<Item = impl AsRef<[u8]>>,
+        reply_to: Option<&str>,
+    ) {
         let mut set = vec![Property::DeliveryMode(2)];
         set.extend(reply_to.map(|name| Property::ReplyTo(short(name))));
         let (mut properties, mut out) = (Vec::new(), Vec::new());
         Properties::default().edited(&mut properties, &set, &[]);
         let properties = Properties::decode(&properties).unwrap();
-        let method = basic::Publish {
-            routing_key: short(queue),
-            ..basic::Publish::default()
-        };
-        encode::write_content(&mut out, 1, &method, properties, body.as_bytes(), FRAME_MAX);
+        for body in bodies {
+            encode::write_content(&mut out, 1, method, properties, body.as_ref(), FRAME_MAX);
+        }
         self.write(&out);
+    }
+
+    /// The next publisher confirm, or else the method that came in its place.
+    pub(crate) fn confirm(&mut self) -> Result<basic::Ack, String> {
+        let frame = self.frame()?;
+        let Ok(Method::Basic(basic::Method::Ack(ack))) = Method::decode(&frame.1) else {
+            return Err(text_of(&frame));
+        };
+        Ok(ack)
+    }
+
+    /// Whether a part of the next frame has been read.
+    pub(crate) fn has_input(&self) -> bool {
+        !self.input.is_empty()
     }
 
     /// The next read reports a closed connection.
@@ -153,7 +179,7 @@ impl AmqpPeer {
             let mut buffer = [0; 4096];
             match self.socket.read(&mut buffer) {
                 Ok(0) => return Err("gone".to_owned()),
-                Ok(count) => self.input.extend(buffer.iter().take(count)),
+                Ok(count) => self.input.extend_from_slice(&buffer[..count]),
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => {
                     return Err("gone".to_owned());
                 }

@@ -12,9 +12,10 @@ use std::{
 
 pub(crate) use super::{network::Cut, status::Status};
 use super::{network::Network, status::get};
-use crate::cli::broker::{Broker, new_dir, tanda};
+use crate::cli::broker::{Broker, TANDA, clean, new_dir};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const SECRET: &str = "the-secret-of-the-cluster-under-test";
 
 /// Dropping it kills the nodes and removes their data. A failed test prints their logs.
 pub(crate) struct Cluster {
@@ -23,6 +24,10 @@ pub(crate) struct Cluster {
     network: Network,
     /// Further options for every node.
     pub(crate) options: Vec<String>,
+    /// The binary of the nodes that start from now on.
+    pub(crate) program: PathBuf,
+    /// Set it to keep the logs after the test.
+    pub(crate) log_dir: Option<PathBuf>,
 }
 
 /// Polls until `found` returns a value.
@@ -51,9 +56,11 @@ impl Cluster {
             nodes: (0..nodes).map(|_| None).collect(),
             network: Network::new(nodes),
             options: Vec::new(),
+            program: TANDA.into(),
+            log_dir: None,
         };
         fs::create_dir_all(&cluster.dir).unwrap();
-        cluster.file("secret", "the-secret-of-the-cluster-under-test\n");
+        cluster.file("secret", &format!("{SECRET}\n"));
         cluster
     }
 
@@ -91,7 +98,7 @@ impl Cluster {
 
     /// `serve` on a node's directory, without cluster options.
     pub(crate) fn single_node_command(&self, index: usize) -> Command {
-        let mut command = tanda();
+        let mut command = clean(&self.program);
         for listener in ["FILA", "AMQP", "FIREMQ", "AMAQUET", "HTTP"] {
             command.env(format!("TANDA_{listener}"), "127.0.0.1:0");
         }
@@ -249,8 +256,27 @@ impl Cluster {
         wait_for(text, || self.log(index).contains(text).then_some(()));
     }
 
+    /// Repeats a command through a node until it succeeds, because an election can interrupt it.
+    #[track_caller]
+    pub(crate) fn retry(&self, index: usize, line: &str) -> String {
+        wait_for(line, || {
+            let ran = self.node(index).run(line);
+            eprint!("{}", ran.err);
+            (ran.code == 0).then_some(ran.out)
+        })
+    }
+
+    /// Fails if a node has logged a panic or a broken invariant.
+    pub(crate) fn assert_no_bug_logged(&self) {
+        for index in self.indexes() {
+            let is_bug = |line: &&str| line.contains("panicked") || line.contains("bug:");
+            assert_eq!(self.log(index).lines().find(is_bug), None, "index {index}");
+        }
+    }
+
     fn log_path(&self, index: usize) -> PathBuf {
-        self.dir.join(format!("node-{index}.log"))
+        let dir = self.log_dir.as_ref().unwrap_or(&self.dir);
+        dir.join(format!("node-{index}.log"))
     }
 }
 

@@ -19,6 +19,8 @@ pub(crate) enum Cut {
     /// The node's packets reach no other node.
     Outbound,
     Both,
+    /// Only the links to and from the node at this index.
+    Peer(usize),
 }
 
 pub(super) struct Network {
@@ -144,8 +146,13 @@ impl Link {
         let Some((node, cut)) = state.cut else {
             return false;
         };
-        let from = || self.from.get().copied().flatten();
-        (cut != Cut::Outbound && self.to == node) || (cut != Cut::Inbound && from() == Some(node))
+        let from = self.from.get().copied().flatten();
+        match cut {
+            Cut::Inbound => self.to == node,
+            Cut::Outbound => from == Some(node),
+            Cut::Both => self.to == node || from == Some(node),
+            Cut::Peer(peer) => [(Some(node), peer), (Some(peer), node)].contains(&(from, self.to)),
+        }
     }
 
     /// The traffic is encrypted, so only the socket's owner shows which node dialed.

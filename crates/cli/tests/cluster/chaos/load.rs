@@ -23,7 +23,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(10);
 /// More confirms per protocol than can have been on their way when a fault began.
 const CONFIRMS: u64 = 10;
 
-pub(super) struct Load {
+pub(crate) struct Load {
     shared: Arc<Shared>,
     producers: JoinSet<()>,
     consumers: JoinSet<()>,
@@ -53,7 +53,7 @@ pub(super) struct Items {
 }
 
 impl Load {
-    pub(super) fn start(cluster: &Cluster) -> Self {
+    pub(crate) fn start(cluster: &Cluster) -> Self {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
         let shared = Arc::<Shared>::default();
@@ -86,7 +86,7 @@ impl Load {
     }
 
     /// A dead node has no address, because another test may get its port.
-    pub(super) fn update_addresses(&self, cluster: &Cluster) {
+    pub(crate) fn update_addresses(&self, cluster: &Cluster) {
         let all = cluster
             .running()
             .flat_map(|node| PROTOCOLS.map(|protocol| (node, protocol)));
@@ -95,7 +95,7 @@ impl Load {
     }
 
     /// Waits until every protocol has had new confirms.
-    pub(super) fn wait_for_confirms(&mut self) {
+    pub(crate) fn wait_for_confirms(&mut self) {
         self.shared.confirms.lock().unwrap().clear();
         for protocol in PROTOCOLS {
             wait_for(&format!("confirms over {protocol}"), || {
@@ -112,7 +112,7 @@ impl Load {
     }
 
     /// Stops the producers, accounts for everything that was confirmed, and returns a summary.
-    pub(super) fn check(&mut self, cluster: &Cluster) -> String {
+    pub(crate) fn check(&mut self, cluster: &Cluster) -> String {
         let (shared, leader) = (&*self.shared, cluster.node(cluster.leader()));
         shared.is_stopping.store(true, Ordering::Relaxed);
         self.runtime.as_ref().unwrap().block_on(async {

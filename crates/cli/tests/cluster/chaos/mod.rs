@@ -12,7 +12,7 @@ use std::{thread, time::Duration};
 use rustix::process::Signal;
 
 use super::harness::{Cluster, Cut, wait_for};
-use load::Load;
+pub(super) use load::Load;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {

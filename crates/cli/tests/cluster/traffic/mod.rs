@@ -1,0 +1,158 @@
+//! Messages at a given rate through every node: over AMQP, Fila and FireMQ, through an exchange,
+//! in transactions and as dead letters. The accounting is cheap enough for millions of messages.
+
+mod client;
+mod flows;
+mod ledger;
+mod protocols;
+
+use std::{
+    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+pub(super) use self::flows::queues;
+use self::{
+    client::{Client, Controls},
+    flows::FLOWS,
+    ledger::{Counts, Ledger},
+};
+use super::harness::{Cluster, PATIENCE, wait_for};
+
+pub(super) struct Traffic {
+    controls: Arc<Controls>,
+    /// One for each flow.
+    ledgers: Vec<Arc<Mutex<Ledger>>>,
+    clients: Vec<(Arc<Client>, JoinHandle<()>)>,
+}
+
+impl Traffic {
+    /// `rate` is the number of confirmed messages per second to aim for.
+    pub(super) fn start(cluster: &Cluster, rate: usize) -> Self {
+        flows::declare(cluster);
+        let mut traffic = Self {
+            controls: Arc::default(),
+            ledgers: Vec::new(),
+            clients: Vec::new(),
+        };
+        traffic.update_addresses(cluster);
+        for flow in FLOWS {
+            let ledger = Arc::new(Mutex::new(Ledger::new(rate * flow.percent / 100)));
+            for node in cluster.running() {
+                for &(role, queue) in flow.clients {
+                    let client = Arc::new(Client {
+                        node,
+                        queue,
+                        ledger: Arc::clone(&ledger),
+                        controls: Arc::clone(&traffic.controls),
+                        has_progressed: false.into(),
+                        awaits_confirms: false.into(),
+                        last_error: Mutex::default(),
+                    });
+                    let running = Arc::clone(&client);
+                    let thread = thread::Builder::new().name(format!("{queue}@{node}"));
+                    let thread = thread.spawn(move || running.run(role)).unwrap();
+                    traffic.clients.push((client, thread));
+                }
+            }
+            traffic.ledgers.push(ledger);
+        }
+        traffic
+    }
+
+    /// A dead node has no address, because another program may get its port.
+    pub(super) fn update_addresses(&self, cluster: &Cluster) {
+        let listeners = |node| ["fila", "amqp", "firemq"].map(|protocol| (node, protocol));
+        let all = cluster.running().flat_map(listeners);
+        let all = all.map(|key| (key, cluster.node(key.0).address(key.1)));
+        *self.controls.addresses.lock().unwrap() = all.collect();
+    }
+
+    /// Waits until every client of every running node has had a new confirm or delivery.
+    pub(super) fn wait_for_progress(&self) {
+        for (client, _) in &self.clients {
+            client.has_progressed.store(false, Relaxed);
+        }
+        let deadline = Instant::now() + PATIENCE;
+        for (client, thread) in &self.clients {
+            while client.address("amqp").is_ok() && !client.has_progressed.load(Relaxed) {
+                assert!(
+                    !thread.is_finished() && Instant::now() < deadline,
+                    "a client of {} at index {} makes no progress; its last error was {:?}\n{}",
+                    client.queue,
+                    client.node,
+                    client.last_error.lock().unwrap(),
+                    self.summary()
+                );
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+    }
+
+    /// The sums of all flows.
+    pub(super) fn counts(&self) -> Counts {
+        let all = self.ledgers.iter().map(|it| it.lock().unwrap().counts);
+        all.fold(Counts::default(), |sum, it| Counts {
+            confirmed: sum.confirmed + it.confirmed,
+            missing: sum.missing + it.missing,
+            redelivered: sum.redelivered + it.redelivered,
+        })
+    }
+
+    /// Stops the publishers, checks that every confirmed message arrives and leaves its queue, and
+    /// returns a summary.
+    pub(super) fn check(self, cluster: &Cluster) -> String {
+        self.controls.has_stopped_publishing.store(true, Relaxed);
+        for (client, _) in &self.clients {
+            wait_for("the last confirms", || {
+                (!client.awaits_confirms.load(Relaxed)).then_some(())
+            });
+        }
+        let deadline = Instant::now() + PATIENCE;
+        while self.counts().missing > 0 {
+            assert!(
+                Instant::now() < deadline,
+                "confirmed messages are lost\n{}",
+                self.summary()
+            );
+            thread::sleep(Duration::from_millis(20));
+        }
+        for queue in queues() {
+            wait_for(&format!("the queue {queue} to be empty"), || {
+                let details = cluster.retry(0, &format!("queue inspect {queue} --json"));
+                let details: serde_json::Value = serde_json::from_str(&details).unwrap();
+                let counts = &details["counts"];
+                (counts["depth"] == 0 && counts["in_flight"] == 0).then_some(())
+            });
+        }
+        self.summary()
+    }
+
+    fn summary(&self) -> String {
+        let lines = FLOWS.iter().zip(&self.ledgers).map(|(flow, ledger)| {
+            let ledger = ledger.lock().unwrap();
+            let (name, counts) = (flow.clients[0].1, ledger.counts);
+            let first = ledger
+                .missing()
+                .next()
+                .map(|it| format!(" from number {it}"));
+            format!(
+                "{name:>9}: {} confirmed, {} redelivered, {} missing{}",
+                counts.confirmed,
+                counts.redelivered,
+                counts.missing,
+                first.unwrap_or_default()
+            )
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
+}
+
+impl Drop for Traffic {
+    /// The consumers' threads end when their nodes do.
+    fn drop(&mut self) {
+        self.controls.has_stopped_publishing.store(true, Relaxed);
+        self.controls.has_ended.store(true, Relaxed);
+    }
+}
