@@ -50,6 +50,7 @@ pub use api::auth::user_table::{
     PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
 };
 pub use api::call::{Call, Return};
+pub use api::call_probe::CallProbe;
 pub use api::cluster::{
     CLUSTER_VERSION, ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NodeId,
     NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,

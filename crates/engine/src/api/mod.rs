@@ -7,6 +7,7 @@ pub(crate) mod attach;
 pub(crate) mod auth;
 pub(crate) mod binding;
 pub(crate) mod call;
+pub(crate) mod call_probe;
 pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod content;

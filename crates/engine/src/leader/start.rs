@@ -8,6 +8,7 @@ use super::cleanup::DeletedQueues;
 use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
+use super::groups::orphans::OrphanSender;
 use super::monitor::Monitor;
 use super::page_recovery::PageRecovery;
 use super::policy::Policies;
@@ -120,6 +121,10 @@ impl Engine {
     fn run_overdue(&mut self, cx: &mut Cx<'_>) {
         if !self.config.is_replicated {
             self.delete_transient(cx);
+        }
+        // A backup can hold a dead letter in its queue too, which then finds it in the targets.
+        if !self.config.has_groups {
+            OrphanSender(self).run(cx);
         }
         self.run_timers(cx);
         self.run_kv(cx);

@@ -1,6 +1,7 @@
-//! Records that change the catalog: everything but messages, key-value data and throttles.
+//! Records that change the catalog: everything but queued messages, key-value data and throttles.
 
 use super::api_keys::ApiKeyRecord;
+use super::orphan::OrphanRecord;
 use super::parameter::ParameterRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
@@ -36,6 +37,7 @@ pub(crate) enum CatalogRecord {
     User(UserRecord),
     Topology(TopologyRecord),
     Parameter(ParameterRecord),
+    Orphan(OrphanRecord),
 }
 
 impl CatalogRecord {
@@ -47,6 +49,7 @@ impl CatalogRecord {
             Self::User(record) => record.encode(out, now),
             Self::Topology(record) => record.encode(out, now),
             Self::Parameter(record) => record.encode(out, now),
+            Self::Orphan(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
                 dead_letters,
@@ -129,6 +132,10 @@ impl CatalogRecord {
             Kind::Exchange => Self::Topology(TopologyRecord::decode_exchange(reader)?),
             Kind::Binding => Self::Topology(TopologyRecord::decode_binding(reader)?),
             Kind::Parameter => Self::Parameter(ParameterRecord::decode(reader)?),
+            Kind::Orphan => Self::Orphan(OrphanRecord::decode_added(header.queue, reader)?),
+            Kind::OrphansRemoved => {
+                Self::Orphan(OrphanRecord::Removed(header.queue, reader.positions()?))
+            }
             kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
         })
     }

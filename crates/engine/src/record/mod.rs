@@ -9,6 +9,7 @@ pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod clients;
 pub(crate) mod image;
+pub(crate) mod orphan;
 pub(crate) mod page;
 pub(crate) mod parameter;
 pub(crate) mod policy;
@@ -94,6 +95,10 @@ pub(crate) enum Kind {
     MixedPages = 31,
     /// The weights of a queue's fairness keys: in snapshots and backups.
     Weights = 32,
+    /// A waiting dead letter outlives its queue.
+    Orphan = 34,
+    /// Such dead letters were stored in their targets, or dropped.
+    OrphansRemoved = 35,
     /// Like `Requeued`, with a not-before time for each message.
     Postponed = 36,
 }
@@ -133,6 +138,8 @@ impl Kind {
             30 => Self::PageWritten,
             31 => Self::MixedPages,
             32 => Self::Weights,
+            34 => Self::Orphan,
+            35 => Self::OrphansRemoved,
             36 => Self::Postponed,
             _ => return None,
         })

@@ -2,8 +2,8 @@
 //! salvage.
 //!
 //! The meta group supplies the catalog and names the group of each queue. A data group supplies
-//! only its queues. The records of a dead-letter queue may precede the `Queue` record that
-//! describes it, so messages are selected by queue ID alone.
+//! only its queues and the dead letters of its deleted ones. The records of a dead-letter queue may
+//! precede the `Queue` record that describes it, so messages are selected by queue ID alone.
 
 #[cfg(test)]
 mod tests;
@@ -65,8 +65,8 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// For groups that were captured while no queue moved. A queue that only one of the meta group
-    /// and its data group has was being created or deleted, and is left out.
+    /// For groups that were captured while no queue moved, the meta group first. A queue that only
+    /// one of the meta group and its data group has was being created or deleted, and is left out.
     #[must_use]
     pub fn for_backup() -> Self {
         Self::default()
@@ -108,7 +108,7 @@ impl Merge {
             }
             self.note(group, decoded);
         }
-        Ok(group.is_meta().then_some(record))
+        Ok((group.is_meta() || header.kind == Kind::Orphan).then_some(record))
     }
 
     /// The names of the queues that a salvage has kept although the meta group does not expect

@@ -249,6 +249,8 @@ impl Replica {
             | Kind::Vhost
             | Kind::Exchange
             | Kind::Parameter
+            | Kind::Orphan
+            | Kind::OrphansRemoved
             | Kind::Binding => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;

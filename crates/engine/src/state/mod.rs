@@ -11,6 +11,7 @@
 pub(crate) mod api_keys;
 pub(crate) mod lazy;
 pub(crate) mod messages;
+pub(crate) mod orphans;
 pub(crate) mod parameters;
 pub(crate) mod queue;
 pub(crate) mod queues;
@@ -25,6 +26,7 @@ use tanda_kv::Keyspaces;
 
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
+use self::orphans::Orphans;
 use self::parameters::Parameters;
 use self::queue::entries::{NIL, Slot};
 use self::queues::{QueueRole, Queues};
@@ -50,6 +52,7 @@ pub(crate) struct State<Q> {
     pub(crate) users: Users,
     pub(crate) topology: Topology,
     pub(crate) keyspaces: Keyspaces,
+    pub(crate) orphans: Orphans,
 }
 
 /// A decoded record, or the part of one that concerns a single message.
@@ -70,6 +73,7 @@ impl<Q: QueueRole> State<Q> {
             users: Users::new(),
             topology: Topology::new(&hasher),
             keyspaces: Keyspaces::new(&hasher),
+            orphans: Orphans::default(),
         }
     }
 
@@ -123,6 +127,7 @@ impl<Q: QueueRole> State<Q> {
                 }
             }
             CatalogRecord::Parameter(record) => self.parameters.apply(record),
+            CatalogRecord::Orphan(record) => self.orphans.apply(record),
             CatalogRecord::Config { key, value } => self.settings.set(key, value),
             CatalogRecord::Shard {
                 next_queue_id,
@@ -207,6 +212,7 @@ impl<Q: QueueRole> State<Q> {
             users: self.users,
             topology: self.topology,
             keyspaces: self.keyspaces,
+            orphans: self.orphans,
         }
     }
 
@@ -218,6 +224,7 @@ impl<Q: QueueRole> State<Q> {
             + self.users.memory_bytes()
             + self.topology.memory_bytes()
             + self.keyspaces.memory_bytes()
+            + self.orphans.memory_bytes()
     }
 
     pub(crate) fn assert_invariants(&self) {

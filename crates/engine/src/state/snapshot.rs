@@ -16,6 +16,7 @@ use super::settings::Settings;
 use super::topology::snapshot::Cursor;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
+use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
 use crate::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
@@ -50,6 +51,9 @@ enum Stage {
     Buckets(u32),
     /// A queue; `None` before its own record.
     Queue(QueueIndex, Option<QueueStage>),
+    /// Orphans after this one. They come last, so that a backup has the dead letters of a queue
+    /// that is deleted before its turn.
+    Orphans(Option<(QueueId, u64)>),
 }
 
 impl SnapshotProgress {
@@ -126,7 +130,10 @@ impl SnapshotProgress {
                     left = left.saturating_sub(examined as usize);
                     next.map_or(Stage::Queue(0, None), Stage::Buckets)
                 }
-                Stage::Queue(index, None) if index >= state.queues.end() => return None,
+                Stage::Queue(index, None) if index >= state.queues.end() => Stage::Orphans(None),
+                Stage::Orphans(key) => {
+                    self.orphan(state.orphans.after(key).next()?, &mut left, out)
+                }
                 Stage::Queue(index, stage) => {
                     self.queue(&mut state.queues, index, stage, &mut left, out)
                 }
@@ -168,6 +175,13 @@ impl SnapshotProgress {
         *left = left.saturating_sub(record.len() / 64);
         out.push(record);
         next
+    }
+
+    fn orphan(&self, it: &Orphan, left: &mut usize, out: &mut Vec<Vec<u8>>) -> Stage {
+        *left = left.saturating_sub(it.memory_bytes() / 64);
+        let record = OrphanRecord::Added(Box::new(it.clone()));
+        out.push(CatalogRecord::Orphan(record).to_bytes(self.now));
+        Stage::Orphans(Some((it.queue, it.position)))
     }
 
     fn queue<Q: QueueRole>(

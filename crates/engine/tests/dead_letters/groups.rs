@@ -2,7 +2,8 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, CALLS, DeadLetterFate, DeadLetterProblem, EngineConfig, Event,
-    GroupReply, GroupRequest, PublishError, PublishResult, QueueRequest, ReplyTo, Request, VhostId,
+    GroupId, GroupReply, GroupRequest, Merge, PublishError, PublishResult, QueueRequest, ReplyTo,
+    Request, VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -147,51 +148,116 @@ fn a_rejected_publish_that_is_dropped_is_reported() {
     assert_eq!(w.counts("in").dead_lettering, 0);
 }
 
+/// Dead-letters `first` and `second`, and deletes their queue before they have arrived.
+fn orphan_two(w: &mut World) {
+    w.send(&Msg::to("in", "second"));
+    w.send(&Msg::to("in", "third"));
+    delete_source(w);
+}
+
+fn restart(w: &mut World) {
+    w.calls.clear();
+    w.h.restart(10);
+}
+
 #[test]
-fn the_dead_letters_of_a_deleted_queue_arrive_once() {
+fn the_dead_letters_of_a_deleted_queue_arrive_once_under_any_leader() {
     for loss in LOSSES {
+        for (has_snapshot, restarts) in [(false, false), (false, true), (true, true)] {
+            let mut w = world("drop-head");
+            orphan_two(&mut w);
+            w.queue("in", &[]);
+            carry(&mut w, loss, 100);
+            if has_snapshot {
+                w.h.take_snapshot();
+            }
+            if restarts {
+                restart(&mut w);
+            }
+            carry(&mut w, Loss::Nothing, 3);
+            assert_eq!(dropped(&mut w), []);
+            restart(&mut w);
+            w.advance(1_000);
+            assert!(w.calls.is_empty());
+            assert_eq!(w.counts("in").depth, 0);
+            assert_eq!(
+                w.all_names(&["dead"])["dead"],
+                ["first", "second"],
+                "{loss:?}"
+            );
+            w.consume("dead");
+            assert_eq!(w.newest("first").deaths(), ["in maxlen*1 /in"]);
+        }
+    }
+}
+
+#[test]
+fn a_restored_node_stores_each_waiting_dead_letter_once() {
+    for loss in LOSSES {
+        for is_deleted in [false, true] {
+            let mut w = world("drop-head");
+            w.send(&Msg::to("in", "second"));
+            if is_deleted {
+                delete_source(&mut w);
+            }
+            carry(&mut w, loss, 3);
+            w.h.take_snapshot();
+            (w.h.config.has_groups, w.h.config.is_replicated) = (false, false);
+            w.h.restart_unchecked(10);
+            w.advance(1_000);
+            assert_eq!(w.all_names(&["dead"])["dead"], ["first"], "{loss:?}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_has_the_dead_letters_of_a_queue_that_is_deleted_meanwhile() {
+    let (mut w, mut records) = (world("drop-head"), Vec::new());
+    w.h.engine.begin_snapshot(w.h.now, &w.h.journal);
+    assert!(!w.h.engine.snapshot_slice(1, &mut records));
+    orphan_two(&mut w);
+    while !w.h.engine.snapshot_slice(1, &mut records) {}
+    let mut merge = Merge::for_backup();
+    let kept = (records.into_iter()).filter_map(|it| merge.push(GroupId(1), it).unwrap());
+    let kinds: Vec<_> = kept.map(|it| tanda_engine::record_kind(&it)).collect();
+    assert_eq!(kinds, ["Orphan", "Orphan"]);
+}
+
+#[test]
+fn dead_letters_that_cannot_be_logged_are_sent_from_memory() {
+    for (version, room_bytes) in [(1, None), (2, Some(0))] {
         let mut w = world("drop-head");
+        w.h.engine.set_cluster_version(version);
         w.send(&Msg::to("in", "second"));
-        w.send(&Msg::to("in", "third"));
+        w.h.journal.room_bytes = room_bytes;
         delete_source(&mut w);
-        carry(&mut w, loss, 5);
+        w.h.journal.room_bytes = None;
+        carry(&mut w, Loss::Call, 3);
+        w.h.assert_replicated();
         carry(&mut w, Loss::Nothing, 3);
-        assert_eq!(
-            w.all_names(&["dead"])["dead"],
-            ["first", "second"],
-            "{loss:?}"
-        );
-        assert_eq!(dropped(&mut w), []);
+        let mut kinds = (w.h.journal.records.iter()).map(|it| tanda_engine::record_kind(&it.1));
+        assert!(!kinds.any(|it| it.starts_with("Orphan")));
+        assert_eq!(w.all_names(&["dead"])["dead"], ["first"]);
         assert!(w.calls.is_empty());
     }
 }
 
 #[test]
-fn the_retries_for_a_deleted_queue_end_with_a_report() {
-    let mut w = world("drop-head");
-    w.send(&Msg::to("in", "second"));
-    delete_source(&mut w);
-    carry(&mut w, Loss::Call, 100);
-    assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 1)]);
-    assert!(w.calls.is_empty());
-}
-
-#[test]
-fn the_retries_for_deleted_queues_count_as_memory_up_to_their_limit() {
+fn the_dead_letters_of_deleted_queues_count_as_memory_up_to_their_limit() {
     let (mut w, large) = (world("drop-head"), "x".repeat(1 << 20));
     for _ in 0..2 {
-        (0..11).for_each(|_| w.send(&Msg::to("in", &large)));
+        (0..16).for_each(|_| w.send(&Msg::to("in", &large)));
         delete_source(&mut w);
         declare_source(&mut w, "drop-head");
     }
-    let before = w.h.engine.memory_bytes();
-    carry(&mut w, Loss::Call, 5);
+    // The first queue has left 17 MiB, of which the second may take half.
+    assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 6)]);
     let waiting = w.h.engine.memory_bytes();
-    assert!(waiting > before + (15 << 20), "{before} {waiting}");
-    assert_eq!(dropped(&mut w), [(DeadLetterProblem::QueueDeleted, 4)]);
     w.delete("dead");
-    carry(&mut w, Loss::Nothing, 3);
-    assert!(w.h.engine.memory_bytes() < waiting - (15 << 20));
+    carry(&mut w, Loss::Nothing, 20);
+    assert!(w.h.engine.memory_bytes() < waiting - (23 << 20));
+    let no_route = DeadLetterProblem::NoRoute;
+    assert_eq!(dropped(&mut w), [(no_route, 16), (no_route, 10)]);
 }
 
 #[test]

@@ -78,8 +78,11 @@ async fn capture_all(
     shard: &Shard,
     groups: Vec<GroupId>,
 ) -> Result<BTreeMap<GroupId, Source>, String> {
-    let (mut tasks, mut sources) = (JoinSet::new(), BTreeMap::new());
-    for group in groups.into_iter().chain([GroupId::META]) {
+    // The merge omits a queue that the meta group has forgotten, so the queue's group must be
+    // captured later, when it holds the queue's dead letters separately.
+    let meta = capture_group(shard, GroupId::META).await?;
+    let (mut tasks, mut sources) = (JoinSet::new(), BTreeMap::from([(GroupId::META, meta)]));
+    for group in groups {
         let shard = shard.clone();
         tasks.spawn(async move { (group, capture_group(&shard, group).await) });
     }

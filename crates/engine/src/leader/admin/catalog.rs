@@ -277,6 +277,7 @@ impl Engine {
             | CatalogRecord::Config { .. }
             | CatalogRecord::Shard { .. }
             | CatalogRecord::ApiKey(_)
+            | CatalogRecord::Orphan(_)
             | CatalogRecord::User(_) => return,
         }
         self.dead_lettering.topology_version += 1;

@@ -10,12 +10,13 @@ use crate::api::call::{Address, Letter, Message};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
+use crate::leader::groups::arrivals::arrival_key;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::{Planned, Target};
 use crate::leader::queue::Queue;
 use crate::leader::routing::Router;
 use crate::state::queues::Queues;
-use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError};
+use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError, idempotency_hash};
 
 /// A message to be dead-lettered.
 pub(super) struct Source<'a> {
@@ -42,6 +43,13 @@ pub(super) struct Addressed {
 }
 
 impl Source<'_> {
+    /// The backup of a cluster can hold a dead letter both in its queue and in a target.
+    fn has_reached(&self, queues: &Queues<Queue>, target: QueueIndex) -> bool {
+        let key = || idempotency_hash(&arrival_key(self.id, queues.at(self.index).identity().id));
+        let keys = &queues.at(target).dedup;
+        keys.len() > 0 && keys.find(key()).is_some()
+    }
+
     pub(super) fn incoming<'a>(&self, letter: &'a DeadLetter) -> Incoming<'a> {
         let transient = letter.persistent.map_or(self.transient, |it| !it);
         Incoming {
@@ -119,6 +127,7 @@ impl Engine {
             let from = self.state.queues.at(source.index);
             planned.bytes = self.quotas.plan_move(from, new.stored_bytes());
         }
+        found.retain(|it| !source.has_reached(&self.state.queues, *it));
         for index in found {
             match self.dead_letter_target(cx, index, &letter, &new, &mut planned) {
                 Ok(target) => targets.push(target),

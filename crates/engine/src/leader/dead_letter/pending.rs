@@ -10,6 +10,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::delivery::records::Timed;
+use crate::leader::groups::orphans::OrphanSender;
 use crate::leader::publish::incoming::Incoming;
 use crate::manage::monitor::Counter;
 use crate::record::Kind;
@@ -187,7 +188,7 @@ impl Engine {
     }
 
     /// Sends a queue's pending dead letters before it is deleted, within a routing budget. The
-    /// rest, including those awaiting a retry, are dropped.
+    /// rest are dropped, and without groups so are those awaiting a retry.
     pub(crate) fn flush_dead_letters(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let steps_end = self.routing_steps() + DELETE_STEPS;
         while self.routing_steps() < steps_end
@@ -196,7 +197,7 @@ impl Engine {
                 .is_some()
         {}
         let sent = if self.config.has_groups {
-            self.depart_last(cx, index)
+            OrphanSender(self).adopt(cx, index)
         } else {
             0
         };
@@ -374,26 +375,15 @@ impl Engine {
             pending.dropped += count;
             pending.last_drop = Some(problem);
         }
-        let report = self.dead_letter_report(index, problem, fate, count);
-        let id = self.state.queues.at(index).identity().id;
-        self.dead_lettering.reports.add(id, report);
-    }
-
-    pub(crate) fn dead_letter_report(
-        &self,
-        index: QueueIndex,
-        problem: DeadLetterProblem,
-        fate: DeadLetterFate,
-        count: u64,
-    ) -> DeadLetterReport {
         let identity = self.state.queues.at(index).identity();
-        DeadLetterReport {
+        let report = DeadLetterReport {
             vhost: self.vhost_text(identity.vhost),
             queue: Arc::clone(&identity.name),
             problem,
             fate,
             count,
-        }
+        };
+        self.dead_lettering.reports.add(identity.id, report);
     }
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.

@@ -9,18 +9,17 @@ use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::{Planned, Target};
 use crate::leader::{Cx, Engine};
 use crate::manage::browse::Load;
-use crate::{Content, DeadLetterProblem, PublishError, idempotency_hash};
+use crate::{Content, DeadLetterProblem, MessageId, PublishError, QueueId, idempotency_hash};
+
+/// The key by which a target remembers a message. It is not UTF-8, so no client can choose it.
+pub(crate) fn arrival_key(id: MessageId, source: QueueId) -> Vec<u8> {
+    [&[0xff][..], &id.to_bytes(), &source.0.to_be_bytes()].concat()
+}
 
 impl Engine {
     pub(super) fn arrive(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) -> Fate {
         let message = &arrival.message;
-        // The first byte is not UTF-8, so no client can choose this key.
-        let key = [
-            &[0xff][..],
-            &message.id.to_bytes(),
-            &message.source.0.to_be_bytes(),
-        ]
-        .concat();
+        let key = arrival_key(message.id, message.source);
         let new = Incoming {
             content: &message.content,
             buffer: None,

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{Purpose, orphans::OrphanBatch};
+use super::Purpose;
 use crate::api::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
 use crate::api::ids::QueueIndex;
 use crate::leader::admin::jobs::{Job, Work};
@@ -17,8 +17,6 @@ use crate::{Content, DeadLetterFate, DeadLetterProblem, Form, GroupId, MessageId
 
 pub(crate) const BATCH_LETTERS: usize = 512;
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
-/// The batches that a deleted queue still sends.
-const LAST_BATCHES: usize = 16;
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 /// A queue with this many waiting dead letters drops its rejected publishes.
@@ -52,6 +50,10 @@ pub(super) struct Departure {
 }
 
 impl Departures {
+    pub(super) fn forget(&mut self, id: QueueId) {
+        self.queues.remove(&id);
+    }
+
     fn list(&mut self, id: QueueId) {
         if self.listed.insert(id) {
             self.due.push_back(id);
@@ -102,33 +104,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Sends the dead letters of a queue that is being deleted. Returns their number.
-    pub(crate) fn depart_last(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
-        let queue = self.state.queues.at(index);
-        let positions: Vec<_> = queue.pending_dead_letters.waiting.positions(0).collect();
-        let (mut positions, mut sent) = (positions.into_iter(), 0);
-        self.groups.departures.queues.remove(&queue.identity().id);
-        for _ in 0..LAST_BATCHES {
-            let (_, letters) = batch(cx, self.state.queues.at(index), &mut positions);
-            sent += letters.len();
-            if !letters.is_empty() {
-                let (problem, fate) = (DeadLetterProblem::QueueDeleted, DeadLetterFate::Dropped);
-                let dropped = self.dead_letter_report(index, problem, fate, 1);
-                self.send_orphans(cx, OrphanBatch::new(cx.now, letters, dropped));
-            }
-        }
-        sent
-    }
-
-    fn send_orphans(&mut self, cx: &mut Cx<'_>, batch: OrphanBatch) {
-        let call = CallKind::Relay(batch.letters.clone());
-        self.call(cx, GroupId::META, call, Purpose::Orphans(Box::new(batch)));
-    }
-
     pub(super) fn run_departures(&mut self, cx: &mut Cx<'_>) {
-        while let Some(batch) = self.groups.orphans.take_due(cx.now) {
-            self.send_orphans(cx, batch);
-        }
         while self.groups.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
             && let Some(id) = self.groups.departures.due.pop_front()
         {

@@ -10,14 +10,14 @@
 //! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`grantor`] | [`tokens`] | hold throttles across groups |
 
-mod arrivals;
+pub(crate) mod arrivals;
 pub(crate) mod departures;
 mod directory;
 mod frozen;
 mod grantor;
 mod moves;
 mod orders;
-mod orphans;
+pub(crate) mod orphans;
 mod relay;
 mod sharing;
 mod tokens;
@@ -29,7 +29,7 @@ use self::{
     directory::Directory,
     grantor::Grantor,
     moves::Moves,
-    orphans::{OrphanBatch, Orphans},
+    orphans::{OrphanSchedule, OrphanSender},
     relay::Relays,
     sharing::Sharing,
 };
@@ -37,6 +37,7 @@ use crate::api::call::{Call, CallKind, Order, Return, ReturnKind};
 use crate::api::group::Home;
 use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine, admin::jobs::Job};
+use crate::record::orphan::Orphan;
 use crate::{
     AdminReply, CALLS, Event, GroupHint, GroupId, GroupReply, GroupRequest, Millis, Outcome,
     QueueId, QueueKey, ReplyTo, Request,
@@ -63,7 +64,7 @@ pub(crate) struct Groups {
     relays: Relays,
     grantor: Grantor,
     departures: Departures,
-    orphans: Orphans,
+    orphans: OrphanSchedule,
     /// In a data group, the `Share` orders that are answered once their policies apply.
     unapplied: Vec<ReplyTo>,
 }
@@ -83,13 +84,13 @@ enum Purpose {
     /// The relay, and the letter of each arrival.
     Arrive(u64, Vec<usize>),
     Depart(Departure),
-    Orphans(Box<OrphanBatch>),
+    Orphans(QueueId, Vec<Orphan>),
     Redrive(Box<Job>),
     Tokens,
 }
 
 impl Groups {
-    /// The memory of the deleted queues' dead letters that are being retried.
+    /// The memory of the deleted queues' dead letters that are not logged.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.orphans.memory_bytes()
     }
@@ -114,6 +115,13 @@ impl Engine {
             self.groups.sharing.on_hints(&self.groups.hints, &hints);
             self.groups.hints = hints;
         }
+    }
+
+    /// In the meta group, the group that serves a queue; `None` while it is created or moved.
+    #[must_use]
+    pub fn group_of(&self, key: &QueueKey) -> Option<GroupId> {
+        let home = self.home(self.find_by_key(key)?);
+        matches!(home, Home::Here { .. } | Home::In(_)).then(|| home.group(GroupId::META))
     }
 
     pub(crate) const fn is_data_group(&self) -> bool {
@@ -231,9 +239,8 @@ impl Engine {
             Purpose::Survey => self.on_surveyed(cx, group, result),
             Purpose::Arrive(relay, letters) => self.on_arrived(cx, relay, &letters, result),
             Purpose::Depart(departure) => self.on_departed(cx, &departure, result),
-            Purpose::Orphans(batch) => {
-                let reports = &mut self.dead_lettering.reports;
-                (self.groups.orphans).on_result(cx.now, *batch, result, reports);
+            Purpose::Orphans(id, batch) => {
+                OrphanSender(self).on_sent(cx, id, batch, departures::fates(result));
             }
             Purpose::Redrive(job) => self.on_redrive_relayed(cx, *job, result),
             Purpose::Tokens => self.on_granted(cx.now, result),
@@ -256,6 +263,7 @@ impl Engine {
     /// Call at startup, with the buckets and the numbers of the tokens that are still granted.
     pub(crate) fn start_groups(&mut self, cx: &mut Cx<'_>, granted: Vec<(u32, u64)>) {
         self.groups.epoch = cx.journal.order().0;
+        self.groups.orphans = OrphanSchedule::resume(&self.state.orphans);
         for (bucket, count) in granted {
             self.open_grant(cx, bucket, u32::try_from(count).unwrap_or(u32::MAX));
             self.throttles
@@ -309,6 +317,7 @@ impl Engine {
 
     /// Ends a pass: sends the calls that are due.
     pub(crate) fn run_groups(&mut self, cx: &mut Cx<'_>) {
+        OrphanSender(self).run(cx);
         if !self.config.has_groups {
             return;
         }

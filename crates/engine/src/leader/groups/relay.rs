@@ -28,14 +28,47 @@ struct Relay {
     groups_left: usize,
 }
 
+/// For each data group, the indexes of its letters and their arrivals.
+type ArrivalsByGroup = BTreeMap<GroupId, (Vec<usize>, Vec<Arrival>)>;
+
 impl Engine {
     pub(super) fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, letters: Vec<Letter>) {
         // A backup reads one group after another, and would miss a message that passes between.
         if cx.now < self.groups.held_until {
             return self.answer(cx, reply, relayed(Vec::new()));
         }
+        let (fates, by_group) = self.route_letters(cx, letters);
+        if by_group.is_empty() {
+            return self.answer(cx, reply, relayed(fates));
+        }
+        let (number, groups_left) = (self.groups.relays.next, by_group.len());
+        self.groups.relays.next += 1;
+        let relay = Relay {
+            reply,
+            fates,
+            groups_left,
+        };
+        self.groups.relays.open.insert(number, relay);
+        for (group, (letters, arrivals)) in by_group {
+            // The targets need the policies under which the source gave up the messages.
+            self.share_with(cx, group);
+            self.call(
+                cx,
+                group,
+                CallKind::Arrive(arrivals),
+                Purpose::Arrive(number, letters),
+            );
+        }
+    }
+
+    /// Stores letters in this engine's queues. Returns their fates, and what other groups need.
+    pub(super) fn route_letters(
+        &mut self,
+        cx: &mut Cx<'_>,
+        letters: Vec<Letter>,
+    ) -> (Vec<Fate>, ArrivalsByGroup) {
         let mut fates = Vec::with_capacity(letters.len());
-        let mut by_group = BTreeMap::<GroupId, (Vec<usize>, Vec<Arrival>)>::new();
+        let mut by_group = ArrivalsByGroup::new();
         for (at, letter) in letters.into_iter().enumerate() {
             // The route may depend on an alternate exchange that a policy is about to set.
             let is_routed = matches!(letter.address, Address::Exchange { .. });
@@ -62,27 +95,7 @@ impl Engine {
             }
             fates.push(fate);
         }
-        if by_group.is_empty() {
-            return self.answer(cx, reply, relayed(fates));
-        }
-        let (number, groups_left) = (self.groups.relays.next, by_group.len());
-        self.groups.relays.next += 1;
-        let relay = Relay {
-            reply,
-            fates,
-            groups_left,
-        };
-        self.groups.relays.open.insert(number, relay);
-        for (group, (letters, arrivals)) in by_group {
-            // The targets need the policies under which the source gave up the messages.
-            self.share_with(cx, group);
-            self.call(
-                cx,
-                group,
-                CallKind::Arrive(arrivals),
-                Purpose::Arrive(number, letters),
-            );
-        }
+        (fates, by_group)
     }
 
     /// The message as its targets store it, the targets, and its fate if they all do.

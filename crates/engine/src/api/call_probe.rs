@@ -1,0 +1,57 @@
+//! Lets the simulator read and corrupt the calls between engines, which nodes only carry.
+
+use super::call::{Address, Arrival, Call, CallKind, Order};
+use crate::{Content, QueueId};
+
+/// The simulator's access to a call.
+#[doc(hidden)]
+pub struct CallProbe<'a>(pub &'a mut Call);
+
+impl CallProbe<'_> {
+    /// The dead letters on their way to the meta group, with the names of their queues.
+    pub fn dead_letters(&self) -> impl Iterator<Item = (&str, Content<'_>)> {
+        let letters = if let CallKind::Relay(letters) = &self.0.0 {
+            letters.as_slice()
+        } else {
+            &[]
+        };
+        letters.iter().filter_map(|it| match &it.address {
+            Address::Exchange { source, .. } => {
+                let content = Content::new(it.message.form, &it.message.content);
+                Some((source.as_str(), content))
+            }
+            Address::Queue { .. } => None,
+        })
+    }
+
+    /// Removes all records but the first from a part of a moving queue.
+    pub fn truncate_part(&mut self) {
+        if let CallKind::Order {
+            order: Order::Import(part),
+            ..
+        } = &mut self.0.0
+        {
+            part.records.truncate(1);
+        }
+    }
+
+    /// Repeats the dead letters for a data group so that it does not recognize them.
+    pub fn repeat_arrivals(&mut self) {
+        if let CallKind::Arrive(all) = &mut self.0.0 {
+            let copies: Vec<Arrival> = all.iter().filter(|it| !it.is_redrive).cloned().collect();
+            for mut copy in copies {
+                copy.message.source = QueueId(0);
+                all.push(copy);
+            }
+        }
+    }
+
+    /// Has a data group confirm its dead letters without storing them.
+    pub fn lose_arrivals(&mut self) {
+        if let CallKind::Arrive(all) = &mut self.0.0 {
+            for arrival in all.iter_mut().filter(|it| !it.is_redrive) {
+                arrival.queues.clear();
+            }
+        }
+    }
+}
