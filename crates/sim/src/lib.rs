@@ -16,8 +16,10 @@
 //! `docs/internals/simulator.md` lists the guarantees under each fault and shows how to replay a
 //! seed.
 
+mod canary;
 mod clients;
 mod cluster;
+mod coverage;
 mod disk;
 mod failure;
 mod faults;
@@ -28,7 +30,9 @@ mod random;
 mod trace;
 mod world;
 
+pub use canary::Canary;
 pub use cluster::ClusterCounts;
+pub use coverage::Coverage;
 pub use failure::Failure;
 pub use history::Counts;
 pub use history::amaquet::AmaquetCounts;
@@ -72,90 +76,4 @@ impl Options {
             ..Self::default()
         }
     }
-}
-
-/// A deliberate bug in the simulator's glue code, to verify that the invariants detect it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Canary {
-    /// No bug.
-    #[default]
-    None,
-    /// Syncs do nothing, so effects are released before their records are on disk.
-    SyncLies,
-    /// One write in sixteen is dropped.
-    LostWrites,
-    /// One batch of acks in twenty is confirmed but dropped.
-    ForgottenAcks,
-    /// A single node accepts the settlements of former lease holders.
-    LateSettlements,
-    /// One batch of messages in twenty is confirmed but dropped.
-    ForgottenMessages,
-    /// One delivery in fifty reaches its session twice.
-    RepeatedDelivery,
-    /// Syncs of the page file do nothing, so snapshots reference pages that are not on disk.
-    UnsyncedPages,
-    /// Syncs of snapshot files do nothing, so a snapshot is published before it is on disk.
-    UnsyncedSnapshots,
-    /// A page overwrites the previous slot, as if that were free.
-    ReusedSlot,
-    /// Deliveries are reported as sent as soon as they reach the session.
-    DrainedEarly,
-    /// Purges are confirmed but dropped.
-    ForgottenPurges,
-    /// Backups omit records.
-    BackupGaps,
-    /// The deliveries of one turn are sorted by key.
-    SortedDeliveries,
-    /// A bit of delivered content is flipped without being detected.
-    TurnedBits,
-    /// Removing a file does nothing.
-    KeptFiles,
-    /// The result of `on_enqueue` is ignored.
-    IgnoredScripts,
-    /// Every `on_failure` decision becomes an immediate retry.
-    ForgottenDecisions,
-    /// Throttle declarations are dropped.
-    ForgottenThrottles,
-    /// Open connections are not notified of API key changes.
-    StaleKeys,
-    /// Revocations are confirmed but dropped.
-    ForgottenRevocations,
-    /// Connection timers never fire.
-    NoTimers,
-    /// A crash deletes the oldest segment, even if it is needed.
-    FreedSegment,
-    /// One binding in three is confirmed but dropped.
-    ForgottenBindings,
-    /// Rejected messages are dropped instead of dead-lettered.
-    LostDeadLetters,
-    /// AMQP messages are confirmed before they are on disk.
-    EarlyConfirms,
-    /// One redelivery in five is delivered twice.
-    DoubleRequeues,
-    /// Alternate exchange arguments are dropped.
-    ForgottenAlternates,
-    /// FireMQ messages are stored as transient.
-    TransientFire,
-    /// FireMQ messages are never marked as redelivered.
-    FreshFire,
-    /// The exclusive and auto-delete flags are dropped.
-    ImmortalQueues,
-    /// One counter addition in five is confirmed but dropped.
-    ForgottenAdditions,
-    /// One popped item in five is also put back in its list.
-    DoubleItems,
-    /// A fairness key changes in the records that one follower receives.
-    AlteredRecords,
-    /// A leader confirms messages before they are committed.
-    UncommittedConfirms,
-    /// A member loses its files in a crash, but keeps its identity.
-    EmptiedDisk,
-    /// A node answers reads of keys from its own cache.
-    StaleReads,
-    /// The leader's clock runs too fast.
-    FastClock,
-    /// A node starts from its wall clock instead of its anchor.
-    IgnoredAnchor,
-    /// A drain pauses the leader instead of handing its leadership over.
-    AbruptDrain,
 }

@@ -1,87 +1,125 @@
 //! Runs simulator seeds and reports those that fail.
-//!
-//! `tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
-//! [--canary NAME]`
 
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
-use tanda_sim::{Canary, Options, run};
+use tanda_sim::{Canary, Coverage, Options, run};
 
 const USAGE: &str = "\
-usage: tanda-sim [--cluster] [--shards N] [--seeds A..B | --seed N] [--steps N] [--log]
-                 [--canary sync-lies|lost-writes|forgotten-acks|forgotten-messages|
-                           repeated-delivery|unsynced-pages|unsynced-snapshots|reused-slot|
-                           drained-early|no-timers|forgotten-purges|late-settlements|
-                           backup-gaps|sorted-deliveries|turned-bits|kept-files|
-                           ignored-scripts|forgotten-decisions|forgotten-throttles|
-                           freed-segment|stale-keys|forgotten-revocations|
-                           forgotten-bindings|lost-dead-letters|early-confirms|
-                           double-requeues|forgotten-alternates|
-                           transient-fire|fresh-fire|immortal-queues|
-                           forgotten-additions|double-items|
-                           altered-records|uncommitted-confirms|stale-reads|
-                           emptied-disk|fast-clock|ignored-anchor|abrupt-drain]
+usage: tanda-sim [OPTIONS]
 
-  --cluster     runs clusters instead of single nodes
-  --shards N    data groups per node of a cluster (default: chosen by the seed)
-  --seeds A..B  runs the seeds from A up to B, B left out (default 0..100)
-  --seed N      runs one seed
-  --steps N     steps of the phase with faults (default 6000, or 4000 for clusters)
-  --log         prints every event of a seed that fails
-  --canary      builds a bug in, to see it found";
+  --cluster      runs clusters instead of single nodes
+  --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
+  --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
+  --seed N       runs one seed
+  --seconds N    starts no further seed after this time
+  --steps N      steps of the phase with faults (default 6000, or 4000 for clusters)
+  --log          prints every event of a seed that fails
+  --canary NAME  builds one of these bugs in, to see it found:";
+
+/// From this many successful seeds on, each check must have been performed often enough.
+const COVERAGE_SEEDS_MIN: u64 = 100;
 
 struct Arguments {
     from: u64,
     to: u64,
+    duration: Duration,
     options: Options,
 }
 
+#[derive(Default)]
+struct Summary {
+    passed: u64,
+    failed: Vec<u64>,
+    totals: BTreeMap<&'static str, u64>,
+    coverage: Coverage,
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the program's arguments and its time limit; the library takes values"
+)]
 fn main() -> ExitCode {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the program's own arguments; the library takes values"
-    )]
-    let arguments = std::env::args().skip(1);
-    let Some(arguments) = parse(arguments) else {
+    let Some(arguments) = parse(std::env::args().skip(1)) else {
         println!("{USAGE}");
+        for canary in Canary::ALL {
+            println!("{:19}{}", "", canary.name());
+        }
         return ExitCode::from(2);
     };
-    let (mut failures, mut totals) = (0_u64, BTreeMap::new());
+    let (began, mut summary) = (Instant::now(), Summary::default());
     for seed in arguments.from..arguments.to {
+        summary.run(seed, &arguments);
+        if began.elapsed() >= arguments.duration {
+            break;
+        }
+    }
+    summary.print(&arguments)
+}
+
+impl Summary {
+    fn run(&mut self, seed: u64, arguments: &Arguments) {
         match run(seed, &arguments.options) {
-            Ok(report) if arguments.to - arguments.from == 1 => println!("{report:#?}"),
             Ok(report) => {
+                if arguments.to - arguments.from == 1 {
+                    println!("{report:#?}");
+                }
+                self.passed += 1;
+                self.coverage.add(&report.coverage);
                 for (name, count) in report.cluster_totals() {
-                    *totals.entry(name).or_insert(0) += count;
+                    *self.totals.entry(name).or_insert(0) += count;
                 }
             }
             Err(failure) => {
-                failures += 1;
+                self.failed.push(seed);
                 for line in &failure.log {
                     println!("{line}");
                 }
                 println!("{failure}");
             }
         }
-        let done = seed + 1 - arguments.from;
-        if done.is_multiple_of(500) {
-            println!("{done} seeds done, {failures} failed");
+        if self.done().is_multiple_of(500) {
+            println!("{} seeds done, {} failed", self.done(), self.failed.len());
         }
     }
-    if arguments.options.is_cluster && !totals.is_empty() {
-        println!("{totals:#?}");
+
+    const fn done(&self) -> u64 {
+        self.passed + self.failed.len() as u64
     }
-    println!(
-        "seeds {}..{}: {failures} failed",
-        arguments.from, arguments.to
-    );
-    if failures == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
+
+    fn print(&self, arguments: &Arguments) -> ExitCode {
+        let (from, options) = (arguments.from, arguments.options);
+        if self.passed > 1 {
+            for (name, count) in self.totals.iter().filter(|_| options.is_cluster) {
+                println!("{name:<44}{count:>10}");
+            }
+            println!("\n{}", self.coverage);
+        }
+        // The minimums assume the default workload.
+        let usual = if options.is_cluster {
+            Options::for_cluster()
+        } else {
+            Options::default()
+        };
+        let is_usual = options.steps >= usual.steps && options.shards != Some(0);
+        let is_judged = is_usual && self.passed >= COVERAGE_SEEDS_MIN;
+        let shortfalls = if is_judged {
+            self.coverage.shortfalls()
+        } else {
+            Vec::new()
+        };
+        for line in &shortfalls {
+            println!("{line}");
+        }
+        let (to, failed) = (from + self.done(), &self.failed);
+        println!("seeds {from}..{to}: {} failed", failed.len());
+        if !failed.is_empty() {
+            println!("failed seeds: {failed:?}");
+        }
+        ExitCode::from(u8::from(!failed.is_empty() || !shortfalls.is_empty()))
     }
 }
 
@@ -89,6 +127,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
     let mut parsed = Arguments {
         from: 0,
         to: 100,
+        duration: Duration::MAX,
         options: Options::default(),
     };
     let mut steps = None;
@@ -97,66 +136,30 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--seeds" => {
                 let range = arguments.next()?;
                 let (from, to) = range.split_once("..")?;
-                (parsed.from, parsed.to) = (from.parse().ok()?, to.parse().ok()?);
+                parsed.from = from.parse().ok()?;
+                parsed.to = if to.is_empty() {
+                    u64::MAX
+                } else {
+                    to.parse().ok()?
+                };
             }
             "--seed" => {
                 parsed.from = arguments.next()?.parse().ok()?;
-                parsed.to = parsed.from + 1;
+                parsed.to = parsed.from.checked_add(1)?;
             }
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--log" => parsed.options.keeps_log = true,
-            "--canary" => parsed.options.canary = canary(&arguments.next()?)?,
+            "--canary" => {
+                let name = arguments.next()?;
+                parsed.options.canary = *Canary::ALL.iter().find(|it| it.name() == name)?;
+            }
+            "--seconds" => parsed.duration = Duration::from_secs(arguments.next()?.parse().ok()?),
             _ => return None,
         }
     }
     let cluster_steps = (parsed.options.is_cluster).then(|| Options::for_cluster().steps);
     parsed.options.steps = steps.or(cluster_steps).unwrap_or(parsed.options.steps);
-    Some(parsed)
-}
-
-fn canary(name: &str) -> Option<Canary> {
-    Some(match name {
-        "sync-lies" => Canary::SyncLies,
-        "lost-writes" => Canary::LostWrites,
-        "forgotten-acks" => Canary::ForgottenAcks,
-        "late-settlements" => Canary::LateSettlements,
-        "forgotten-messages" => Canary::ForgottenMessages,
-        "repeated-delivery" => Canary::RepeatedDelivery,
-        "unsynced-pages" => Canary::UnsyncedPages,
-        "unsynced-snapshots" => Canary::UnsyncedSnapshots,
-        "reused-slot" => Canary::ReusedSlot,
-        "drained-early" => Canary::DrainedEarly,
-        "forgotten-purges" => Canary::ForgottenPurges,
-        "backup-gaps" => Canary::BackupGaps,
-        "sorted-deliveries" => Canary::SortedDeliveries,
-        "turned-bits" => Canary::TurnedBits,
-        "kept-files" => Canary::KeptFiles,
-        "ignored-scripts" => Canary::IgnoredScripts,
-        "forgotten-decisions" => Canary::ForgottenDecisions,
-        "forgotten-throttles" => Canary::ForgottenThrottles,
-        "stale-keys" => Canary::StaleKeys,
-        "forgotten-revocations" => Canary::ForgottenRevocations,
-        "no-timers" => Canary::NoTimers,
-        "freed-segment" => Canary::FreedSegment,
-        "forgotten-bindings" => Canary::ForgottenBindings,
-        "lost-dead-letters" => Canary::LostDeadLetters,
-        "early-confirms" => Canary::EarlyConfirms,
-        "double-requeues" => Canary::DoubleRequeues,
-        "forgotten-alternates" => Canary::ForgottenAlternates,
-        "transient-fire" => Canary::TransientFire,
-        "fresh-fire" => Canary::FreshFire,
-        "immortal-queues" => Canary::ImmortalQueues,
-        "forgotten-additions" => Canary::ForgottenAdditions,
-        "double-items" => Canary::DoubleItems,
-        "altered-records" => Canary::AlteredRecords,
-        "uncommitted-confirms" => Canary::UncommittedConfirms,
-        "emptied-disk" => Canary::EmptiedDisk,
-        "stale-reads" => Canary::StaleReads,
-        "fast-clock" => Canary::FastClock,
-        "ignored-anchor" => Canary::IgnoredAnchor,
-        "abrupt-drain" => Canary::AbruptDrain,
-        _ => return None,
-    })
+    (parsed.from < parsed.to).then_some(parsed)
 }

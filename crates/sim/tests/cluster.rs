@@ -2,99 +2,135 @@
 
 use std::collections::BTreeMap;
 
-use tanda_sim::{Canary, Options, Report, run};
+use tanda_sim::{Canary, Coverage, Options, Report, run};
 
-/// The number of fixed seeds without data groups, and with them. `tanda-sim --cluster` runs others.
-const SEEDS: u64 = 24;
-const GROUP_SEEDS: u64 = 7;
+/// The number of fixed seeds. `tanda-sim --cluster` runs others.
+const SEEDS: u64 = 16;
+/// Only runs without data groups have clocks that are wrong by hours.
+const SEEDS_WITHOUT_GROUPS: u64 = 4;
 
 /// Seeds that found bugs without data groups, as in `seeds.rs`.
 const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
 /// The same with the groups that the seed chooses.
 const FOUND_WITH_GROUPS: &[u64] = &[2109, 3553, 5675, 6055, 7736];
 
-fn options(canary: Canary, shards: u8) -> Options {
-    Options {
-        canary,
-        shards: Some(shards),
-        ..Options::for_cluster()
-    }
-}
-
 #[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
-fn passes(seed: u64, shards: u8) -> Report {
-    match run(seed, &options(Canary::None, shards)) {
-        Ok(report) => report,
-        Err(failure) => panic!("{failure}"),
-    }
+fn passes(seed: u64, shards: Option<u8>) -> Report {
+    let options = Options {
+        shards,
+        ..Options::for_cluster()
+    };
+    run(seed, &options).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
 #[test]
 fn the_fixed_seeds_hold_every_invariant() {
-    let mut totals = BTreeMap::new();
-    let reports = (0..SEEDS).map(|seed| passes(seed, 0));
-    let reports = reports.chain((0..GROUP_SEEDS).map(|seed| passes(seed, 1)));
+    let (mut totals, mut coverage) = (BTreeMap::new(), Coverage::default());
+    let with_groups = (0..SEEDS).chain(FOUND_WITH_GROUPS.iter().copied());
+    let without = (0..SEEDS_WITHOUT_GROUPS).chain(FOUND.iter().copied());
+    let reports = with_groups.map(|seed| passes(seed, None));
+    let reports = reports.inspect(|it| coverage.add(&it.coverage));
+    let reports = reports.chain(without.map(|seed| passes(seed, Some(0))));
     for (name, count) in reports.flat_map(|it| it.cluster_totals()) {
         *totals.entry(name).or_insert(0) += count;
     }
+    assert_eq!(coverage.shortfalls(), [""; 0], "{coverage}");
     assert!(totals.values().all(|it| *it > 0), "{totals:#?}");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
-    assert_eq!(passes(3, 1), passes(3, 1));
+    assert_eq!(passes(7, None), passes(7, None));
 }
 
+/// The invariant that reports a lost or a repeated message depends on which one runs first.
+const LOST: &[&str] = &[
+    "nothing confirmed is lost",
+    "one message, one place",
+    "statistics are exact",
+];
+const LOST_AMQP: &[&str] = &[
+    "nothing that AMQP confirmed is lost",
+    "a copy of AMQP queues is one moment",
+];
+const REPEATED_AMQP: &[&str] = &[
+    "one AMQP message, one place",
+    "an acknowledged AMQP message stays gone",
+    "redelivered is never missing",
+];
+
+/// Each canary, a seed that reveals it, and parts of the names of the invariants that may do so.
+#[rustfmt::skip]
+const CANARIES: &[(Canary, u64, &[&str])] = &[
+    (Canary::AbruptDrain, 31, &["a drain fails no request"]),
+    (Canary::AlteredRecords, 10, &["replicas are equal at equal index"]),
+    (Canary::BackupGaps, 12, &["a backup is one moment"]),
+    (Canary::DoubleItems, 34, &["Amaquet"]),
+    (Canary::DoubleRequeues, 26, &["one AMQP message, one place"]),
+    (Canary::DrainedEarly, 10, &["a slow reader costs bounded memory"]),
+    (Canary::DroppedPart, 19, LOST),
+    (Canary::EmptiedDisk, 2, &["no effect precedes its commit"]),
+    (Canary::FastClock, 18, &["a lease is never shortened"]),
+    (Canary::ForgottenAcks, 10, &["acked stays gone"]),
+    (Canary::ForgottenAdditions, 34, &["Amaquet"]),
+    (Canary::ForgottenAlternates, 26, &["AMQP"]),
+    (Canary::ForgottenBindings, 26, &["AMQP"]),
+    (Canary::ForgottenDecisions, 25, &["scripts are followed"]),
+    (Canary::ForgottenMessages, 10, LOST),
+    (Canary::ForgottenPurges, 10, &["a purge is exact"]),
+    (Canary::ForgottenRevocations, 15, &["keys decide who does what"]),
+    (Canary::ForgottenThrottles, 14, &["throttles hold in every window"]),
+    (Canary::FreedSegment, 19, &["the broker recovers"]),
+    (Canary::FreshFire, 0, &["redelivered is never missing"]),
+    (Canary::IgnoredAnchor, 19, &["a new leader continues the engine's clock"]),
+    (Canary::IgnoredScripts, 35, &["scripts are followed"]),
+    (Canary::ImmortalQueues, 26, &["AMQP queues live as long as declared"]),
+    (Canary::KeptFiles, 16, &["a dead log shrinks"]),
+    (Canary::LateSettlements, 37, &["an ended lease settles no other"]),
+    (Canary::LostDeadLetters, 8, LOST_AMQP),
+    (Canary::LostRelay, 8, LOST_AMQP),
+    (Canary::LostWrites, 2, &["the broker recovers"]),
+    (Canary::NoTimers, 3, &["a peer that is gone is noticed"]),
+    (Canary::RepeatedDelivery, 10, &["attempts are counted and limited"]),
+    (Canary::RepeatedRelay, 8, REPEATED_AMQP),
+    (Canary::ReusedSlot, 14, &["the broker recovers"]),
+    (Canary::SortedDeliveries, 2, &["turns are fair in every window"]),
+    (Canary::StaleKeys, 15, &["keys decide who does what"]),
+    (Canary::StaleReads, 34, &["key operations are linearizable"]),
+    (Canary::SyncLies, 2, &["the broker recovers"]),
+    (Canary::TurnedBits, 10, &["what is delivered was sent"]),
+    (Canary::UncommittedConfirms, 10, &["no effect precedes its commit"]),
+    (Canary::UnsyncedPages, 10, &["the broker recovers"]),
+    (Canary::UnsyncedSnapshots, 2, &["the broker recovers"]),
+];
+
+/// A cluster commits transient messages and unconfirmed publishes like all others.
+const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
+
+/// A change of the broker can change what a seed does. The test then tries this many others.
+const SEARCHED_SEEDS: u64 = 300;
+
 #[test]
-fn regression_seeds_pass() {
-    for seed in FOUND {
-        passes(*seed, 0);
+#[expect(clippy::print_stdout, reason = "names the seed for the table")]
+fn every_canary_is_found_with_data_groups() {
+    for &canary in Canary::ALL.iter().filter(|it| !HARMLESS.contains(it)) {
+        let listed = CANARIES.iter().find(|it| it.0 == canary);
+        let &(_, known, invariants) =
+            listed.unwrap_or_else(|| panic!("add {canary:?} to CANARIES"));
+        let options = Options {
+            canary,
+            steps: 1_000,
+            shards: Some(1),
+            ..Options::for_cluster()
+        };
+        let seeds = [known].into_iter().chain(0..SEARCHED_SEEDS);
+        let mut failures = seeds.filter_map(|seed| run(seed, &options).err());
+        let found = failures.find(|it| invariants.iter().any(|name| it.invariant.contains(name)));
+        let seed = found
+            .unwrap_or_else(|| panic!("{canary:?} is not found"))
+            .seed;
+        if seed != known {
+            println!("{canary:?} now needs seed {seed}; update CANARIES");
+        }
     }
-    for seed in FOUND_WITH_GROUPS {
-        run(*seed, &Options::for_cluster()).unwrap();
-    }
-}
-
-/// Asserts that one of the first seeds violates this invariant with the canary.
-fn assert_found(canary: Canary, invariant: &str) {
-    let mut failures = (0..40).filter_map(|seed| run(seed, &options(canary, 0)).err());
-    assert!(failures.any(|it| it.invariant == invariant), "{canary:?}");
-}
-
-#[test]
-fn a_record_that_differs_on_one_follower_is_found() {
-    assert_found(Canary::AlteredRecords, "replicas are equal at equal index");
-}
-
-#[test]
-fn confirms_before_the_commit_are_found() {
-    assert_found(Canary::UncommittedConfirms, "no effect precedes its commit");
-}
-
-#[test]
-fn committed_entries_that_leave_a_disk_are_found() {
-    assert_found(Canary::EmptiedDisk, "no effect precedes its commit");
-}
-
-#[test]
-fn stale_reads_are_found() {
-    assert_found(Canary::StaleReads, "key operations are linearizable");
-}
-
-#[test]
-fn leases_that_a_fast_clock_shortens_are_found() {
-    assert_found(Canary::FastClock, "a lease is never shortened");
-}
-
-#[test]
-fn a_restart_from_wrong_wall_clocks_is_found() {
-    assert_found(
-        Canary::IgnoredAnchor,
-        "a new leader continues the engine's clock",
-    );
-}
-
-#[test]
-fn a_drain_without_a_handover_is_found() {
-    assert_found(Canary::AbruptDrain, "a drain fails no request");
 }

@@ -1,6 +1,6 @@
 //! Runs a fixed set of seeds, and checks determinism and the canaries.
 
-use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Options, Report, run};
+use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Coverage, Options, Report, run};
 
 /// The number of fixed seeds. `tanda-sim` runs others.
 const SEEDS: u64 = 90;
@@ -43,6 +43,25 @@ fn add(sum: &mut AmaquetCounts, counts: AmaquetCounts) {
     sum.unknown += counts.unknown;
 }
 
+fn assert_amqp_is_busy(amqp: &AmqpCounts) {
+    let all = [
+        amqp.confirmed,
+        amqp.refused,
+        amqp.returned,
+        amqp.redelivered,
+        amqp.dead_lettered,
+        amqp.acked,
+        amqp.requeued,
+        amqp.committed,
+        amqp.crossed,
+        amqp.confirmed_by_fire,
+        amqp.vanished,
+        amqp.locked,
+    ];
+    assert!(all.iter().all(|count| *count > 5), "{amqp:?}");
+    assert!(amqp.unknown_commits > 0, "{amqp:?}");
+}
+
 /// Asserts that the Amaquet clients exercised every operation.
 fn assert_is_busy(amaquet: &AmaquetCounts) {
     let all = [
@@ -64,7 +83,7 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut amqp = AmqpCounts::default();
     let mut amaquet = AmaquetCounts::default();
     let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
-    let mut blocks = 0;
+    let (mut blocks, mut coverage) = (0, Coverage::default());
     for seed in (0..SEEDS).chain([DROPS_EVENTS]) {
         let report = passes(seed);
         let counts = report.counts;
@@ -72,6 +91,7 @@ fn the_fixed_seeds_hold_every_invariant() {
         backups += report.backups;
         pages = core::array::from_fn(|kind| pages[kind] + report.pages[kind]);
         blocks += report.blocks;
+        coverage.add(&report.coverage);
         sum.confirmed += counts.confirmed;
         sum.duplicates += counts.duplicates;
         sum.unknown_sends += counts.unknown_sends;
@@ -109,22 +129,8 @@ fn the_fixed_seeds_hold_every_invariant() {
         all.iter().all(|count| *count > SEEDS),
         "{sum:?}, {starts} starts"
     );
-    let all = [
-        amqp.confirmed,
-        amqp.refused,
-        amqp.returned,
-        amqp.redelivered,
-        amqp.dead_lettered,
-        amqp.acked,
-        amqp.requeued,
-        amqp.committed,
-        amqp.crossed,
-        amqp.confirmed_by_fire,
-        amqp.vanished,
-        amqp.locked,
-    ];
-    assert!(all.iter().all(|count| *count > 5), "{amqp:?}");
-    assert!(amqp.unknown_commits > 0, "{amqp:?}");
+    assert_eq!(coverage.shortfalls(), [""; 0], "{coverage}");
+    assert_amqp_is_busy(&amqp);
     assert_is_busy(&amaquet);
 }
 

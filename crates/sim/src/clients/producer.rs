@@ -63,7 +63,7 @@ impl Producer {
         let id = send(peer, cx.history, &tags);
         let rights = rights(peer, cx, &tags);
         for (tag, right) in tags.iter().zip(&rights) {
-            cx.history.on_send(*tag, *right);
+            cx.history.on_send(*tag, peer.conn, *right);
         }
         let conn = peer.conn;
         cx.trace
@@ -302,6 +302,7 @@ fn new_message(
         fairness_key,
         delay_ms: random.percent(15).then(|| random.below(3_000)),
         idempotency_key,
+        only_conn: None,
         first_sent: u64::MAX,
         open: 0,
         unknown: 0,

@@ -23,6 +23,8 @@ pub(crate) struct Sent {
     pub(crate) is_deduplicated: bool,
     /// The sequence number of the first send.
     pub(crate) first_sent: u64,
+    /// The connection, if the message was sent only once.
+    pub(crate) only_conn: Option<u64>,
     /// Sends awaiting a response.
     pub(crate) open: u32,
     /// Sends that will never get a response.

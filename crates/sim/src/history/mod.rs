@@ -1,6 +1,7 @@
 //! The history of what clients sent and received, which is all that the invariants use.
 //!
-//! It is built only from bytes on the clients' side of the wire, never from the broker's state.
+//! It is built from bytes on the clients' side of the wire. A cluster adds what its guarantees
+//! depend on, such as the group of each queue.
 
 pub(crate) mod amaquet;
 pub(crate) mod amqp;
@@ -8,23 +9,27 @@ mod keys;
 mod leaders;
 mod message;
 mod order;
+mod placements;
 mod purge;
 mod queue;
 mod settled;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Millis;
+use tanda_engine::{Engine, Millis, QueueRequest, Request};
 use tanda_wire::fila::delivery::DeliveryMessage;
 
+use crate::coverage::CheckCounter;
 use crate::failure::{Check, Violation, ensure};
 use crate::host::Death;
 use crate::invariants;
+use crate::invariants::commit_first::CONN_BITS;
 use crate::invariants::scripted::Decided;
 
 pub(crate) use keys::{Change, Holder, KeyFacts, Keys, Need, Right, draw_acl};
 pub(crate) use message::{Holding, MessageFacts, Sending, Sent, enqueued_at};
 use order::Order;
+pub(crate) use placements::QueueGroups;
 pub(crate) use purge::Purge;
 use queue::earlier;
 pub(crate) use queue::{
@@ -102,6 +107,8 @@ pub(crate) struct History {
     pub(crate) keys: Keys,
     pub(crate) late_settlements: invariants::late_settlements::LateSettlements,
     pub(crate) leaders: leaders::Leaders,
+    pub(crate) placements: placements::Placements,
+    pub(crate) checks: CheckCounter,
     pub(crate) amqp: amqp::Amqp,
     pub(crate) amaquet: amaquet::Amaquet,
     /// Keep contents small, because the largest record counts toward the memory limit.
@@ -151,11 +158,32 @@ impl History {
         presence.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Follows the engine of the meta group's newest leader.
+    pub(crate) fn observe_placements(&mut self, now: Millis, engine: &Engine) {
+        for name in self.queues.keys().chain(self.amqp.queues.keys()) {
+            self.placements.observe(now, engine, name);
+        }
+    }
+
+    /// Follows a request to any engine of a cluster.
+    pub(crate) fn on_forwarded(&mut self, now: Millis, request: &Request) {
+        let Some(reply) = request.reply_to() else {
+            return;
+        };
+        let since = self.placements.on_request(now, reply.conn.0 & CONN_BITS);
+        if let Request::Queue(_, QueueRequest::Transaction(batch, _)) = request {
+            // A connection divides a transaction by the groups that it remembers.
+            self.amqp
+                .on_tx_part(batch, self.placements.unchanged_since(since));
+        }
+    }
+
     /// Records one send of a message.
-    pub(crate) fn on_send(&mut self, tag: usize, right: Right) {
+    pub(crate) fn on_send(&mut self, tag: usize, conn: u64, right: Right) {
         let tick = self.tick();
         if let Some(sent) = self.sent.get_mut(tag) {
             sent.rights.push(right);
+            sent.only_conn = (sent.rights.len() == 1).then_some(conn);
             sent.first_sent = sent.first_sent.min(tick);
             sent.open += 1;
         }

@@ -1,6 +1,7 @@
 //! Takes a backup and encodes it record by record, as `tanda backup` does.
 
-use tanda_node::{BackupError, BackupRefused, BackupSource, StreamWriter};
+use tanda_engine::GroupId;
+use tanda_node::{BackupError, BackupRefused, BackupSource, StreamHeader, StreamWriter};
 
 use super::{Host, Process};
 use crate::Canary;
@@ -24,17 +25,22 @@ pub(super) enum Backup {
 
 pub(super) struct Reading {
     source: BackupSource<SimDisk>,
-    writer: StreamWriter,
-    bytes: Vec<u8>,
-    records: u64,
+    file: BackupFile,
+}
+
+/// The records of a backup so far.
+pub(super) struct BackupFile {
+    header: StreamHeader,
+    records: Vec<Vec<u8>>,
+    pushed: u64,
 }
 
 /// The result of one backup step.
 pub(crate) enum BackupStep {
     /// There was nothing to do.
     Nothing,
-    /// The backup was requested.
-    Asked,
+    /// The meta group has confirmed a hold.
+    Held,
     /// The backup is ready to be read.
     Ready,
     /// Some records were read.
@@ -47,13 +53,52 @@ pub(crate) enum BackupStep {
     Failed(BackupError),
 }
 
-impl Host {
-    /// Abandons the backup.
-    pub(crate) fn drop_backup(&mut self) {
-        self.backup = match self.backup {
-            Backup::Asked | Backup::Abandoned => Backup::Abandoned,
-            Backup::None | Backup::Taken(_) | Backup::Read(_) => Backup::None,
+impl Backup {
+    pub(super) fn abandon(&mut self) {
+        *self = match self {
+            Self::Asked | Self::Abandoned => Self::Abandoned,
+            Self::None | Self::Taken(_) | Self::Read(_) => Self::None,
         };
+    }
+
+    pub(super) fn poll(&mut self, process: &mut Process) {
+        if matches!(self, Self::Asked | Self::Abandoned)
+            && let Some(taken) = process.take_backup()
+        {
+            *self = if matches!(self, Self::Asked) {
+                Self::Taken(Box::new(taken))
+            } else {
+                Self::None
+            };
+        }
+    }
+}
+
+impl Host {
+    /// Abandons the backups of all groups.
+    pub(crate) fn drop_backup(&mut self) {
+        self.backup.abandon();
+        self.replicas
+            .values_mut()
+            .for_each(|it| it.backup.abandon());
+    }
+
+    pub(super) fn backup_of(&mut self, group: GroupId) -> Option<&mut Backup> {
+        if group.is_meta() {
+            return Some(&mut self.backup);
+        }
+        Some(&mut self.replicas.get_mut(&group)?.backup)
+    }
+
+    /// Asks a member for its backup; `None` if the host lacks the member, or the member is busy.
+    pub(super) fn capture(&mut self, group: GroupId) -> Option<()> {
+        self.member_of_mut(group)?.begin_backup().ok()?;
+        *self.backup_of(group)? = Backup::Asked;
+        match self.replicas.get_mut(&group) {
+            Some(replica) => replica.wake(),
+            None => self.sleep_unless(true),
+        }
+        Some(())
     }
 
     /// Forgets the backup after a crash.
@@ -65,30 +110,20 @@ impl Host {
         !matches!(self.backup, Backup::None)
     }
 
-    pub(crate) fn begin_backup(&mut self) -> BackupStep {
-        let Some(process) = &mut self.process else {
-            return BackupStep::Nothing;
-        };
-        match process.begin_backup() {
-            Ok(()) => {
-                self.backup = Backup::Asked;
-                BackupStep::Asked
-            }
-            Err(_reason) => BackupStep::Refused,
+    pub(crate) fn begin_backup(&mut self) {
+        if self
+            .process
+            .as_mut()
+            .is_some_and(|it| it.begin_backup().is_ok())
+        {
+            self.backup = Backup::Asked;
         }
     }
 
     /// Asks the process for the requested backup. A member needs this after each pass.
     pub(crate) fn poll_backup(&mut self) {
-        if matches!(self.backup, Backup::Asked | Backup::Abandoned)
-            && let Some(taken) = self.process.as_mut().and_then(Process::take_backup)
-        {
-            let is_wanted = matches!(self.backup, Backup::Asked);
-            self.backup = if is_wanted {
-                Backup::Taken(Box::new(taken))
-            } else {
-                Backup::None
-            };
+        if let Some(process) = &mut self.process {
+            self.backup.poll(process);
         }
     }
 
@@ -104,10 +139,7 @@ impl Host {
             }
             Backup::Taken(taken) => taken.map_or(BackupStep::Refused, |it| self.begin_reading(it)),
             Backup::Read(mut reading) => match reading.read_some(self.canary, random) {
-                Ok(true) => {
-                    reading.writer.finish(&mut reading.bytes);
-                    BackupStep::Done(reading.bytes)
-                }
+                Ok(true) => BackupStep::Done(reading.file.finish()),
                 Ok(false) => {
                     self.backup = Backup::Read(reading);
                     BackupStep::Read
@@ -122,14 +154,8 @@ impl Host {
             Ok(header) => header,
             Err(error) => return BackupStep::Failed(error),
         };
-        let mut bytes = Vec::new();
-        let writer = StreamWriter::new(header, &mut bytes);
-        self.backup = Backup::Read(Box::new(Reading {
-            source,
-            writer,
-            bytes,
-            records: 0,
-        }));
+        let file = BackupFile::new(header);
+        self.backup = Backup::Read(Box::new(Reading { source, file }));
         BackupStep::Ready
     }
 }
@@ -141,12 +167,35 @@ impl Reading {
             let Some(record) = self.source.next_record()? else {
                 return Ok(true);
             };
-            self.records += 1;
-            if canary == Canary::BackupGaps && self.records.is_multiple_of(GAP_OF) {
-                continue;
-            }
-            self.writer.push(&record, &mut self.bytes);
+            self.file.push(canary, &record);
         }
         Ok(false)
+    }
+}
+
+impl BackupFile {
+    pub(super) const fn new(header: StreamHeader) -> Self {
+        Self {
+            header,
+            records: Vec::new(),
+            pushed: 0,
+        }
+    }
+
+    pub(super) fn push(&mut self, canary: Canary, record: &[u8]) {
+        self.pushed += 1;
+        if canary != Canary::BackupGaps || !self.pushed.is_multiple_of(GAP_OF) {
+            self.records.push(record.to_vec());
+        }
+    }
+
+    pub(super) fn finish(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut writer = StreamWriter::new(self.header, &mut bytes);
+        for record in &self.records {
+            writer.push(record, &mut bytes);
+        }
+        writer.finish(&mut bytes);
+        bytes
     }
 }

@@ -1,12 +1,16 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KvInput,
-    KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request,
-    Settlement, SubRequest,
+    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, CallProbe, ConnId, DeliveryItem, Event, Form,
+    GroupRequest, KvInput, KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent,
+    QueueRequest, ReplyTo, Request, Settlement, SubRequest,
 };
+use tanda_node::Node;
+use tanda_wal::Disk;
+use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
+use crate::disk::SimDisk;
 use crate::invariants::commit_first::CONN_BITS;
 
 /// One request in this many is dropped.
@@ -177,6 +181,40 @@ pub(super) fn confirm_early(canary: Canary, request: &Request) -> Option<(ConnId
         let event = Event::Queue(reply.token, QueueEvent::Published(results.collect()));
         (ConnId(reply.conn.0 & CONN_BITS), event)
     })
+}
+
+/// Applies the canaries that affect an engine, or the call that it is about to handle.
+pub(super) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: &mut Request) {
+    if canary == Canary::LateSettlements {
+        node.set_cluster_version(1);
+    }
+    if let Request::Admin {
+        request: AdminRequest::Group(request),
+        ..
+    } = request
+        && let GroupRequest::Call(call) = &mut **request
+    {
+        if canary == Canary::DroppedPart {
+            CallProbe(call).truncate_part();
+        } else if canary == Canary::RepeatedRelay {
+            CallProbe(call).repeat_arrivals();
+        } else if canary == Canary::LostRelay {
+            CallProbe(call).lose_arrivals();
+        }
+    }
+}
+
+/// The `FreedSegment` canary: removes the oldest segment file, even if it is needed.
+pub(super) fn free_oldest_segment(disk: &MemDisk) {
+    let names = disk.names();
+    let segments: Vec<&String> = names.iter().filter(|it| it.ends_with(".seg")).collect();
+    if let [oldest, _, _, ..] = segments.as_slice() {
+        let removed = disk.remove(oldest).and_then(|()| disk.sync_dir());
+        debug_assert!(
+            removed.is_ok(),
+            "a freshly restarted disk cannot fail: {removed:?}"
+        );
+    }
 }
 
 /// Returns a request that puts back an item that the client also receives.

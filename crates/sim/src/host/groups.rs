@@ -83,7 +83,7 @@ impl Host {
             }
         };
         let config = spec.configure(&settings.config(self.index, self.config.clone(), 0));
-        let new = || Replica::new(self.scripts.fork(random.draw()), random);
+        let new = || Replica::new(self.canary, self.scripts.fork(random.draw()), random);
         let replica = self.replicas.entry(spec.group).or_insert_with(new);
         replica.clock = self.clock;
         let opened = replica.open(config, now, random);

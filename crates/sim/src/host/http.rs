@@ -9,6 +9,8 @@ use tanda_engine::{ConnLimits, ConnRequest};
 pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);
 /// The connection ID of a cluster's operator, who does not wait for replies.
 pub(super) const OPERATOR_CONN: ConnId = ConnId(u64::MAX - 3);
+/// The connection ID of a backup's requests for a hold.
+pub(super) const BACKUP_CONN: ConnId = ConnId(u64::MAX - 4);
 
 /// The pending request and its response.
 #[derive(Default)]
@@ -32,7 +34,8 @@ impl Host {
             subscriptions_max: 0,
         };
         let connect = |conn| Request::Conn(conn, ConnRequest::Connect(limits));
-        self.channel.extend([HTTP_CONN, OPERATOR_CONN].map(connect));
+        self.channel
+            .extend([HTTP_CONN, OPERATOR_CONN, BACKUP_CONN].map(connect));
     }
 
     /// Sends a request. Returns `false` if one is pending or the channel is full.

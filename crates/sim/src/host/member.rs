@@ -47,7 +47,6 @@ impl MemberSettings {
             _ => (3, 3),
         };
         let drawn = match Random::stream(seed, "shards").below(8) {
-            0 | 1 => 0,
             2 | 3 if hosts == 3 => 2,
             _ => 1,
         };

@@ -10,6 +10,7 @@ mod canary;
 mod clock;
 mod conn;
 mod disk_work;
+mod group_backup;
 mod groups;
 mod hosts;
 mod http;
@@ -34,7 +35,6 @@ use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;
 use tanda_session::fila::SessionConfig;
 use tanda_session::firemq::FireConfig;
-use tanda_wal::Disk;
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
@@ -50,6 +50,7 @@ pub(crate) use clock::Clock;
 pub(crate) use conn::{Conn, FarEnd, Load, SOCKET_TIMEOUT_MS};
 use disk_work::DiskWork;
 pub(crate) use disk_work::{DiskStage, Pace};
+pub(crate) use group_backup::GroupBackup;
 pub(crate) use hosts::Hosts;
 pub(crate) use http::Answer;
 use http::{HTTP_CONN, HttpApi, OPERATOR_CONN};
@@ -124,6 +125,11 @@ pub(crate) struct Host {
     pub(crate) quotas: quotas::Quotas,
     scripts: Scripts,
     backup: Backup,
+    /// The token of a backup's newest request for a hold, and the reply.
+    hold_token: u32,
+    hold_reply: Option<Event>,
+    /// The connection whose transaction has just published something here.
+    pub(crate) committing: Option<u64>,
     /// The network's buffer size per connection.
     window_bytes: usize,
     released: Vec<(ConnId, Event)>,
@@ -180,6 +186,9 @@ impl Host {
             quotas: quotas::Quotas::default(),
             scripts: Scripts::new(seed),
             backup: Backup::None,
+            hold_token: 0,
+            hold_reply: None,
+            committing: None,
             window_bytes,
             released: Vec::new(),
             next_conn: index as u64 * CONNS_PER_HOST,
@@ -258,10 +267,11 @@ impl Host {
         self.handoffs.clear();
         self.replicas.values_mut().for_each(|it| it.die(death));
         if self.canary == Canary::FreedSegment {
-            self.free_oldest_segment();
+            self.disks().for_each(canary::free_oldest_segment);
         }
         if self.canary == Canary::EmptiedDisk && self.member_settings.is_some() {
-            self.disk = MemDisk::new(0);
+            let replica = self.replicas.values_mut().next();
+            *replica.map_or(&mut self.disk, |it| &mut it.disk) = MemDisk::new(0);
         }
         let conns = std::mem::take(&mut self.conns);
         conns
@@ -269,19 +279,6 @@ impl Host {
             .filter(Conn::is_read)
             .map(|conn| conn.client)
             .collect()
-    }
-
-    /// The `FreedSegment` canary: removes the oldest segment file, even if it is needed.
-    fn free_oldest_segment(&self) {
-        let names = self.disk.names();
-        let segments: Vec<&String> = names.iter().filter(|it| it.ends_with(".seg")).collect();
-        if let [oldest, _, _, ..] = segments.as_slice() {
-            let removed = self.disk.remove(oldest).and_then(|()| self.disk.sync_dir());
-            debug_assert!(
-                removed.is_ok(),
-                "a freshly restarted disk cannot fail: {removed:?}"
-            );
-        }
     }
 
     /// Opens a node with the same settings on a fault-free copy of the disk.

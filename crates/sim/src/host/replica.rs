@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_cluster::{Handoff, Member, MemberConfig, OpenError};
-use tanda_engine::{Decision, FailureCall, Millis, Request};
+use tanda_engine::{ConnId, Decision, Event, FailureCall, Millis, Request};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::shard::{is_backlogged, plan_routes};
-use super::{Clock, Death, DiskStage, DiskWork, Pace, Process, Scripts};
+use super::{Backup, Clock, Death, DiskStage, DiskWork, Pace, Process, Scripts, canary};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
@@ -28,6 +28,10 @@ pub(crate) struct Replica {
     /// The newest term in which this process has followed a leader or led.
     pub(super) served_term: u64,
     log_id: u128,
+    canary: Canary,
+    /// The replies of the `UncommittedConfirms` canary.
+    pub(crate) early_confirms: Vec<(ConnId, Event)>,
+    pub(super) backup: Backup,
     process: Option<Process>,
     inputs: VecDeque<Input>,
     work: DiskWork,
@@ -38,12 +42,15 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn new(scripts: Scripts, random: &mut Random) -> Self {
+    pub(super) fn new(canary: Canary, scripts: Scripts, random: &mut Random) -> Self {
         Self {
             disk: MemDisk::new(random.draw()),
             clock: Clock::default(),
             served_term: 0,
             log_id: u128::from(random.draw()),
+            canary,
+            early_confirms: Vec::new(),
+            backup: Backup::None,
             process: None,
             inputs: VecDeque::new(),
             work: DiskWork::default(),
@@ -62,7 +69,7 @@ impl Replica {
         config.node.log.log_id = self.log_id;
         config.node.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
         config.seed = random.draw();
-        let disk = Arc::new(SimDisk::new(self.disk.clone(), Canary::None));
+        let disk = Arc::new(SimDisk::new(self.disk.clone(), self.canary));
         let member = Member::open(disk, config, self.clock.local(now), &mut |_| ())?;
         self.process = Some(Process::Member(Box::new(member)));
         Ok(())
@@ -72,6 +79,7 @@ impl Replica {
         self.process = None;
         (self.wakes_at, self.blocked_until, self.served_term) = (Millis(0), Millis(0), 0);
         self.inputs.clear();
+        self.backup = Backup::None;
         self.work = DiskWork::default();
         self.scripts.lose();
         self.disk = death.of(&self.disk);
@@ -90,6 +98,10 @@ impl Replica {
         if self.process.is_some() {
             self.inputs.push_back(input);
         }
+    }
+
+    pub(super) const fn wake(&mut self) {
+        self.wakes_at = Millis(0);
     }
 
     pub(crate) fn is_awake(&self, now: Millis) -> bool {
@@ -122,10 +134,13 @@ impl Replica {
         process.member_mut()?.next_request()
     }
 
-    pub(super) fn handle_forwarded(&mut self, now: Millis, request: Request) {
-        let now = self.clock.local(now);
+    pub(super) fn handle_forwarded(&mut self, now: Millis, mut request: Request) {
+        let (now, canary) = (self.clock.local(now), self.canary);
+        self.early_confirms
+            .extend(canary::confirm_early(canary, &request));
         if let Some(member) = self.member_mut() {
             if let Some(node) = member.node_mut() {
+                canary::before_request(canary, node, &mut request);
                 plan_routes(node, &request);
             }
             member.handle(now, request);
@@ -149,6 +164,7 @@ impl Replica {
         for stage in stages {
             is_busy |= self.work.run(stage, process, now, pace);
         }
+        self.backup.poll(process);
         self.blocked_until = now.after_ms(self.work.reads_took_ms(&self.disk, pace));
         is_busy
     }
@@ -160,7 +176,7 @@ impl Replica {
     }
 
     pub(super) fn finish_script(&mut self, now: Millis) -> Option<Vec<(FailureCall, Decision)>> {
-        let result = self.scripts.finish(Canary::None, self.clock.local(now))?;
+        let result = self.scripts.finish(self.canary, self.clock.local(now))?;
         self.send(Input::Script(result));
         Some(core::mem::take(&mut self.scripts.decided))
     }

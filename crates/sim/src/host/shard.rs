@@ -5,9 +5,11 @@ use tanda_engine::{
 };
 use tanda_node::Node;
 
+use super::http::BACKUP_CONN;
 use super::{DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary};
 use crate::Canary;
 use crate::disk::SimDisk;
+use crate::invariants::commit_first::CONN_BITS;
 use crate::trace::Trace;
 
 /// Above this backlog the node gets no requests while a flush is in flight.
@@ -64,12 +66,11 @@ impl Host {
         count
     }
 
-    fn submit(&mut self, now: Millis, request: Request) {
+    fn submit(&mut self, now: Millis, mut request: Request) {
         match &mut self.process {
             Some(Process::Single(node)) => {
-                if self.canary == Canary::LateSettlements {
-                    node.set_cluster_version(1);
-                }
+                self.committing = committer(&request).or(self.committing);
+                canary::before_request(self.canary, node, &mut request);
                 plan_routes(node, &request);
                 node.handle(now, request);
             }
@@ -93,15 +94,20 @@ impl Host {
     }
 
     /// Passes a request from [`Self::next_forwarded`] to the engine.
-    pub(crate) fn handle_forwarded(&mut self, group: GroupId, now: Millis, request: Request) {
+    pub(crate) fn handle_forwarded(&mut self, group: GroupId, now: Millis, mut request: Request) {
+        self.committing = committer(&request).or(self.committing);
         if let Some(replica) = self.replicas.get_mut(&group) {
             return replica.handle_forwarded(now, request);
         }
         let now = self.clock.local(now);
-        self.released
-            .extend(canary::confirm_early(self.canary, &request));
+        let canary = self.canary;
+        if self.member_settings.is_some_and(|it| it.shards == 0) {
+            self.released
+                .extend(canary::confirm_early(canary, &request));
+        }
         if let Some(member) = self.member_mut() {
             if let Some(node) = member.node_mut() {
+                canary::before_request(canary, node, &mut request);
                 plan_routes(node, &request);
             }
             member.handle(now, request);
@@ -177,10 +183,23 @@ impl Host {
             self.on_http_event(event);
         } else if conn == OPERATOR_CONN {
             self.operator_mail.push(event);
+        } else if conn == BACKUP_CONN {
+            if let Event::Admin { token, .. } | Event::Unavailable { token, .. } = event
+                && token == self.hold_token
+            {
+                self.hold_reply = Some(event);
+            }
         } else if let Some(conn) = self.conns.get_mut(&conn.0) {
             conn.mail.push_back(event);
         }
     }
+}
+
+fn committer(request: &Request) -> Option<u64> {
+    let Request::Queue(reply, QueueRequest::Transaction(batch, _)) = request else {
+        return None;
+    };
+    (!batch.items.is_empty()).then_some(reply.conn.0 & CONN_BITS)
 }
 
 /// Routes a batch before it is handled, as the shard does. The budget is so small that some batches

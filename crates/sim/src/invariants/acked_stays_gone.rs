@@ -5,6 +5,7 @@
 use tanda_engine::Millis;
 use tanda_wire::fila::delivery::DeliveryMessage;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::History;
 
@@ -13,7 +14,8 @@ pub(crate) const NAME: &str = "acked stays gone";
 /// A delivery may still be in flight when the ack is confirmed, so only later leases are
 /// violations.
 pub(crate) fn on_delivery(history: &History, message: &DeliveryMessage<'_>) -> Check {
-    if !history.queue(message.queue)?.is_committed() {
+    let is_fast = !history.queue(message.queue)?.is_committed();
+    if history.checks.skips(Skippable::ACKED_STAYS_GONE, is_fast) {
         return Ok(());
     }
     let id = u128::from_be_bytes(message.meta.message_id);

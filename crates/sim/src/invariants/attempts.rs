@@ -3,6 +3,7 @@
 
 use tanda_wire::fila::delivery::DeliveryMessage;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::{History, main_of};
 
@@ -21,7 +22,10 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
             queue.redrives
         )
     })?;
-    if !queue.is_committed() {
+    if history
+        .checks
+        .skips(Skippable::ATTEMPTS, !queue.is_committed())
+    {
         return Ok(());
     }
     let max = queue.attempts_max;

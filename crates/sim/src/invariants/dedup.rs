@@ -5,6 +5,7 @@
 
 use tanda_engine::Millis;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::{History, enqueued_at};
 
@@ -15,7 +16,11 @@ pub(crate) fn on_id(history: &History, id: u128) -> Check {
     let tag = history.message(id)?.tag;
     let sent = history.sent(tag)?;
     let queue = history.queue(&sent.queue)?;
-    if !sent.is_deduplicated || !queue.is_committed() {
+    if !sent.is_deduplicated
+        || history
+            .checks
+            .skips(Skippable::DEDUP, !queue.is_committed())
+    {
         return Ok(());
     }
     let window_ms = queue.dedup_window_ms_min;
@@ -48,6 +53,13 @@ pub(crate) fn on_duplicate(history: &History, tag: usize, id: u128, sent_at: Mil
     })?;
     let gone_at = history.message(id)?.ack_ok;
     let window_ms = queue.dedup_window_ms_max;
+    if let Some(at) = gone_at {
+        let is_extended = history.leaders.moved_ms(at) > 0 && at.after_ms(window_ms) < sent_at;
+        history.checks.skips(
+            Skippable::DEDUP_WINDOW,
+            is_extended || !queue.is_committed(),
+        );
+    }
     let is_remembered =
         gone_at.is_none_or(|at| sent_at <= at.after_ms(window_ms + history.leaders.moved_ms(at)));
     ensure(is_remembered || !queue.is_committed(), NAME, || {

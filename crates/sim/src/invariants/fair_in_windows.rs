@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, Violation};
 use crate::history::{Drained, Grouping, History, Sent, ThrottleDraw};
 
@@ -22,13 +23,17 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
     for (name, facts) in &history.queues {
         // Groups, scripts and throttles hide from clients which messages were ready.
         let is_throttled = facts.throttle.as_ref().is_some_and(ThrottleDraw::is_quick);
-        if is_throttled || facts.draw.grouping != Grouping::None || facts.draw.script.classifies {
-            continue;
-        }
+        let is_hidden =
+            is_throttled || facts.draw.grouping != Grouping::None || facts.draw.script.classifies;
         let of_queue = history.drained.iter().filter(|it| it.queue == *name);
         let first = of_queue.clone().next().map(|it| it.leased_at);
         // A cluster's time passes in long slices. What became due in one is not ready all at once.
-        if history.leaders.exist && first > Some(history.drain_began) {
+        let is_late = history.leaders.exist && first > Some(history.drain_began);
+        if first.is_none()
+            || history
+                .checks
+                .skips(Skippable::FAIR_IN_WINDOWS, is_hidden || is_late)
+        {
             continue;
         }
         let sequence: Vec<&Drained> = of_queue

@@ -3,6 +3,7 @@
 //! An accepted enqueue is on disk before its result is sent. So is the original of a confirmed
 //! duplicate.
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::History;
 
@@ -12,7 +13,12 @@ pub(crate) const NAME: &str = "nothing confirmed is lost";
 pub(crate) fn when_drained(history: &History) -> Check {
     for (id, message) in &history.messages {
         let sent = history.sent(message.tag)?;
-        if history.queue(&sent.queue)?.is_scratch {
+        let is_scratch = history.queue(&sent.queue)?.is_scratch;
+        let may_be_purged = history.purged_at_min(*id).is_some();
+        history
+            .checks
+            .skips(Skippable::NOTHING_LOST, is_scratch || may_be_purged);
+        if is_scratch {
             continue;
         }
         ensure(!history.must_exist(*id), NAME, || {

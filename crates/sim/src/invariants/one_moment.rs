@@ -1,12 +1,12 @@
 //! A backup holds exactly what was confirmed at one point in time between its request and its
-//! readiness.
+//! readiness. Each data group has its own point in time.
 //!
 //! Source: `docs/recovery.md`, backups. Times here are ticks of the history's logical clock.
 
 use std::collections::BTreeSet;
 
 use crate::failure::{Check, ensure};
-use crate::history::History;
+use crate::history::{History, QueueGroups};
 
 pub(crate) const NAME: &str = "a backup is one moment";
 
@@ -18,7 +18,28 @@ pub(crate) struct Span {
 }
 
 /// `found` are the messages of a restored backup.
-pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128>) -> Check {
+pub(crate) fn when_restored(
+    history: &History,
+    span: Span,
+    groups: &QueueGroups,
+    found: &BTreeSet<u128>,
+) -> Check {
+    if !history.leaders.has_groups {
+        return of_queues(history, span, &|_| true, found);
+    }
+    history.queues.keys().try_for_each(|name| {
+        let group = groups.get(name);
+        let is_in_group = |it: &str| it == name || group.is_some() && group == groups.get(it);
+        of_queues(history, span, &is_in_group, found)
+    })
+}
+
+fn of_queues(
+    history: &History,
+    span: Span,
+    is_included: &dyn Fn(&str) -> bool,
+    found: &BTreeSet<u128>,
+) -> Check {
     let Span {
         mut asked,
         mut ready,
@@ -31,7 +52,7 @@ pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128
         };
         let sent = history.sent(message.tag)?;
         let queue = history.queue(&sent.queue)?;
-        if queue.is_scratch {
+        if queue.is_scratch || !is_included(&sent.queue) {
             continue;
         }
         if sent.first_sent > asked {
@@ -50,8 +71,9 @@ pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128
     })?;
     let mut missing = BTreeSet::new();
     for (id, message) in &history.messages {
-        let is_scratch = history.queue(&history.sent(message.tag)?.queue)?.is_scratch;
-        if is_scratch || found.contains(id) || history.purged_at_min(*id).is_some() {
+        let queue = &history.sent(message.tag)?.queue;
+        let is_excluded = history.queue(queue)?.is_scratch || !is_included(queue);
+        if is_excluded || found.contains(id) || history.purged_at_min(*id).is_some() {
             continue;
         }
         if let Some(confirmed) = message.order.confirmed {

@@ -3,6 +3,7 @@
 //!
 //! A message is in flight from its lease until a settlement is sent or the lease expires.
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, Violation};
 use crate::history::{History, Holding, MessageFacts};
 
@@ -26,7 +27,7 @@ pub(crate) fn on_delivery(history: &History, id: u128) -> Check {
         }
         for holding in other.holdings.iter().filter(|holding| holding.is_main) {
             let newest = (id, message, newest);
-            compare(newest, (*other_id, other, holding)).map_err(|detail| Violation {
+            compare(history, newest, (*other_id, other, holding)).map_err(|detail| Violation {
                 invariant: NAME,
                 detail: format!("group {group:?}: {detail}"),
             })?;
@@ -37,7 +38,7 @@ pub(crate) fn on_delivery(history: &History, id: u128) -> Check {
 
 type Lease<'a> = (u128, &'a MessageFacts, &'a Holding);
 
-fn compare(a: Lease<'_>, b: Lease<'_>) -> Result<(), String> {
+fn compare(history: &History, a: Lease<'_>, b: Lease<'_>) -> Result<(), String> {
     let (first, second) = if b.2.leased_at < a.2.leased_at {
         (b, a)
     } else {
@@ -55,18 +56,37 @@ fn compare(a: Lease<'_>, b: Lease<'_>) -> Result<(), String> {
             first_lease.leased_at, second_lease.leased_at
         ));
     }
-    let in_order = first_lease.redrives > 0
+    if first_lease.redrives > 0
         || second_lease.redrives > 0
         || first_lease.leased_at == second_lease.leased_at
-        || first_id < second_id
-        || have_no_order(first_id, second_id);
-    if in_order {
+    {
+        history.checks.skips(Skippable::GROUP_ORDER, true);
+        return Ok(());
+    }
+    let is_reversed = was_sent_before(history, second_message, first_message);
+    let has_ids = !have_no_order(first_id, second_id);
+    let is_known =
+        has_ids || is_reversed || was_sent_before(history, first_message, second_message);
+    history.checks.skips(Skippable::GROUP_ORDER, !is_known);
+    if !is_reversed && (!has_ids || first_id < second_id) {
         return Ok(());
     }
     Err(format!(
         "{first_id:032x} was leased at {:?}, before {second_id:032x}, which came earlier, at {:?}",
         first_lease.leased_at, second_lease.leased_at
     ))
+}
+
+/// Whether `a` was confirmed before `b` was sent, or preceded `b` on their connection. A send with
+/// an unknown outcome may take effect at any time.
+fn was_sent_before(history: &History, a: &MessageFacts, b: &MessageFacts) -> bool {
+    let (Some(confirmed), Ok(a), Ok(b)) =
+        (a.order.confirmed, history.sent(a.tag), history.sent(b.tag))
+    else {
+        return false;
+    };
+    let is_same_conn = a.only_conn.is_some() && a.only_conn == b.only_conn;
+    confirmed < b.first_sent || is_same_conn && a.first_sent < b.first_sent
 }
 
 /// Whether two groups created these IDs in the same millisecond, before and after a move. One

@@ -1,5 +1,6 @@
 //! `GetStats` is exact. `depth` counts pending messages and excludes leased ones.
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::{History, main_of};
 
@@ -21,7 +22,10 @@ impl Counted {
 /// Before the drain, the count is between the messages that must exist and those that may.
 pub(crate) fn before_drain(history: &History, queue: &str, counted: Counted) -> Check {
     let facts = history.queue(queue)?;
-    if facts.is_scratch {
+    if history
+        .checks
+        .skips(Skippable::STATISTICS, facts.is_scratch)
+    {
         return Ok(());
     }
     let is_committed = facts.is_committed();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use crate::clients::{AmqpClient, Client, Job, Role};
+use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
 use crate::history::amqp::{Presence, Protocol};
 use crate::host::Answer;
@@ -147,12 +148,16 @@ impl World {
         if self.history.leaders.exist {
             self.compare_cluster_topology()?;
         }
+        let began = self.now;
         // A member that needs a snapshot detaches its connections, even after the faults.
         while self.now <= self.history.amqp.detached_until
             && self.count_amqp()?.values().any(|it| it.1 > 0)
         {
             self.wait_between_queries()?;
         }
+        self.history
+            .checks
+            .skips(Skippable::AMQP_COUNTS_AT_ONCE, began < self.now);
         let until = self.now.after_ms(DRAIN_MS_MAX);
         while self.dead_lettering()? > 0 {
             ensure(self.now < until, recovers::NAME, || {
@@ -165,6 +170,7 @@ impl World {
         if self.amqp_rest.one_in(3) {
             self.purge_amqp(&mut before)?;
         }
+        nothing_lost::before_drain(&self.history.amqp)?;
         self.history.amqp.is_draining = true;
         let random = Random::stream(0, "amqp drainer");
         let is_by_fire = self.history.amqp.is_mixed && self.looks.one_in(2);

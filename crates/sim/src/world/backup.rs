@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tanda_engine::Millis;
+use tanda_engine::{GroupRequest, Millis};
 use tanda_node::{BackupError, Node, Restore, StreamReader};
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
+use crate::coverage::Skippable;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation, ensure};
-use crate::host::BackupStep;
+use crate::host::{BackupStep, GroupBackup};
 use crate::invariants::one_moment::{self, Span};
 use crate::invariants::{amqp, recovers};
 
@@ -23,6 +24,8 @@ use super::restored::Drain;
 const BEGIN_OF: u64 = 10;
 /// One backup step in this many abandons a backup in progress.
 const DROP_OF: u64 = 60;
+/// The same with data groups, whose backups take more steps.
+const GROUPS_DROP_OF: u64 = 300;
 /// Simulated time limit for an idle broker's backup to become ready.
 const READY_MS_MAX: u64 = 60_000;
 
@@ -32,9 +35,13 @@ impl World {
         if !self.backups {
             return Ok(0);
         }
-        if self.hosts.operated().is_backing_up() {
-            if self.process.one_in(DROP_OF) {
-                self.hosts.operated_mut().drop_backup();
+        if self.is_backing_up() {
+            let has_groups = self.history.leaders.has_groups;
+            if self
+                .process
+                .one_in(if has_groups { GROUPS_DROP_OF } else { DROP_OF })
+            {
+                self.drop_backup();
                 return Ok(1);
             }
             return self.continue_backup();
@@ -46,11 +53,29 @@ impl World {
         Ok(1)
     }
 
+    fn is_backing_up(&self) -> bool {
+        if self.history.leaders.has_groups {
+            return self.group_backup.is_some();
+        }
+        self.hosts.operated().is_backing_up()
+    }
+
+    pub(super) fn drop_backup(&mut self) {
+        match self.group_backup.take() {
+            Some(backup) => backup.end(&mut self.hosts),
+            None => self.hosts.operated_mut().drop_backup(),
+        }
+    }
+
     fn begin_backup(&mut self) {
         let tick = self.history.tick();
-        let step = self.hosts.operated_mut().begin_backup();
+        if self.history.leaders.has_groups {
+            self.group_backup = GroupBackup::begin(&mut self.hosts, self.now);
+        } else {
+            self.hosts.operated_mut().begin_backup();
+        }
         self.trace.event(self.now, "backup", 0, &[]);
-        if matches!(step, BackupStep::Asked) {
+        if self.is_backing_up() {
             self.backup_asked = self.history.amqp.clone();
             self.backup_span = Span {
                 asked: tick,
@@ -60,17 +85,30 @@ impl World {
     }
 
     fn continue_backup(&mut self) -> Result<usize, Violation> {
-        match self.hosts.operated_mut().continue_backup(&mut self.process) {
+        let step = match &mut self.group_backup {
+            Some(backup) => backup.step(&mut self.hosts, self.now, &mut self.process),
+            None => self.hosts.operated_mut().continue_backup(&mut self.process),
+        };
+        let has_failed = matches!(step, BackupStep::Refused | BackupStep::Failed(_));
+        if has_failed || matches!(step, BackupStep::Done(_)) {
+            self.history.checks.skips(Skippable::ONE_MOMENT, has_failed);
+            self.drop_backup();
+        }
+        match step {
             BackupStep::Nothing => return Ok(0),
-            BackupStep::Ready => self.backup_span.ready = self.history.tick(),
-            BackupStep::Asked | BackupStep::Read | BackupStep::Refused => {}
+            BackupStep::Ready => {
+                self.backup_span.ready = self.history.tick();
+                self.backup_groups = self.history.placements.unchanged_since(Millis::NEVER);
+            }
+            BackupStep::Held | BackupStep::Read | BackupStep::Refused => {}
             BackupStep::Failed(error) => {
                 self.trace.note(self.now, || format!("  {error}"));
                 // A read error, a full disk, a flipped bit or a lost leadership may fail a backup.
                 let is_deposed =
                     self.cluster.counts.leaders > 0 && matches!(error, BackupError::Cancelled);
-                let is_explained =
-                    self.plan.has_disk_faults() || self.hosts.operated().is_damaged || is_deposed;
+                let is_explained = self.plan.has_disk_faults()
+                    || self.hosts.iter().any(|it| it.is_damaged)
+                    || is_deposed;
                 ensure(is_explained, recovers::NAME, || {
                     format!("a backup failed without a fault: {error}")
                 })?;
@@ -86,19 +124,18 @@ impl World {
 
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_when_idle(&mut self) -> Check {
+        let before = self.backups_done;
         self.begin_backup();
-        ensure(
-            self.hosts.operated().is_backing_up(),
-            recovers::NAME,
-            || "an idle broker rejects a backup".to_owned(),
-        )?;
-        self.end_backup()
+        self.end_backup()?;
+        ensure(self.backups_done > before, recovers::NAME, || {
+            "an idle broker takes no backup".to_owned()
+        })
     }
 
     /// Waits for the backup in progress, if any, to end.
     pub(super) fn end_backup(&mut self) -> Check {
         let until = self.now.after_ms(READY_MS_MAX);
-        while self.hosts.operated().is_backing_up() {
+        while self.is_backing_up() {
             self.run_until_idle()?;
             if self.continue_backup()? == 0 {
                 self.wait()?;
@@ -106,6 +143,13 @@ impl World {
             ensure(self.now < until, recovers::NAME, || {
                 "the backup of an idle broker does not finish".to_owned()
             })?;
+        }
+        if self.history.leaders.has_groups {
+            // The request that ended a hold may have been lost. Dead letters then move again.
+            self.run_until_idle()?;
+            self.admin_request(GroupRequest::Hold(false).into())?;
+            self.run_members_for(1_200)?;
+            return self.run_until_idle();
         }
         // The node notices at its next poll that the reader is done.
         self.now = self.now.after_ms(1_000);
@@ -150,7 +194,7 @@ impl World {
         drain.now = drain.node.clock_floor().max(self.now).after_ms(1);
         drain.run()?;
         let found = drain.found;
-        one_moment::when_restored(&self.history, self.backup_span, &found)
+        one_moment::when_restored(&self.history, self.backup_span, &self.backup_groups, &found)
     }
 
     /// Drains and checks the AMQP queues of a restored disk.

@@ -1,6 +1,6 @@
 //! Founds a cluster, and injects the faults and operations that only a cluster has.
 
-use tanda_engine::ClusterChange;
+use tanda_engine::{ClusterChange, GroupId};
 
 use super::World;
 use super::examine::segments;
@@ -29,7 +29,6 @@ impl World {
         self.history.keys.lack_root = !self.cluster.operator.has_root_key;
         self.history.leaders.exist = true;
         self.history.leaders.has_groups = self.cluster.settings.shards > 0;
-        self.backups &= !self.history.leaders.has_groups;
         self.history.amqp.is_replicated = true;
         self.history.amqp.has_groups = self.history.leaders.has_groups;
         for facts in self.history.queues.values_mut() {
@@ -52,10 +51,13 @@ impl World {
             return self.run_members_for(ms);
         }
         self.now = self.now.after_ms(self.clock.length(16) as u64 - 1);
+        let group = GroupId(self.history.leaders.has_groups.into());
         if self.canary == Canary::FastClock
-            && let Some(leader) = self.leading_host()
+            && let Some(leader) = self.leader_of(group)
         {
-            self.hosts[leader].clock.ahead_ms += 10;
+            let host = &mut self.hosts[leader];
+            let replica = host.replicas.get_mut(&group);
+            replica.map_or(&mut host.clock, |it| &mut it.clock).ahead_ms += 10;
         }
         Ok(())
     }
@@ -148,6 +150,7 @@ impl World {
             }
         }
         host.is_damaged = true;
+        self.history.amqp.has_failed_disk = true;
         // A follower reads little unless it restarts.
         if random.one_in(2) {
             self.cluster.operator.stop(index, now_ms, 5_000, false);

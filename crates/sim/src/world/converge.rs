@@ -86,7 +86,7 @@ impl World {
     /// Waits until every host serves requests, and no node is drained.
     fn converge(&mut self) -> Check {
         // A leader sends no snapshot during a backup.
-        self.hosts.iter_mut().for_each(Host::drop_backup);
+        self.drop_backup();
         for _ in 0..CONVERGE_MS_MAX / 200 {
             self.run_members_for(200)?;
             if self.has_converged() {

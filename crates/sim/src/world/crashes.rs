@@ -17,6 +17,10 @@ impl World {
         self.trace.event(self.now, "strike", strike as u64, &[]);
         self.trace
             .note(self.now, || format!("  {strike:?} on h{host}"));
+        self.history.amqp.has_failed_disk |= matches!(
+            strike,
+            FaultKind::DiskError | FaultKind::Full | FaultKind::Rot
+        );
         match strike {
             FaultKind::PowerLoss => self.die(host, Death::PowerLoss),
             FaultKind::Kill => self.die(host, Death::Kill),
@@ -45,6 +49,24 @@ impl World {
                 }
                 Ok(())
             }
+        }
+    }
+
+    /// Cuts the connection of a transaction that an engine has just handled, or crashes its host.
+    /// Random faults almost never hit a commit.
+    pub(super) fn interrupt_commit(&mut self) -> Check {
+        let conn = self.hosts.iter_mut().find_map(|it| it.committing.take());
+        let Some(conn) = conn.filter(|_| self.plan.has_disk_faults()) else {
+            return Ok(());
+        };
+        let host = self
+            .hosts
+            .iter()
+            .position(|it| it.conns.contains_key(&conn));
+        match (host, self.process.below(4)) {
+            (Some(host), 0) => self.die(host, Death::Kill),
+            (Some(_), 1 | 2) => self.cut(conn),
+            _ => Ok(()),
         }
     }
 

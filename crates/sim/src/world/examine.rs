@@ -9,6 +9,7 @@ use tanda_engine::{
 use tanda_node::Node;
 use tanda_wal::mem_disk::MemDisk;
 
+use crate::coverage::Skippable;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation};
 use crate::invariants::{amqp, damage_is_told, one_place, recovers, replay_same};
@@ -31,7 +32,11 @@ pub(crate) type Locations = BTreeMap<u128, [MessageStatus; 2]>;
 impl World {
     /// Runs between a crash and the restart.
     pub(super) fn examine(&mut self) -> Check {
-        if self.looks.one_in(3) {
+        if !self
+            .history
+            .checks
+            .skips(Skippable::REPLAY_SAME, !self.looks.one_in(3))
+        {
             self.open_twice()?;
         }
         if self.looks.one_in(2) {
@@ -113,7 +118,11 @@ impl World {
             Ok(node) => node,
             Err(error) => return damage_is_told::on_refused(&error),
         };
-        if newest == Some(name.clone()) {
+        if self
+            .history
+            .checks
+            .skips(Skippable::DAMAGE_IS_TOLD, newest.as_ref() == Some(&name))
+        {
             // At the end of the log, damage is indistinguishable from a torn write.
             return Ok(());
         }

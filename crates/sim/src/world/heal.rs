@@ -1,6 +1,7 @@
 //! The healing phase of a run: faults stop, and all queues are counted and drained.
 
 use crate::clients::{Behavior, Client, Consumer, Role};
+use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{Conn, FarEnd};
 use crate::invariants::log_shrinks::{self, Fixed};
@@ -49,7 +50,7 @@ impl World {
         if self.process.one_in(3) {
             self.purge_when_idle(&mut counted)?;
         }
-        if self.process.one_in(4) && !self.history.leaders.has_groups {
+        if self.process.one_in(4) {
             self.back_up_when_idle()?;
         }
         self.drain()?;
@@ -61,7 +62,12 @@ impl World {
         nothing_lost::when_drained(&self.history)?;
         fair_in_windows::when_drained(&self.history, self.hosts.operated().config.engine.quantum)?;
         // A cluster sends heartbeats all the while, so the wait is expensive.
-        if !self.history.leaders.exist || self.placement.one_in(8) {
+        let is_skipped = self.history.leaders.exist && !self.placement.one_in(8);
+        if !self
+            .history
+            .checks
+            .skips(Skippable::LOG_SHRINKS, is_skipped)
+        {
             self.shrink()?;
         }
         self.restart()?;

@@ -56,6 +56,11 @@ impl World {
         if known.is_some_and(|it| it != leader && it.term == served_term) {
             engine_clock::on_new_leader(index, self.now.until(engine_time))?;
         }
+        // The run imposes a new leader's jump on the other groups, which is not the broker's fault.
+        if self.now < engine_time && (known == Some(leader) || !self.history.leaders.has_groups) {
+            let jump = (self.now, self.now.until(engine_time));
+            self.history.leaders.jumps.push(jump);
+        }
         self.follow_clock(group, engine_time);
         if self.wall_clocks.is_some() {
             engine_clock::on_anchored_time(self.cluster.ahead_ms, self.cluster.counts.leaders)?;
@@ -109,10 +114,6 @@ impl World {
         self.trace.note(self.now, || {
             format!("  the engine of group {group} is {ahead_ms} ms ahead")
         });
-        if ahead_ms > 0 && !self.history.leaders.has_groups {
-            let jump = (self.now, ahead_ms.unsigned_abs());
-            self.history.leaders.jumps.push(jump);
-        }
         self.now = self.now.max(engine_time);
         if group.is_meta() {
             self.cluster.ahead_ms += ahead_ms;

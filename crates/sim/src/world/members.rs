@@ -1,10 +1,11 @@
 //! Runs the members of a cluster, and carries their packets.
 
 use tanda_cluster::{Lane, Member};
-use tanda_engine::{Event, GroupId, GroupView, OwnState, QueueEvent};
+use tanda_engine::{Event, GroupId, GroupView, OwnState};
 
 use super::World;
 use crate::Canary;
+use crate::coverage::Skippable;
 use crate::failure::{Check, Violation};
 use crate::host::{Death, DiskStage, Host, host_of};
 use crate::invariants::{handover, recovers};
@@ -98,6 +99,11 @@ impl World {
             return self.die(index, Death::PowerLoss).map(|()| 1);
         }
         self.observe(index, GroupId::META)?;
+        if let Some(node) = self.hosts[index].node()
+            && self.leading_host() == Some(index)
+        {
+            self.history.observe_placements(self.now, node.engine());
+        }
         moved += self.release(index)?;
         moved += self.send_packets(index, GroupId::META)?;
         moved += self.run_replica_commands(index)?;
@@ -118,12 +124,13 @@ impl World {
     fn release(&mut self, index: usize) -> Result<usize, Violation> {
         let (settings, has_groups) = (self.cluster.settings, self.history.leaders.has_groups);
         // A member that needs a snapshot stops serving.
-        let is_handover = self.cluster.drained.is_some() && settings.keeps_whole_log();
+        let (is_drained, may_stop) = (self.cluster.drained.is_some(), !settings.keeps_whole_log());
         let mut checked = Ok(());
         // A connection's reply may join those of several groups, so each group checks its own.
         let released = self.hosts[index].take_released(|events| {
             if has_groups {
                 checked = self.cluster.on_committed(self.now, GroupId::META, events);
+                self.history.amqp.on_committed(events);
             }
         });
         checked?;
@@ -132,14 +139,13 @@ impl World {
             if !has_groups {
                 commits.on_released(conn.0, event)?;
             }
-            if is_handover {
+            if is_drained && !self.history.checks.skips(Skippable::HANDOVER, may_stop) {
                 handover::on_released(conn.0, event)?;
             }
             if matches!(event, Event::Unavailable { .. }) {
                 self.history.amqp.disturbed.insert(conn.0);
-            } else if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
-                self.history.amqp.on_released(batch);
             }
+            self.history.amqp.on_released(conn.0, event);
         }
         Ok(self.hosts[index].pass_released(self.now, &mut self.trace))
     }
@@ -212,6 +218,7 @@ impl World {
                 self.cluster.moved_consumers.on_request(self.now, &request);
                 self.history.leaders.on_request(self.now, &request);
             }
+            self.history.on_forwarded(self.now, &request);
             host.handle_forwarded(group, self.now, request);
             let end = host.member_of_mut(group).map(|it| it.probe().last_index());
             if let (true, Some(reply), Some(end)) = (is_leader, reply, end) {
@@ -308,7 +315,7 @@ impl World {
 }
 
 /// The `AlteredRecords` canary: replaces one fairness key with another.
-fn altered(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn altered(bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     let at = bytes.windows(8).position(|it| it == b"tenant-1");
     if let Some(digit) = at.and_then(|at| bytes.get_mut(at + 7)) {

@@ -33,13 +33,14 @@ use tanda_engine::Millis;
 
 use crate::clients::Client;
 use crate::cluster::{Cluster, ClusterCounts};
+use crate::coverage::Coverage;
 use crate::failure::{Check, Failure, Violation};
 use crate::faults::Plan;
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
 use crate::history::amqp::{Amqp, AmqpCounts};
-use crate::history::{Counts, History, Keys};
+use crate::history::{Counts, History, Keys, QueueGroups};
 use crate::host::DiskStage;
-use crate::host::{Death, Hosts};
+use crate::host::{Death, GroupBackup, Hosts};
 use crate::invariants::one_moment::Span;
 use crate::random::Random;
 use crate::trace::Trace;
@@ -76,6 +77,8 @@ pub struct Report {
     pub amaquet: AmaquetCounts,
     /// Counters of the cluster, if the run had one.
     pub cluster: ClusterCounts,
+    /// The performed and the skipped checks.
+    pub coverage: Coverage,
 }
 
 impl Report {
@@ -182,6 +185,9 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
+    /// The group of each queue when that backup was ready.
+    backup_groups: QueueGroups,
+    group_backup: Option<GroupBackup>,
     weights: Weights,
 }
 
@@ -200,7 +206,7 @@ impl World {
         let is_small = host.config.memory_limit_bytes > 0;
         let mut keys = Keys::new(host.requires_keys());
         keys.may_expire = !options.is_cluster;
-        let mut amqp = Amqp::draw(seed);
+        let mut amqp = Amqp::draw(seed, options);
         let amaquet = if options.is_cluster {
             Amaquet::draw_for_cluster(seed, !amqp.exists())
         } else {
@@ -221,6 +227,7 @@ impl World {
             clients: clients(seed, &amqp, &amaquet),
             history: History {
                 queues: queues(seed),
+                checks: amqp.checks.clone(),
                 is_small,
                 keys,
                 amqp,
@@ -237,6 +244,8 @@ impl World {
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
+            backup_groups: QueueGroups::new(),
+            group_backup: None,
             schedule,
             network: Random::stream(seed, "network"),
             clock: Random::stream(seed, "clock"),
@@ -259,6 +268,7 @@ impl World {
                 .map(|it| it.load(std::sync::atomic::Ordering::Relaxed)),
             blocks: self.hosts.iter().map(|host| host.blocks).sum(),
             counts: self.history.counts,
+            coverage: self.history.checks.finish(self.history.leaders.exist),
             cluster: ClusterCounts {
                 moves: self.cluster.operator.moved,
                 ..self.cluster.counts
@@ -279,8 +289,9 @@ impl World {
         }
         let mut steps = options.steps;
         if options.is_cluster {
-            // Some clusters are founded on the directory of a single node.
-            if self.placement.one_in(4) {
+            // Some clusters are founded on the directory of a single node. That node would find a
+            // canary before the cluster does.
+            if self.placement.one_in(4) && self.canary == Canary::None {
                 self.run_faults(steps / 4)?;
                 steps -= steps / 4;
             }
@@ -294,6 +305,7 @@ impl World {
         // A request takes more steps with data groups, so some of those runs have more per fault.
         let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
         for _ in 0..steps {
+            self.interrupt_commit()?;
             if let Some(strike) = self.plan.next() {
                 self.strike(strike)?;
             }

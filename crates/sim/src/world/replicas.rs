@@ -4,7 +4,8 @@ use tanda_cluster::{Lane, Member, OpenError, Packet, REMOVED, ReplicaCommand};
 use tanda_engine::GroupId;
 
 use super::World;
-use super::members::Effort;
+use super::members::{Effort, altered};
+use crate::Canary;
 use crate::failure::Violation;
 use crate::host::{Death, Input, StartError};
 use crate::invariants::recovers;
@@ -13,8 +14,11 @@ impl World {
     /// Moves the packets for a host's data groups to their channels.
     pub(super) fn dispatch_packets(&mut self, index: usize) -> Result<usize, Violation> {
         let (now_ms, mut count) = (self.cluster.elapsed_ms(self.now), 0);
-        while let Some((lane, bytes)) = self.cluster.links.receive_for_groups(now_ms, index) {
+        while let Some((lane, mut bytes)) = self.cluster.links.receive_for_groups(now_ms, index) {
             count += 1;
+            if self.canary == Canary::AlteredRecords && (index, lane) == (1, Lane::Replication) {
+                bytes = altered(&bytes).into();
+            }
             self.trace.packet(self.now, index, lane, &bytes);
             if let Some(replica) = self.hosts[index]
                 .replicas
@@ -91,8 +95,12 @@ impl World {
         }
         self.observe(index, group)?;
         let mut checked = Ok(());
+        let replica = self.hosts[index].replicas.get_mut(&group);
+        let early = replica.map(|it| core::mem::take(&mut it.early_confirms));
         if let Some(member) = self.hosts[index].member_of_mut(group) {
             member.drain_released_with(&mut Vec::new(), |events| {
+                events.extend(early.into_iter().flatten());
+                self.history.amqp.on_committed(events);
                 checked = self.cluster.on_committed(self.now, group, events);
             });
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_engine::Millis;
 
 use super::Protocol;
+use crate::history::QueueGroups;
 
 /// The outcome of a publish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +71,10 @@ pub(crate) struct Holder {
 pub(crate) struct Copy {
     /// A request that removes the copy was sent.
     pub(crate) may_be_gone: bool,
+    /// Its ephemeral queue may have been deleted.
+    pub(crate) may_be_deleted: bool,
+    /// Its group has committed it as a dead letter, for a target that exists and stays.
+    pub(crate) is_relayed: bool,
     /// The broker has processed an acknowledgement, and no crash has undone it.
     pub(crate) is_gone: bool,
     /// The acknowledgement is also durable.
@@ -102,6 +107,8 @@ pub(crate) struct Tx {
     pub(crate) seen_in: BTreeSet<String>,
     /// One of its acknowledged messages was delivered after the last restart.
     pub(crate) is_undone: bool,
+    /// The groups of the queues that had not moved since its connection opened.
+    pub(crate) groups: QueueGroups,
 }
 
 /// An entry of the `x-death` header.

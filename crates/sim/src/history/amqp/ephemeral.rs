@@ -48,6 +48,24 @@ pub(super) fn draw(
     }
 }
 
+/// Has the messages of most ephemeral queues expire soon, so that dead letters wait at a deletion.
+pub(super) fn add_dead_letters(random: &mut Random, queues: &mut Vec<(String, QueueDraw)>) {
+    let mut targets = Vec::new();
+    for (name, draw) in queues.iter_mut() {
+        if draw.is_ephemeral()
+            && draw.dead.is_none()
+            && !name.ends_with(".dead")
+            && !random.one_in(3)
+        {
+            let target = format!("{name}.dead");
+            (draw.dead, draw.dead_key) = (Some(Dead::Stay), Some(target.clone()));
+            draw.ttl_ms = Some(random.between(1, 500));
+            targets.push((target, QueueDraw::of_dead(name, draw.durable, Dead::Stay)));
+        }
+    }
+    queues.extend(targets);
+}
+
 fn expiry(random: &mut Random) -> u64 {
     if random.one_in(3) {
         random.between(5_000, EXPIRES_MS_MAX)

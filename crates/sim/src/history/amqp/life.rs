@@ -166,7 +166,7 @@ impl Amqp {
             for (tag, message) in self.sent.iter().enumerate() {
                 if message.may.contains(name) {
                     let copy = self.copies.entry((tag, name.to_owned())).or_default();
-                    copy.may_be_gone = true;
+                    copy.may_be_deleted = true;
                 }
             }
         }

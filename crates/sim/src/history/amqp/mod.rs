@@ -8,6 +8,7 @@ mod args;
 mod copies;
 mod draw;
 mod ephemeral;
+mod groups;
 mod known;
 mod life;
 mod properties;
@@ -16,10 +17,12 @@ mod seen;
 mod settled;
 mod topology;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_engine::Millis;
 
+use crate::Options;
+use crate::coverage::CheckCounter;
 use crate::failure::{Check, Violation, ensure};
 use crate::host;
 use crate::invariants::amqp::{unexpected, was_published};
@@ -70,6 +73,9 @@ pub(crate) struct Amqp {
     pub(crate) has_more: bool,
     /// Whether memory or the disk may be full.
     pub(crate) may_be_full: bool,
+    /// A disk has been full or unreadable.
+    pub(crate) has_failed_disk: bool,
+    pub(crate) checks: CheckCounter,
     pub(crate) sent: Vec<Published>,
     pub(crate) copies: BTreeMap<CopyId, Copy>,
     pub(crate) txs: Vec<Tx>,
@@ -88,6 +94,8 @@ pub(crate) struct Amqp {
     pub(crate) disturbed: BTreeSet<u64>,
     /// When a leader last took back the deliveries of a connection that was cut off from it.
     pub(crate) expired_at: BTreeMap<u64, Millis>,
+    /// The lease times of the deliveries that no client has read, by connection, tag and queue.
+    pub(crate) unread: BTreeMap<(u64, usize, String), VecDeque<Millis>>,
     /// Until then, a cluster may count a subscription whose reply was lost as a consumer.
     pub(crate) detached_until: Millis,
     /// The broker is a cluster, which stores transient messages like persistent ones.
@@ -144,7 +152,7 @@ pub struct AmqpCounts {
 }
 
 impl Amqp {
-    pub(crate) fn draw(seed: u64) -> Self {
+    pub(crate) fn draw(seed: u64, options: &Options) -> Self {
         let mut random = Random::stream(seed, "amqp");
         let is_for_amqp = random.one_in(4);
         let is_mixed = !is_for_amqp && Random::stream(seed, "fire").one_in(3);
@@ -162,6 +170,9 @@ impl Amqp {
         let has_ephemeral = random.one_in(2);
         if has_ephemeral {
             ephemeral::draw(&mut random, &mut queues, &mut bindings);
+        }
+        if options.is_cluster {
+            ephemeral::add_dead_letters(&mut random, &mut queues);
         }
         let queues = queues.into_iter();
         let queues = queues.map(|(name, draw)| (name, AmqpQueue::new(draw)));
@@ -283,13 +294,17 @@ impl Amqp {
 
     /// Whether the message was confirmed and nothing known may have removed it.
     pub(crate) fn must_exist(&self, tag: usize, queue: &str) -> Result<bool, Violation> {
+        if self.keeps_relayed(&(tag, queue.to_owned())) {
+            return Ok(true);
+        }
         let message = self.published(tag)?;
         let facts = self.queue(queue)?;
         let is_taken = match (message.outcome, message.tx) {
             (Outcome::Confirmed(_), _) => true,
             (Outcome::Unknown, Some(tx)) => self.txs.get(tx).is_some_and(|tx| {
-                // A transaction is atomic only within a group, and queues may be in any groups.
-                tx.seen_in.contains(queue) || !self.has_groups && !tx.seen_in.is_empty()
+                tx.seen_in
+                    .iter()
+                    .any(|it| self.is_same_group(tx, it, queue))
             }),
             _ => false,
         };
@@ -307,7 +322,8 @@ impl Amqp {
             // Not `delivered`, which omits deliveries that a crash may or may not have undone.
             has_limit && !copy.place.is_empty()
         };
-        let is_gone = copy.is_some_and(|copy| copy.may_be_gone || is_spent(copy));
+        let is_gone =
+            copy.is_some_and(|copy| copy.may_be_gone || copy.may_be_deleted || is_spent(copy));
         Ok(message.must.contains(queue) && is_taken && is_kept && !may_go && !is_gone)
     }
 

@@ -1,7 +1,8 @@
 //! Checks deliveries and records what they prove.
 
-use tanda_engine::{Content, DeliveryBatch, Millis};
+use tanda_engine::{Content, Event, Millis, QueueEvent};
 
+use crate::coverage::Skippable;
 use crate::failure::Check;
 use crate::invariants::amqp::{
     deaths, expires_on_time, lives, one_place, redelivered, refused, stays_gone, was_published,
@@ -18,12 +19,16 @@ impl Amqp {
         self.counts.crossed += u64::from(message.protocol != sent_by);
         self.counts.redelivered += u64::from(message.is_redelivered);
         self.counts.dead_lettered += u64::from(!message.deaths.is_empty());
+        let id = (message.tag, origin_of(&message.queue).to_owned());
+        let leased_at = self.take_unread(message);
+        let is_late =
+            self.may_be_late(now, message) || self.may_be_overtaken(&id, message, leased_at);
+        self.checks
+            .skips(Skippable::AMQP_DELIVERY, message.is_stale || is_late);
         if message.is_stale {
             return Ok(());
         }
-        let origin = origin_of(&message.queue).to_owned();
-        let id = (message.tag, origin);
-        if self.may_be_late(now, message) || self.may_be_overtaken(&id, message) {
+        if is_late {
             let copy = self.copies.entry(id).or_default();
             copy.holder = copy.holder.or(message.holder);
             copy.place.clone_from(&message.queue);
@@ -58,24 +63,38 @@ impl Amqp {
         Ok(())
     }
 
-    /// Records the deliveries that use up a delivery limit, which no client may ever read.
-    pub(crate) fn on_released(&mut self, batch: &DeliveryBatch) {
-        let queue = self
-            .queues
-            .get(&*batch.queue)
-            .filter(|it| it.draw.dead_may_go);
-        let Some(limit) = queue.and_then(|it| it.draw.delivery_limit) else {
+    /// Records the deliveries that a member passes to a connection. No client may ever read them.
+    pub(crate) fn on_released(&mut self, conn: u64, event: &Event) {
+        let batch = if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
+            Some(batch)
+        } else if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
+            got.batch.as_ref()
+        } else {
+            None
+        };
+        let Some((batch, queue)) = batch.and_then(|it| Some((it, self.queues.get(&*it.queue)?)))
+        else {
             return;
         };
-        let last = batch.items.iter().filter(|it| it.deliveries > limit);
-        let tags = last.filter_map(|it| {
-            let tag = Content::new(it.form, batch.content(it)).header(b"tag")?;
-            str::from_utf8(&tag).ok()?.parse().ok()
-        });
-        for tag in tags {
-            let copy = self.copies.entry((tag, batch.queue.to_string()));
-            copy.or_default().may_be_gone = true;
+        let limit = queue.draw.delivery_limit.filter(|_| queue.draw.dead_may_go);
+        for item in &batch.items {
+            let tag = Content::new(item.form, batch.content(item)).header(b"tag");
+            let Some(tag) = tag.and_then(|it| str::from_utf8(&it).ok()?.parse().ok()) else {
+                continue;
+            };
+            let unread = self.unread.entry((conn, tag, batch.queue.to_string()));
+            unread.or_default().push_back(batch.leased_at);
+            if limit.is_some_and(|limit| item.deliveries > limit) {
+                let copy = self.copies.entry((tag, batch.queue.to_string()));
+                copy.or_default().may_be_gone = true;
+            }
         }
+    }
+
+    /// The earliest time at which a cluster may have leased this delivery.
+    fn take_unread(&mut self, message: &Arrived) -> Option<Millis> {
+        let key = (message.holder?.conn, message.tag, message.queue.clone());
+        self.unread.get_mut(&key)?.pop_front()
     }
 
     /// Whether the delivery may have timed out in flight, in which case it does not show where the
@@ -85,11 +104,13 @@ impl Amqp {
         holder.is_some_and(|it| self.may_have_timed_out(now, &message.queue, it))
     }
 
-    /// Whether a paused node may have held the delivery while the leader took the message back and
-    /// delivered it again.
-    fn may_be_overtaken(&self, id: &CopyId, message: &Arrived) -> bool {
+    /// Whether the delivery began before its connection was cut off, so that the leader may have
+    /// taken the message back and delivered it again.
+    fn may_be_overtaken(&self, id: &CopyId, message: &Arrived, leased_at: Option<Millis>) -> bool {
         let holder = message.holder.filter(|_| !self.is_draining);
-        holder.is_some_and(|it| self.expired_at.get(&it.conn) >= Some(&it.since))
+        let expired_at = holder.and_then(|it| self.expired_at.get(&it.conn).copied());
+        leased_at.is_some()
+            && leased_at <= expired_at
             && (self.copies.get(id)).is_some_and(|it| !it.delivered.is_empty())
     }
 

@@ -128,6 +128,7 @@ impl Amqp {
             outcome: Outcome::Open,
             seen_in: BTreeSet::new(),
             is_undone: false,
+            groups: crate::history::QueueGroups::new(),
         });
         self.txs.len() - 1
     }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Overflow, origin_of};
 
@@ -38,7 +39,8 @@ pub(crate) fn after_drain(history: &Amqp, counted: &BTreeMap<String, (u64, u64)>
                 format!("{queue:?} had {bytes} bytes, {most} at most")
             })?;
         }
-        if history.leaves_by_time(origin_of(queue)) {
+        let may_expire = history.leaves_by_time(origin_of(queue));
+        if history.checks.skips(Skippable::AMQP_COUNTS, may_expire) {
             continue;
         }
         let drained = history.drained.get(queue).map_or(0, Vec::len) as u64;

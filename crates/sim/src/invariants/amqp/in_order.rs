@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Dead};
 
@@ -14,7 +15,12 @@ pub(crate) const NAME: &str = "AMQP queues keep their order";
 pub(crate) fn when_drained(history: &Amqp) -> Check {
     for (queue, tags) in &history.drained {
         let draw = &history.queue(queue)?.draw;
-        if queue.ends_with(".dead") || matches!(draw.dead, Some(Dead::Return(_))) {
+        let has_dead_letters =
+            queue.ends_with(".dead") || matches!(draw.dead, Some(Dead::Return(_)));
+        if history
+            .checks
+            .skips(Skippable::AMQP_IN_ORDER, has_dead_letters)
+        {
             // Dead-lettering changes the order.
             continue;
         }

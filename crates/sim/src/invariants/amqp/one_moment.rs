@@ -33,7 +33,7 @@ pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check 
         }
     }
     for (tag, sent) in asked.sent.iter().enumerate() {
-        for queue in &sent.must {
+        for queue in &sent.may {
             let id = (tag, queue.clone());
             if !now.outlives(&id) || taken.contains(&id) {
                 continue;

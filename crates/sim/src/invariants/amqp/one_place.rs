@@ -3,6 +3,7 @@
 
 use tanda_engine::Millis;
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived, Copy, Holder, origin_of};
 
@@ -14,7 +15,8 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived, copy: 
         !history.is_unsure(holder) && !history.may_have_timed_out(now, &copy.place, *holder)
     };
     // The broker may have taken this delivery back, and its redelivery may have arrived first.
-    if message.holder.is_some_and(|it| history.is_unsure(&it)) {
+    let is_unsure = message.holder.is_some_and(|it| history.is_unsure(&it));
+    if history.checks.skips(Skippable::AMQP_ONE_PLACE, is_unsure) {
         return Ok(());
     }
     let holder = copy.holder.filter(|holder| is_sure(copy, holder));

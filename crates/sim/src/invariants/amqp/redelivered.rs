@@ -4,6 +4,7 @@
 //!
 //! Source: `firemq.md`, `deliver`.
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived, Copy};
 
@@ -15,7 +16,10 @@ pub(crate) fn on_delivery(history: &Amqp, message: &Arrived, copy: &Copy) -> Che
     // The channel may have closed after this delivery was sent, and the redelivery to another
     // consumer may have arrived first.
     let is_late = message.holder.is_some_and(|it| history.is_unsure(&it));
-    ensure(!was_here || message.is_redelivered || is_late, NAME, || {
+    if !was_here || history.checks.skips(Skippable::AMQP_REDELIVERED, is_late) {
+        return Ok(());
+    }
+    ensure(message.is_redelivered, NAME, || {
         format!(
             "message {} from {:?} was delivered before, but is not marked as redelivered",
             message.tag, message.queue

@@ -4,6 +4,7 @@
 //! is nacked if one rejects it, even though the others keep it, so only messages with one target
 //! are checked.
 
+use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived, Dead, Outcome, Overflow, Published};
 
@@ -27,7 +28,10 @@ pub(crate) fn on_delivery(history: &Amqp, message: &Arrived) -> Check {
 /// Checks after the drain.
 pub(crate) fn when_drained(history: &Amqp) -> Check {
     // A full broker cannot store dead letters either.
-    if history.may_be_full {
+    if history
+        .checks
+        .skips(Skippable::AMQP_REFUSED, history.may_be_full)
+    {
         return Ok(());
     }
     for (tag, sent) in history.sent.iter().enumerate() {

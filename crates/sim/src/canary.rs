@@ -1,0 +1,119 @@
+//! The list of canaries.
+
+macro_rules! canaries {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// A deliberate bug in the simulator's glue code, to verify that the invariants detect it.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        pub enum Canary {
+            /// No bug.
+            #[default]
+            None,
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Canary {
+            /// Every bug.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+        }
+    };
+}
+
+canaries! {
+    /// Syncs do nothing, so effects are released before their records are on disk.
+    SyncLies,
+    /// One write in sixteen is dropped.
+    LostWrites,
+    /// One batch of acks in twenty is confirmed but dropped.
+    ForgottenAcks,
+    /// An engine accepts the settlements of former lease holders.
+    LateSettlements,
+    /// One batch of messages in twenty is confirmed but dropped.
+    ForgottenMessages,
+    /// One delivery in fifty reaches its session twice.
+    RepeatedDelivery,
+    /// Syncs of the page file do nothing, so snapshots reference pages that are not on disk.
+    UnsyncedPages,
+    /// Syncs of snapshot files do nothing, so a snapshot is published before it is on disk.
+    UnsyncedSnapshots,
+    /// A page overwrites the previous slot, as if that were free.
+    ReusedSlot,
+    /// Deliveries are reported as sent as soon as they reach the session.
+    DrainedEarly,
+    /// Purges are confirmed but dropped.
+    ForgottenPurges,
+    /// Backups omit records.
+    BackupGaps,
+    /// The deliveries of one turn are sorted by key.
+    SortedDeliveries,
+    /// A bit of delivered content is flipped without being detected.
+    TurnedBits,
+    /// Removing a file does nothing.
+    KeptFiles,
+    /// The result of `on_enqueue` is ignored.
+    IgnoredScripts,
+    /// Every `on_failure` decision becomes an immediate retry.
+    ForgottenDecisions,
+    /// Throttle declarations are dropped.
+    ForgottenThrottles,
+    /// Open connections are not notified of API key changes.
+    StaleKeys,
+    /// Revocations are confirmed but dropped.
+    ForgottenRevocations,
+    /// Connection timers never fire.
+    NoTimers,
+    /// A crash deletes the oldest segment, even if it is needed.
+    FreedSegment,
+    /// One binding in three is confirmed but dropped.
+    ForgottenBindings,
+    /// Rejected messages are dropped instead of dead-lettered.
+    LostDeadLetters,
+    /// AMQP messages are confirmed before they are on disk.
+    EarlyConfirms,
+    /// One redelivery in five is delivered twice.
+    DoubleRequeues,
+    /// Alternate exchange arguments are dropped.
+    ForgottenAlternates,
+    /// FireMQ messages are stored as transient.
+    TransientFire,
+    /// FireMQ messages are never marked as redelivered.
+    FreshFire,
+    /// The exclusive and auto-delete flags are dropped.
+    ImmortalQueues,
+    /// One counter addition in five is confirmed but dropped.
+    ForgottenAdditions,
+    /// One popped item in five is also put back in its list.
+    DoubleItems,
+    /// A fairness key changes in the records that one follower receives.
+    AlteredRecords,
+    /// A leader confirms messages before they are committed.
+    UncommittedConfirms,
+    /// A member loses its files in a crash, but keeps its identity.
+    EmptiedDisk,
+    /// A node answers reads of keys from its own cache.
+    StaleReads,
+    /// The leader's clock runs too fast.
+    FastClock,
+    /// A node starts from its wall clock instead of its anchor.
+    IgnoredAnchor,
+    /// A drain pauses the leader instead of handing its leadership over.
+    AbruptDrain,
+    /// The target of a move confirms a part without storing its messages.
+    DroppedPart,
+    /// A data group stores each relayed dead letter twice.
+    RepeatedRelay,
+    /// A data group confirms relayed dead letters without storing them.
+    LostRelay,
+}
+
+impl Canary {
+    /// The name on the command line, such as `sync-lies`.
+    #[must_use]
+    pub fn name(self) -> String {
+        let mut name = String::new();
+        for letter in format!("{self:?}").chars() {
+            name.extend((letter.is_uppercase() && !name.is_empty()).then_some('-'));
+            name.push(letter.to_ascii_lowercase());
+        }
+        name
+    }
+}
