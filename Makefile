@@ -45,7 +45,7 @@ QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script -
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
 PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluster::failover:: cluster::forming:: \
-	cluster::backup:: cluster::groups:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
+	cluster::backup:: cluster::groups:: cluster::partitions:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \

@@ -96,6 +96,10 @@ impl Forwarding {
     ) {
         let mut ended = membership.ended_gateway.take();
         if let Some(it) = &mut leadership {
+            it.gateway.retain_nodes(|id| match &self.replica {
+                Some(replica) => replica.knows(id),
+                None => !membership.roster.was_removed(id),
+            });
             it.node.drain_released(&mut self.events);
             rewrite(&mut self.events);
             self.send_calls(now, it.term, out);

@@ -35,6 +35,8 @@ pub(crate) enum Body {
     Downstream(GroupId, Downstream),
     Call(Caller, GroupId, Call),
     Report(GroupId, Box<Report>),
+    /// Whether a replica finds the disk full or stalled.
+    DiskImpaired(GroupId, bool),
 }
 
 /// What a node must do about its replica of a data group.
@@ -83,6 +85,8 @@ pub(crate) struct Assignment {
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
     /// `None` while this node's copy of the plan may be out of date.
     pub(crate) plan: Option<GroupPlan>,
+    /// One of the node's members finds the disk full or stalled.
+    pub(crate) is_disk_impaired: bool,
 }
 
 /// What a replica tells its node.
@@ -94,6 +98,18 @@ pub(crate) struct Report {
     pub(crate) alarms: PeerAlarms,
     /// Why the member has stopped, and whether its data is of no further use.
     pub(crate) stopped: Option<(String, bool)>,
+}
+
+impl Report {
+    /// The report of a replica that could not be opened.
+    pub(crate) fn failed(problem: String, is_damage: bool) -> Self {
+        // The group may have removed the replica just before the node stopped.
+        let is_useless = is_damage || problem == crate::REMOVED;
+        Self {
+            stopped: Some((problem, is_useless)),
+            ..Self::default()
+        }
+    }
 }
 
 /// What the leader of a data group tells all nodes.

@@ -115,6 +115,8 @@ impl Joining {
             | Body::Welcome(_)
             | Body::Removed
             | Body::Digest(..)
+            | Body::Heard(_)
+            | Body::Graces(..)
             | Body::OtherCluster(_) => {}
         }
         None

@@ -16,17 +16,18 @@ use crate::MemberConfig;
 use crate::changes::{Action, Changes, Cluster};
 use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
-use crate::packet::Outbox;
+use crate::packet::{Body, Lane, Outbox};
 use crate::peers::{Peer, Peers};
 use crate::roster::Roster;
-use tanda_engine::{ClusterChange, GroupHint, GroupReply, GroupView};
+use tanda_engine::{
+    CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
+};
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
 /// How long a handover waits for the requests in flight, and then for their commit.
 const HANDOVER_STEP_MS: u64 = 1_000;
-/// A leader whose sync takes this long gives way to a follower.
-const SYNC_MS_MAX: u64 = 5_000;
+
 /// A leader that commits nothing for this long is stalled.
 const STALL_MS: u64 = 3_000;
 /// Allowance for clocks that run at different rates during a lease.
@@ -58,8 +59,10 @@ pub(crate) struct Members<'a> {
     pub(crate) group: &'a Group,
     pub(crate) is_leaving: bool,
     pub(crate) is_damaged: bool,
-    /// When this node's flush in flight began.
-    pub(crate) flush_began: Option<Millis>,
+    /// This member's flush makes no progress.
+    pub(crate) is_disk_stalled: bool,
+    /// The disk is full or stalled for any member of this node.
+    pub(crate) is_disk_impaired: bool,
     /// In the meta group, the data groups.
     pub(crate) groups: &'a [GroupView],
     /// In a data group, its plan.
@@ -87,7 +90,22 @@ struct Handover {
 }
 
 impl<D: Disk> Leadership<D> {
-    pub(crate) fn new(now: Millis, node: Node<D>, term: u32, config: &MemberConfig) -> Self {
+    /// `graces` are those that the leader of an earlier term has handed over.
+    pub(crate) fn new(
+        now: Millis,
+        mut node: Node<D>,
+        term: u32,
+        config: &MemberConfig,
+        graces: Option<(u32, RemainingGraces)>,
+    ) -> Self {
+        if let Some((_, graces)) = graces.filter(|it| it.0.checked_add(1) == Some(term)) {
+            let reply = ReplyTo {
+                conn: CALLS,
+                token: 0,
+            };
+            let request = GroupRequest::ResumeGraces(graces).into();
+            node.handle(now, Request::Admin { reply, request });
+        }
         Self {
             node,
             term,
@@ -227,7 +245,7 @@ impl<D: Disk> Leadership<D> {
         self.node
             .note_followers_full(members.are_followers_full(now));
         if self.handover.is_some() {
-            return self.advance_handover(now);
+            return self.advance_handover(now, members, out);
         }
         if self.changes.is_due(now) && !members.groups.is_empty() {
             self.hint_groups(members);
@@ -239,25 +257,29 @@ impl<D: Disk> Leadership<D> {
             own_id: members.own_id,
             since: self.since,
             is_rebalancing: self.node.is_rebalancing(),
-            is_intact: !members.is_leaving && !members.is_damaged,
+            is_intact: !members.is_leaving && !members.is_damaged && !members.is_disk_impaired,
+            has_bad_disk: members.is_disk_impaired || self.node.store().is_disk_short(),
             roster: members.roster,
             peers: members.peers,
             group: members.group,
             entries: self.node.store().entries()?,
         };
-        let is_disk_slow = members
-            .flush_began
-            .is_some_and(|at| at.after_ms(SYNC_MS_MAX) <= now);
-        if let Some(successor) = is_disk_slow.then(|| cluster.successor()).flatten() {
+        // A stalled disk would not commit the last records of a handover.
+        if let Some(successor) = members
+            .is_disk_stalled
+            .then(|| cluster.successor())
+            .flatten()
+        {
             return Some(successor);
         }
         let may_change = cluster.group.can_change_members()
             && cluster.entries.is_roster_recoverable()
             && self.changes.is_due(now);
-        // A damaged node may fail to reopen its log, so the others must be able to do without it.
+        // With a bad disk the node may fail to reopen its log, so the others must not need it.
         // A node can also win an election before it has applied its own demotion.
         let must_leave = members.is_leaving
             || members.is_damaged && cluster.has_intact_majority()
+            || cluster.has_healthier_successor()
             || cluster.roster.is_draining(cluster.own_id)
             || cluster.roster.voters().all(|id| id != cluster.own_id);
         // A pending change may take the successor's vote.
@@ -304,7 +326,12 @@ impl<D: Disk> Leadership<D> {
         });
     }
 
-    fn advance_handover(&mut self, now: Millis) -> Option<NodeId> {
+    fn advance_handover(
+        &mut self,
+        now: Millis,
+        members: &Members<'_>,
+        out: &mut Outbox,
+    ) -> Option<NodeId> {
         let it = self.handover.as_mut()?;
         if !it.is_committing && (self.gateway.is_quiet() || it.step_ends_at <= now) {
             (it.is_committing, it.step_ends_at) = (true, now.after_ms(HANDOVER_STEP_MS));
@@ -313,6 +340,17 @@ impl<D: Disk> Leadership<D> {
         let is_committed = entries.is_some_and(|it| it.applied() == it.last());
         if it.is_committing && is_committed && self.node.is_drained() && self.held.is_empty() {
             self.gateway.close(now);
+            let engine_ms = now
+                .0
+                .saturating_add_signed(self.node.store().engine_offset_ms());
+            let graces = RemainingGraces::of(self.node.engine(), Millis(engine_ms));
+            // Only the lane of the election keeps them ahead of it.
+            let fits = graces.weight_bytes() <= Lane::Control.packet_bytes_max() / 2;
+            if members.roster.version >= 2 && !graces.is_empty() && fits {
+                members
+                    .peers
+                    .send(out, it.to, Body::Graces(self.term, graces), &[]);
+            }
         } else if !it.is_committing || now < it.step_ends_at {
             return None;
         }

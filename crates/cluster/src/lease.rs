@@ -107,9 +107,14 @@ impl Lease {
     }
 
     pub(crate) fn is_valid(&self, now: Millis, own: &Published) -> bool {
-        let is_recent = |at: Millis| now < at.after_ms(LEASE_MS);
-        self.current_as_of.is_some_and(is_recent)
-            || (self.digest_as_of)
-                .is_some_and(|(digest, at)| is_recent(at) && digest == own.digest())
+        now < self.end(own)
+    }
+
+    pub(crate) fn end(&self, own: &Published) -> Millis {
+        let by_digest = self
+            .digest_as_of
+            .filter(|it| Some(it.1) > self.current_as_of && it.0 == own.digest());
+        let as_of = by_digest.map(|it| it.1).or(self.current_as_of);
+        as_of.map_or(Millis(0), |at| at.after_ms(LEASE_MS))
     }
 }

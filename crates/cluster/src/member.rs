@@ -124,9 +124,13 @@ impl<D: Disk> Member<D> {
         if let groups::Body::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
         }
+        if let groups::Body::DiskImpaired(group, is_impaired) = handoff.body {
+            return self.published.hosting.on_disk_impaired(group, is_impaired);
+        }
         if let groups::Body::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);
             self.config.meta_offset_ms = it.meta_offset_ms;
+            self.published.is_disk_impaired = it.is_disk_impaired;
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding
@@ -137,7 +141,7 @@ impl<D: Disk> Member<D> {
         if self.published.hosting.on_report(group, report)
             && let Some(it) = self.stage.membership_mut()
         {
-            it.has_new_leaders = true;
+            it.is_view_outdated = true;
             it.reporter.report_soon();
         }
     }
@@ -148,16 +152,7 @@ impl<D: Disk> Member<D> {
         self.out.note(format!(
             "the replica of group {group} cannot start: {problem}"
         ));
-        // The group may have removed the replica just before the node stopped.
-        let is_useless = is_damage || problem == crate::REMOVED;
-        let stopped = Some((problem, is_useless));
-        self.on_report(
-            group,
-            Report {
-                stopped,
-                ..Report::default()
-            },
-        );
+        self.on_report(group, Report::failed(problem, is_damage));
     }
 
     /// Takes what the node must do about its replicas of data groups, in order. The caller does
@@ -170,11 +165,7 @@ impl<D: Disk> Member<D> {
     /// [`Self::drain_packets`].
     pub fn drain_handoffs(&mut self, out: &mut Vec<Handoff>) {
         out.append(&mut self.out.handoffs);
-        let stopped = if let Stage::Stopped(problem) = &self.stage {
-            Some(problem.as_str())
-        } else {
-            None
-        };
+        let stopped = self.stage.problem();
         if let Some(it) = &mut self.forwarding.replica {
             out.extend(it.report(
                 &self.published.view,
@@ -270,7 +261,7 @@ impl<D: Disk> Member<D> {
                 .forwarding
                 .set_leaders(now, Some(None), &self.published);
         };
-        in_full |= core::mem::take(&mut it.has_new_leaders);
+        in_full |= core::mem::take(&mut it.is_view_outdated);
         if self.published.follow_tables(now, it, role) {
             self.forwarding.multiplexer.refuse_waiting(now);
         }
@@ -288,8 +279,9 @@ impl<D: Disk> Member<D> {
         }
         if in_full {
             let (view, offset_ms) = (&*self.published.view, it.engine_clock.offset_ms());
-            let hosting = &mut self.published.hosting;
-            let result = hosting.reconcile((view, &it.roster), offset_ms, &mut self.out.handoffs);
+            let (hosting, out) = (&mut self.published.hosting, &mut self.out.handoffs);
+            let is_impaired = self.published.is_disk_impaired;
+            let result = hosting.reconcile((view, &it.roster), offset_ms, is_impaired, out);
             let (mut cx, stage, _) = self.parts(now);
             stage.stop_on(&mut cx, result);
         }
@@ -346,7 +338,7 @@ impl<D: Disk> Member<D> {
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
         let job = self.role.store_mut()?.take_flush()?;
         if let Some(it) = self.stage.membership_mut() {
-            it.flush_began = Some(self.now);
+            it.disk.set_flushing(true);
         }
         Some(job)
     }
@@ -356,7 +348,7 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         cx.role.on_flushed(now, outcome);
         if let Some(it) = stage.membership_mut() {
-            it.flush_began = None;
+            it.disk.set_flushing(false);
         }
         stage.synchronize(&mut cx);
     }
@@ -452,6 +444,12 @@ impl<D: Disk> Member<D> {
         &self.published.view
     }
 
+    /// The latest unbroken period in which the node's connections may send deliveries.
+    #[must_use]
+    pub fn lease(&self) -> core::ops::Range<Millis> {
+        self.published.lease.clone()
+    }
+
     /// The alarms of the other nodes, and of this node's other members.
     #[must_use]
     pub fn peer_alarms(&self) -> PeerAlarms {
@@ -501,11 +499,7 @@ impl<D: Disk> Member<D> {
     /// Why the member has stopped taking part, if it has.
     #[must_use]
     pub fn failed(&self) -> Option<&str> {
-        if let Stage::Stopped(problem) = &self.stage {
-            Some(problem)
-        } else {
-            None
-        }
+        self.stage.problem()
     }
 
     /// The node's statistics. Those of the engine are zero unless it leads.

@@ -5,28 +5,30 @@ mod report;
 mod retention;
 
 use bytes::Bytes;
-use tanda_consensus::{Body as Raft, Group, Message, TICK_MS};
-use tanda_engine::{Millis, NodeId};
+use tanda_consensus::{Body as Raft, Group, Message};
+use tanda_engine::{Millis, NodeId, RemainingGraces};
 use tanda_forward::Gateway;
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
 pub(crate) use self::context::Cx;
-use self::report::Reporter;
+use self::report::{Reporter, next_tick};
+use crate::disk_health::DiskHealth;
 use crate::engine_clock::EngineClock;
 use crate::leadership::{Leadership, Members};
 use crate::lease::Lease;
 use crate::packet::{Body, Transfer};
 use crate::peers::{Peers, Status};
+use crate::relay::Reachability;
 use crate::replication::Replication;
 use crate::role::Role;
-use crate::roster::{Roster, check_version};
+use crate::roster::Roster;
 use crate::transfer::{CatchUp, Sender};
 use crate::{MemberConfig, view};
 
 /// A follower takes no entries while more than this waits for its disk.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-/// A drained or damaged node starts an election only if no other has won one within this time.
+/// A node that should not lead starts an election only if no other has won one within this time.
 const DRAINED_WAIT_MS: u64 = 1_500;
 /// The longest that a follower waits for a leader to start its engine.
 const BUSY_MS_MAX: u32 = 120_000;
@@ -52,11 +54,13 @@ pub(crate) struct Membership<D: Disk> {
     quiet_until: Millis,
     /// The last time at which a leader was known.
     led_at: Millis,
-    /// When the flush in flight began.
-    pub(crate) flush_began: Option<Millis>,
+    pub(crate) disk: DiskHealth,
+    pub(crate) reachability: Reachability,
+    /// What the leader of this term has left to this node.
+    pub(crate) graces: Option<(u32, RemainingGraces)>,
     pub(crate) is_leaving: bool,
-    /// A node has reported other leaderships of data groups.
-    pub(crate) has_new_leaders: bool,
+    /// The members or the leaders of data groups have changed.
+    pub(crate) is_view_outdated: bool,
     /// The number of engines that have ended, and the last one's gateway while it has packets.
     pub(crate) engine_epoch: u64,
     pub(crate) ended_gateway: Option<Gateway>,
@@ -70,7 +74,7 @@ impl<D: Disk> Membership<D> {
         config: &MemberConfig,
         entries: &Entries,
     ) -> Result<Self, String> {
-        let roster = roster_of(entries, config)?;
+        let roster = Roster::of(entries, &config.info)?;
         let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
         let mut peers = Peers::default();
         peers.on_roster(now, &roster, id);
@@ -83,13 +87,15 @@ impl<D: Disk> Membership<D> {
             lease: Lease::new(config.seed ^ (id.0 << 56), config.group()),
             reporter: Reporter::default(),
             engine_clock: EngineClock::default(),
-            has_new_leaders: false,
+            is_view_outdated: false,
             catch_up: CatchUp::new(id, config.seed),
             sender: Sender::new(config.transfer_bytes_per_second),
             tick_at: now,
             quiet_until: now,
             led_at: now,
-            flush_began: None,
+            disk: DiskHealth::default(),
+            reachability: Reachability::default(),
+            graces: None,
             is_leaving: false,
             engine_epoch: 0,
             ended_gateway: None,
@@ -124,8 +130,9 @@ impl<D: Disk> Membership<D> {
         entries: &Entries,
         config: &MemberConfig,
     ) -> Result<(), String> {
-        (self.roster, self.roster_index) = (roster_of(entries, config)?, entries.roster().0);
+        (self.roster, self.roster_index) = (Roster::of(entries, &config.info)?, entries.roster().0);
         self.peers.on_roster(now, &self.roster, self.id);
+        self.is_view_outdated = true;
         self.roster
             .nodes
             .get(&self.id)
@@ -188,13 +195,8 @@ impl<D: Disk> Membership<D> {
     pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
         let (wants_reply, busy_ms, term) = (status.wants_reply, status.busy_ms, status.term);
         self.engine_clock.on_status(now, &status);
-        let terms = |it: &Status| {
-            it.led
-                .iter()
-                .map(|it| (it.group, it.term))
-                .collect::<Vec<_>>()
-        };
-        self.has_new_leaders |= self.peers.status(from).map(terms) != Some(terms(&status));
+        let terms = Status::led_terms;
+        self.is_view_outdated |= self.peers.status(from).map(terms) != Some(terms(&status));
         let is_new = self.peers.status(from).map(|it| it.incarnation) != Some(status.incarnation);
         if !self.peers.on_status(now, from, status) {
             return;
@@ -328,7 +330,11 @@ impl<D: Disk> Membership<D> {
         if self.group().leader().is_some() {
             self.led_at = cx.now;
         }
-        let is_last_resort = self.roster.is_draining(self.id) || cx.published.damage.is_some();
+        cx.check_disk(&mut self.disk);
+        if host.is_none() && self.roster.version >= 2 {
+            self.reachability.on_tick(cx.now, &self.peers, cx.out);
+        }
+        let is_last_resort = self.roster.is_draining(self.id) || cx.published.is_unfit_to_lead();
         let drained_ms = u64::from(is_last_resort) * DRAINED_WAIT_MS;
         let may_campaign = self.quiet_until.max(self.led_at.after_ms(drained_ms)) <= cx.now
             && cx.role.follower().is_some_and(|it| it.replica().is_some())
@@ -381,7 +387,8 @@ impl<D: Disk> Membership<D> {
             let node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
             self.engine_clock.set(term, node.store().engine_offset_ms());
-            *cx.role = Role::Leader(Box::new(Leadership::new(cx.now, node, term, cx.config)));
+            let it = Leadership::new(cx.now, node, term, cx.config, self.graces.take());
+            *cx.role = Role::Leader(Box::new(it));
             self.reporter.report_soon();
         }
         Ok(())
@@ -399,7 +406,8 @@ impl<D: Disk> Membership<D> {
             group: &self.replication.group,
             is_leaving: self.is_leaving,
             is_damaged: cx.published.damage.is_some(),
-            flush_began: self.flush_began,
+            is_disk_stalled: self.disk.is_stalled(),
+            is_disk_impaired: cx.published.is_disk_impaired,
             groups: &cx.published.view.groups,
             plan: cx.plan,
         };
@@ -436,17 +444,4 @@ impl<D: Disk> Membership<D> {
         let next = self.tick_at.min(self.reporter.next_deadline());
         self.sender.next_deadline().map_or(next, |at| at.min(next))
     }
-}
-
-/// The members of a node tick together, so that their packets share writes and wake-ups. Different
-/// nodes tick apart, because simultaneous elections split the votes.
-const fn next_tick(now: Millis, node: NodeId) -> Millis {
-    let phase_ms = node.0 % TICK_MS * 37 % TICK_MS;
-    Millis((now.0 + TICK_MS / 2 + phase_ms).next_multiple_of(TICK_MS) - phase_ms)
-}
-
-fn roster_of(entries: &Entries, config: &MemberConfig) -> Result<Roster, String> {
-    let (index, bytes) = entries.roster();
-    Roster::version_of(bytes).map_or(Ok(()), |it| check_version(&config.info, it))?;
-    Roster::decode(bytes).ok_or_else(|| format!("the list of members in entry {index} is invalid"))
 }

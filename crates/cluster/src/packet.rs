@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_consensus::{Message, Position, ReadId};
-use tanda_engine::{NodeId, NodeInfo};
+use tanda_engine::{NodeId, NodeInfo, RemainingGraces};
 use tanda_forward::{Downstream, Upstream};
 
 use crate::groups::Handoff;
@@ -103,6 +103,10 @@ pub(crate) enum Body {
     Digest(ReadId, u64),
     /// The cluster runs this version, which the applicant does not support.
     OtherVersion(u16),
+    /// The nodes from which the sender gets these packets directly. Needs cluster version 2.
+    Heard(Vec<NodeId>),
+    /// For the successor of this term's leader, before a handover. Needs cluster version 2.
+    Graces(u32, RemainingGraces),
 }
 
 /// A node without a cluster.
@@ -222,6 +226,8 @@ impl Outbox {
             | Body::Removed
             | Body::Digest(..)
             | Body::OtherVersion(_)
+            | Body::Heard(_)
+            | Body::Graces(..)
             | Body::OtherCluster(_) => Lane::Control,
         };
 

@@ -55,6 +55,7 @@ pub(crate) struct Status {
     pub(crate) busy_ms: u32,
     pub(crate) is_disk_full: bool,
     pub(crate) alarms: PeerAlarms,
+    /// The node must not be given a leadership.
     pub(crate) is_leaving: bool,
     /// The node has found damage in its data, and should be removed so that it can join again.
     pub(crate) is_damaged: bool,
@@ -62,6 +63,12 @@ pub(crate) struct Status {
     pub(crate) wants_reply: bool,
     /// The data groups that the node leads.
     pub(crate) led: Vec<Led>,
+}
+
+impl Status {
+    pub(crate) fn led_terms(&self) -> Vec<(GroupId, u32)> {
+        self.led.iter().map(|it| (it.group, it.term)).collect()
+    }
 }
 
 #[derive(Debug)]

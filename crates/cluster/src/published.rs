@@ -2,6 +2,7 @@
 //! changes of role, during which the node has no state.
 
 use std::cell::OnceCell;
+use std::ops::Range;
 use std::sync::Arc;
 
 use ahash::RandomState;
@@ -26,6 +27,10 @@ pub(crate) struct Published {
     digest: OnceCell<u64>,
     /// The first damage that the node has found in its data.
     pub(crate) damage: Option<String>,
+    /// One of the node's members finds the disk full or stalled.
+    pub(crate) is_disk_impaired: bool,
+    /// See [`crate::Member::lease`].
+    pub(crate) lease: Range<Millis>,
     pub(crate) view: Arc<ClusterView>,
     pub(crate) hosting: Hosting,
     pub(crate) progress: Progress,
@@ -38,6 +43,10 @@ pub(crate) struct Published {
 }
 
 impl Published {
+    pub(crate) const fn is_unfit_to_lead(&self) -> bool {
+        self.damage.is_some() || self.is_disk_impaired
+    }
+
     pub(crate) fn follow_damage<D: Disk>(&mut self, role: &Role<D>) {
         if self.damage.is_none() {
             self.damage = role.store().and_then(Store::damage).map(str::to_owned);
@@ -71,6 +80,10 @@ impl Published {
         in_full: bool,
     ) -> Option<Leader> {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
+        self.follow_lease(now, it, own_state == OwnState::Current);
+        if config.group().is_meta() {
+            self.is_disk_impaired = it.disk.is_impaired() || self.hosting.is_disk_impaired();
+        }
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
         if in_full {
             self.hosting.follow_leaders(now, it.id, &it.peers);
@@ -89,6 +102,22 @@ impl Published {
             term: it.group().term().into(),
             is_local: id == it.id,
         })
+    }
+
+    fn follow_lease<D: Disk>(&mut self, now: Millis, it: &Membership<D>, is_current: bool) {
+        // No other node can change anything while this one is the only member.
+        let is_alone = it.roster.nodes.len() == 1;
+        let end = if is_alone {
+            Millis::NEVER
+        } else if is_current {
+            it.lease.end(self)
+        } else {
+            self.lease.end.min(now)
+        };
+        if self.lease.end <= now && now < end {
+            self.lease.start = now;
+        }
+        self.lease.end = end;
     }
 
     /// The node is not a member, or no longer.

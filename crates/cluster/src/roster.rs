@@ -35,6 +35,14 @@ pub(crate) struct Node {
 }
 
 impl Roster {
+    /// The roster of a log, if the node described by `info` supports its version.
+    pub(crate) fn of(entries: &tanda_node::Entries, info: &NodeInfo) -> Result<Self, String> {
+        let (index, bytes) = entries.roster();
+        Self::version_of(bytes).map_or(Ok(()), |it| check_version(info, it))?;
+        Self::decode(bytes)
+            .ok_or_else(|| format!("the list of members in entry {index} is invalid"))
+    }
+
     pub(crate) fn of_founder(instance: u128, info: NodeInfo) -> Self {
         let mut roster = Self {
             version: info.version,

@@ -69,6 +69,15 @@ impl<D: Disk> Stage<D> {
         }
     }
 
+    /// Why the member has stopped, if it has.
+    pub(crate) fn problem(&self) -> Option<&str> {
+        if let Self::Stopped(problem) = self {
+            Some(problem)
+        } else {
+            None
+        }
+    }
+
     /// The state of a node that is no member.
     pub(crate) fn own_state(&self, config: &MemberConfig) -> OwnState {
         match self {
@@ -214,13 +223,7 @@ fn receive<D: Disk>(
     rest: Bytes,
     receipt: Receipt<'_>,
 ) -> Result<(), String> {
-    let Envelope {
-        cluster_id,
-        from,
-        to,
-        body,
-        ..
-    } = envelope;
+    let (cluster_id, from, to) = (envelope.cluster_id, envelope.from, envelope.to);
     let is_own_cluster = cluster_id == it.roster.cluster_id;
     let is_for_us =
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
@@ -229,7 +232,7 @@ fn receive<D: Disk>(
         || is_member && it.roster.nodes.contains_key(&from),
         |it| it.admits(cluster_id, from) && to == it.host,
     );
-    match body {
+    match envelope.body {
         Body::Join(applicant) if is_valid_info(&applicant.info) => {
             answer_applicant(it, cx, *applicant)
         }
@@ -254,6 +257,8 @@ fn receive<D: Disk>(
         Body::Digest(id, digest) if is_member && it.group().leader() == Some(from.0) => {
             it.lease.on_digest(id, digest);
         }
+        Body::Heard(nodes) if is_member => it.reachability.on_report(cx.now, from, nodes),
+        Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
         Body::Transfer(transfer) if is_member => {
             it.on_transfer(cx, from, transfer, rest, !receipt.has_backup)?
         }
@@ -279,6 +284,8 @@ fn receive<D: Disk>(
         | Body::Removed
         | Body::Digest(..)
         | Body::OtherVersion(_)
+        | Body::Heard(_)
+        | Body::Graces(..)
         | Body::OtherCluster(_) => {}
     }
     Ok(())

@@ -41,6 +41,11 @@ pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
     }
 }
 
+/// A member that is short of space reports that as an alarm instead, and still counts as up.
+fn is_disk_stalled<D: Disk>(role: &Role<D>, published: &Published) -> bool {
+    published.is_disk_impaired && !alarms(role).or(published.hosting.alarms()).disk
+}
+
 pub(crate) fn status<D: Disk>(
     now: Millis,
     it: &Membership<D>,
@@ -55,6 +60,8 @@ pub(crate) fn status<D: Disk>(
         info: config.info.clone(),
         role: match role {
             Role::Leader(_) => NodeRole::Leader,
+            // It stores no entries, so it must not count as up.
+            Role::Follower(_) if it.disk.is_stalled() => NodeRole::CatchingUp,
             Role::Follower(_) if is_stable && !it.catch_up.needs_snapshot => NodeRole::Follower,
             Role::Follower(_) | Role::Closed(_) => NodeRole::CatchingUp,
         },
@@ -71,7 +78,9 @@ pub(crate) fn status<D: Disk>(
             .is_some_and(|store| store.storage_error().is_some()),
         alarms: alarms(role).or(published.hosting.alarms()),
         // A deposed node cannot lead before it has reopened its log.
-        is_leaving: it.is_leaving || role.is_deposed(),
+        is_leaving: it.is_leaving
+            || role.is_deposed()
+            || role.leadership().is_none() && is_disk_stalled(role, published),
         is_damaged: published.damage.is_some(),
         wants_reply: false,
         led: published.hosting.led().cloned().collect(),
@@ -138,6 +147,8 @@ pub(crate) fn describe<D: Disk>(
         snapshots_received: it.reporter.snapshots_received,
         nodes: nodes.collect(),
         groups: groups(now, it, published),
+        relays: it.reachability.relays(),
+        is_disk_stalled: is_disk_stalled(role, published),
     }
 }
 

@@ -33,7 +33,7 @@ pub use api::admin::{
 pub use api::admin_call;
 pub use api::admin_call::AdminCall;
 pub use api::attach::{
-    AttachedConsumer, AttachedWatch, Attachment, ConsumerState, HeldLease, Origin,
+    AttachedConsumer, AttachedWatch, Attachment, ConsumerState, HeldLease, Origin, RemainingGraces,
 };
 pub use api::auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,

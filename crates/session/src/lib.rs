@@ -20,6 +20,7 @@ mod envelope;
 pub mod fila;
 pub mod firemq;
 mod heartbeat;
+mod lease_guard;
 mod lifecycle;
 pub mod login;
 mod outflow;
@@ -44,6 +45,7 @@ mod test_random;
 mod test_replies;
 mod unacked;
 
+pub use lease_guard::LeaseGuard;
 pub use lifecycle::Lifecycle;
 pub use permits::Permits;
 pub use session::{Buffers, Session, Work};

@@ -129,6 +129,11 @@ impl<L> Outflow<L> {
         usize::try_from(self.delivery_bytes).unwrap_or(usize::MAX)
     }
 
+    /// Whether a delivery, or the reply to a get, is not completely written.
+    pub(crate) fn has_deliveries(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
     /// Unwritten bytes that are not deliveries.
     pub(crate) const fn unwritten_replies(&self) -> u64 {
         self.unwritten().saturating_sub(self.delivery_bytes)

@@ -147,6 +147,17 @@ pub trait Session {
     /// or the node's own state changes. A single node never calls it.
     fn on_cluster(&mut self, _now: Millis, _view: &Arc<ClusterView>) {}
 
+    /// Whether the output has messages from a queue or an exchange.
+    #[must_use]
+    fn has_unsent_deliveries(&self) -> bool;
+
+    /// Ends the subscriptions, and requeues the deliveries whose first byte is unwritten. Returns
+    /// false if the protocol can only do that by closing the connection.
+    #[must_use]
+    fn withdraw_deliveries(&mut self) -> bool {
+        false
+    }
+
     /// Takes the pending audit events, oldest first.
     fn take_audit(&mut self) -> Vec<AuditEvent> {
         Vec::new()

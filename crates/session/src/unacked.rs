@@ -29,7 +29,7 @@ impl HeldMessage {
     pub(crate) const GET: u32 = 0;
 
     /// No consumer has this token. The message may have been redelivered, so the peer's settlement
-    /// is ignored.
+    /// is ignored, or fails its transaction.
     pub(crate) const LOST: u32 = u32::MAX;
 
     /// Memory per entry, in bytes.

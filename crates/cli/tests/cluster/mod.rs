@@ -12,6 +12,7 @@ mod monitoring;
 mod network;
 mod one_view;
 mod operation;
+mod partitions;
 mod secret;
 mod soak;
 mod startup;

@@ -26,8 +26,10 @@ pub(crate) struct Cluster<'a> {
     /// When this node began to lead.
     pub(crate) since: Millis,
     pub(crate) is_rebalancing: bool,
-    /// This node is neither stopping nor damaged.
+    /// This node is not stopping, and its disk is neither damaged, full nor stalled.
     pub(crate) is_intact: bool,
+    /// This node's disk is short of space or stalled.
+    pub(crate) has_bad_disk: bool,
     pub(crate) roster: &'a Roster,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
@@ -59,6 +61,13 @@ impl Cluster<'_> {
                 core::cmp::Reverse(*id),
             )
         })
+    }
+
+    /// Whether this node has a bad disk, and a node with a good one can lead.
+    pub(crate) fn has_healthier_successor(&self) -> bool {
+        self.has_bad_disk
+            && self.has_intact_majority()
+            && self.successor().is_some_and(|id| self.is_up(id))
     }
 
     pub(crate) fn has_intact_majority(&self) -> bool {
@@ -130,10 +139,10 @@ impl Cluster<'_> {
                     "node {id} is drained; cancel its drain first"
                 )));
             }
-            MoveLeader(_) if self.can_lead(id) => return Ok(Some(Action::HandOver(id))),
+            MoveLeader(_) if self.is_up(id) => return Ok(Some(Action::HandOver(id))),
             MoveLeader(_) => {
                 return Err(refused(format!(
-                    "node {id} is unreachable or catching up; try again once it is up"
+                    "node {id} is unreachable, catching up or short of disk space; try again later"
                 )));
             }
             Remove(_) if self.must_retire(id)? => {
@@ -245,9 +254,7 @@ impl Cluster<'_> {
                 .voters()
                 .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
         };
-        if let Some(id) =
-            voter_on(plan.leader).filter(|id| *id != self.own_id && self.can_lead(*id))
-        {
+        if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && self.is_up(*id)) {
             return Some(Action::HandOver(id));
         }
         let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());

@@ -23,6 +23,7 @@ pub(crate) struct Hosting {
 #[derive(Debug, Default)]
 struct Hosted {
     is_started: bool,
+    is_disk_impaired: bool,
     report: Report,
     assignment: Option<Arc<Assignment>>,
 }
@@ -53,6 +54,16 @@ impl Hosting {
         };
         let old = core::mem::replace(&mut it.report, report);
         essence(&old) != essence(&it.report)
+    }
+
+    pub(crate) fn on_disk_impaired(&mut self, group: GroupId, is_impaired: bool) {
+        self.hosted
+            .entry(group)
+            .and_modify(|it| it.is_disk_impaired = is_impaired);
+    }
+
+    pub(crate) fn is_disk_impaired(&self) -> bool {
+        self.hosted.values().any(|it| it.is_disk_impaired)
     }
 
     /// The groups that this node leads.
@@ -123,6 +134,7 @@ impl Hosting {
         &mut self,
         (view, roster): (&ClusterView, &Roster),
         meta_offset_ms: Option<i64>,
+        is_disk_impaired: bool,
         out: &mut Vec<Handoff>,
     ) -> Result<(), String> {
         let (own_id, is_current) = (
@@ -173,6 +185,7 @@ impl Hosting {
                 version: roster.version,
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
+                is_disk_impaired,
             };
             if it.assignment.as_deref() != Some(&assignment) {
                 let body = Body::Assign(Arc::clone(it.assignment.insert(Arc::new(assignment))));

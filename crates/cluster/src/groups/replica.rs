@@ -35,6 +35,13 @@ impl Replica {
         it.is_some_and(|it| it.cluster_id == cluster_id && it.addresses.contains_key(&from))
     }
 
+    /// False for a node that is no longer in the cluster.
+    pub(crate) fn knows(&self, id: NodeId) -> bool {
+        self.assignment
+            .as_ref()
+            .is_none_or(|it| it.addresses.contains_key(&id))
+    }
+
     /// Sends a packet of the gateway to the router on node `to`.
     pub(crate) fn answer(&self, to: NodeId, downstream: Downstream, out: &mut Outbox) {
         if to == self.host {

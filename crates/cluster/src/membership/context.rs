@@ -4,7 +4,8 @@ use tanda_engine::Millis;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::groups::GroupPlan;
+use crate::disk_health::DiskHealth;
+use crate::groups::{self, GroupPlan};
 use crate::packet::{Body, Outbox};
 use crate::peers::{Peers, Status};
 use crate::published::Published;
@@ -31,6 +32,27 @@ impl<D: Disk> Cx<'_, D> {
             peers,
             out: self.out,
         })
+    }
+
+    /// Runs at each tick. All members of a node share a disk, so a replica tells the others.
+    pub(super) fn check_disk(&mut self, disk: &mut DiskHealth) {
+        disk.on_tick(
+            self.role
+                .store()
+                .is_some_and(|it| it.storage_error().is_some()),
+        );
+        let Some(is_impaired) = disk.take_change() else {
+            return;
+        };
+        if is_impaired {
+            self.out.note(
+                "the disk is full or has stalled; this node leads only if no other can".to_owned(),
+            );
+        }
+        if !self.out.group.is_meta() {
+            self.out
+                .hand_to_meta(groups::Body::DiskImpaired(self.out.group, is_impaired));
+        }
     }
 
     pub(super) fn send_status(&mut self, peers: &Peers, status: &Status) {

@@ -1,7 +1,7 @@
 //! When a member sends its status, and the counters that it shows to operators.
 
 use tanda_consensus::{Group, TICK_MS};
-use tanda_engine::Millis;
+use tanda_engine::{Millis, NodeId};
 use tanda_node::NodeStats;
 
 use crate::peers::Status;
@@ -125,4 +125,11 @@ impl Reporter {
             0
         }
     }
+}
+
+/// The members of a node tick together, so that their packets share writes and wake-ups. Different
+/// nodes tick apart, because simultaneous elections split the votes.
+pub(super) const fn next_tick(now: Millis, node: NodeId) -> Millis {
+    let phase_ms = node.0 % TICK_MS * 37 % TICK_MS;
+    Millis((now.0 + TICK_MS / 2 + phase_ms).next_multiple_of(TICK_MS) - phase_ms)
 }

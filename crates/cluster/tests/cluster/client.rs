@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use tanda_engine::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ConnId, ConnLimits, ConnRequest,
-    DeliveryBatch, Event, GetSpec, PublishBatch, PublishItem, PublishResult, PublishTarget,
-    QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Span, Take,
+    DeliveryBatch, Event, GetSpec, GroupRequest, PublishBatch, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleItem,
+    SettleQueue, Settlement, Span, Take, VhostId,
 };
 
 use crate::net::Net;
@@ -76,14 +76,35 @@ impl Net {
 
     /// Waits for the answer, and closes the connection.
     pub(crate) fn answer(&mut self, host: usize, conn: ConnId) -> Event {
-        self.until(|net| net.has_answer(host, conn));
-        let (now, events) = (self.time_of(host), &mut self.hosts[host].events);
-        let event = events
-            .remove(events.iter().position(|it| it.0 == conn).unwrap())
-            .1;
+        let (event, now) = (self.next_event(host, conn), self.time_of(host));
         self.member(host)
             .on_request(now, Request::Conn(conn, ConnRequest::Disconnect));
         event
+    }
+
+    pub(crate) fn next_event(&mut self, host: usize, conn: ConnId) -> Event {
+        self.until(|net| net.has_answer(host, conn));
+        let events = &mut self.hosts[host].events;
+        match events
+            .remove(events.iter().position(|it| it.0 == conn).unwrap())
+            .1
+        {
+            Event::Queue(_, QueueEvent::Placed(_)) => self.next_event(host, conn),
+            event => event,
+        }
+    }
+
+    /// Has a host lead a queue. The request goes through the first host.
+    pub(crate) fn move_queue(&mut self, name: &str, to: usize) {
+        let request = GroupRequest::Move {
+            vhost: VhostId::DEFAULT,
+            name: name.to_owned(),
+            to: self.id(to),
+        };
+        assert_eq!(
+            self.admin(0, request.into()),
+            AdminReply::ClusterChanged(Ok(()))
+        );
     }
 
     fn ask(&mut self, host: usize, request: QueueRequest) -> QueueEvent {

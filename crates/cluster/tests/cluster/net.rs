@@ -1,12 +1,13 @@
 //! The members, their disks and the network between them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_cluster::{Member, MemberConfig, OpenError};
-use tanda_engine::{ClusterView, ConnId, Event, Millis, NodeId, OwnState};
+use tanda_cluster::{Member, MemberConfig, OpenError, Packet, ReplicaCommand, Routes};
+use tanda_engine::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState};
 use tanda_node::NodeConfig;
+use tanda_wal::FlushJob;
 use tanda_wal::mem_disk::MemDisk;
 
 pub(crate) const START: Millis = Millis(1_700_000_000_000);
@@ -17,6 +18,10 @@ pub(crate) struct Host {
     pub(crate) config: MemberConfig,
     /// `None` while the process is down.
     pub(crate) member: Option<Member<MemDisk>>,
+    /// The members of data groups. They do not survive a crash.
+    pub(crate) replicas: BTreeMap<GroupId, Member<MemDisk>>,
+    flushes: BTreeMap<GroupId, FlushJob<MemDisk>>,
+    pub(crate) is_disk_low: bool,
     pub(crate) events: Vec<(ConnId, Event)>,
     pub(crate) notices: Vec<String>,
     /// Its disk completes no flush.
@@ -26,11 +31,75 @@ pub(crate) struct Host {
     pub(crate) clock_ahead_ms: u64,
 }
 
+impl Host {
+    fn member_of(&mut self, group: GroupId) -> Option<&mut Member<MemDisk>> {
+        let meta = self.member.as_mut()?;
+        if group.is_meta() {
+            Some(meta)
+        } else {
+            self.replicas.get_mut(&group)
+        }
+    }
+
+    fn turn(&mut self, now: Millis, group: GroupId, packets: &mut Vec<Packet>) {
+        let meta = self.member.as_mut().filter(|_| group.is_meta());
+        let Some(member) = self.replicas.get_mut(&group).or(meta) else {
+            return;
+        };
+        if let Some(store) = member.store_mut() {
+            store.note_disk_low(self.is_disk_low);
+        }
+        while let Some(request) = member.next_request() {
+            member.handle(now, request);
+        }
+        let _more = member.run(now);
+        match self.flushes.remove(&group).or_else(|| member.take_flush()) {
+            Some(job) if self.is_stalled => drop(self.flushes.insert(group, job)),
+            Some(job) => member.on_flushed(now, job.run()),
+            None => {}
+        }
+        if let Some(job) = (!self.is_busy).then(|| member.take_background()).flatten() {
+            member.on_background(now, job.run());
+        }
+        member.drain_released(&mut self.events);
+        member.drain_packets(packets);
+        self.notices.extend(member.take_notices());
+        let mut handoffs = Vec::new();
+        member.drain_handoffs(&mut handoffs);
+        for command in member.take_replica_commands() {
+            self.apply(now, command);
+        }
+        for it in handoffs {
+            if let Some(member) = self.member_of(it.to) {
+                member.on_handoff(now, it);
+            }
+        }
+    }
+
+    fn apply(&mut self, now: Millis, command: ReplicaCommand) {
+        match command {
+            ReplicaCommand::Start(spec) => {
+                let mut config = spec.configure(&self.config);
+                config.node.log.log_id += u128::from(now.0 << 8 | u64::from(spec.group.0)) << 32;
+                config.seed ^= u64::from(spec.group.0);
+                config.node.engine.seed[0] = config.seed;
+                let member = Member::open(Arc::new(MemDisk::new(1)), config, now, &mut |_| ());
+                self.replicas.insert(spec.group, member.unwrap());
+            }
+            ReplicaCommand::Discard(group) => drop(self.replicas.remove(&group)),
+        }
+    }
+}
+
+type Drops = dyn Fn(usize, usize, &Packet) -> bool;
+
 pub(crate) struct Net {
     pub(crate) hosts: Vec<Host>,
     pub(crate) now: Millis,
     /// Hosts that neither send nor receive.
     pub(crate) cut: BTreeSet<usize>,
+    /// Whether a packet from one host to another is lost.
+    pub(crate) drops: Box<Drops>,
     /// Packets that were delivered, with their recipients, if the test wants them.
     pub(crate) recorded: Option<Vec<(usize, Bytes)>>,
     pub(crate) counter: u32,
@@ -65,6 +134,9 @@ impl Net {
                 disk: MemDisk::new(number as u64),
                 config,
                 member: None,
+                replicas: BTreeMap::new(),
+                flushes: BTreeMap::new(),
+                is_disk_low: false,
                 events: Vec::new(),
                 notices: Vec::new(),
                 is_stalled: false,
@@ -76,6 +148,7 @@ impl Net {
             hosts: (0..hosts).map(host).collect(),
             now: START,
             cut: BTreeSet::new(),
+            drops: Box::new(|_, _, _| false),
             recorded: None,
             counter: 0,
         }
@@ -86,6 +159,36 @@ impl Net {
         let mut net = Self::new(3);
         net.start_all();
         net
+    }
+
+    /// Hosts that each lead a data group.
+    pub(crate) fn with_groups(hosts: usize) -> Self {
+        let mut net = Self::new(hosts);
+        for host in &mut net.hosts {
+            (host.config.info.shards, host.config.log_retention_bytes) = (1, 64 << 20);
+        }
+        net.start_all();
+        net.until_balanced();
+        net
+    }
+
+    pub(crate) fn until_balanced(&mut self) {
+        self.until(|net| {
+            (0..net.hosts.len()).all(|host| {
+                net.led_by(host).len() == 1
+                    && net.view(host).groups.iter().all(|it| it.is_settled())
+            })
+        });
+        self.pass(500);
+    }
+
+    /// The data groups that a host leads.
+    pub(crate) fn led_by(&self, host: usize) -> Vec<GroupId> {
+        let led = self.hosts[host]
+            .replicas
+            .iter()
+            .filter(|it| it.1.node().is_some());
+        led.map(|it| *it.0).collect()
     }
 
     pub(crate) fn start_all(&mut self) {
@@ -101,6 +204,7 @@ impl Net {
         self.counter += 1;
         let (now, it) = (self.time_of(host), &mut self.hosts[host]);
         it.config.seed = u64::from(self.counter).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        it.flushes.clear();
         it.member = Some(Member::open(
             Arc::new(it.disk.clone()),
             it.config.clone(),
@@ -200,37 +304,34 @@ impl Net {
 
     fn turn(&mut self, host: usize) {
         let (now, it, mut packets) = (self.time_of(host), &mut self.hosts[host], Vec::new());
-        let Some(member) = &mut it.member else {
+        if it.member.is_none() {
+            return;
+        }
+        let groups: Vec<_> = it.replicas.keys().copied().collect();
+        for group in [GroupId::META].into_iter().chain(groups) {
+            it.turn(now, group, &mut packets);
+        }
+        for packet in packets {
+            self.carry(host, Routes(self.view(host)).apply(packet));
+        }
+    }
+
+    fn carry(&mut self, from: usize, packet: Packet) {
+        let to = (0..self.hosts.len()).find(|to| *packet.to == self.hosts[*to].config.info.address);
+        let to = to.filter(|to| !self.cut.contains(to) && !self.cut.contains(&from));
+        let Some(to) = to.filter(|to| !(self.drops)(from, *to, &packet)) else {
             return;
         };
-        while let Some(request) = member.next_request() {
-            member.handle(now, request);
-        }
-        let _more = member.run(now);
-        if let Some(job) = (!it.is_stalled).then(|| member.take_flush()).flatten() {
-            member.on_flushed(now, job.run());
-        }
-        if let Some(job) = (!it.is_busy).then(|| member.take_background()).flatten() {
-            member.on_background(now, job.run());
-        }
-        member.drain_released(&mut it.events);
-        member.drain_packets(&mut packets);
-        it.notices.extend(member.take_notices());
-        for packet in packets {
-            let to =
-                (0..self.hosts.len()).find(|to| *packet.to == self.hosts[*to].config.info.address);
-            let Some(to) = to.filter(|to| !self.cut.contains(to) && !self.cut.contains(&host))
-            else {
-                continue;
-            };
-            assert!(packet.bytes.len() <= packet.lane.packet_bytes_max());
-            self.recorded
-                .iter_mut()
-                .for_each(|all| all.push((to, packet.bytes.clone())));
-            let now = self.time_of(to);
-            if let Some(member) = &mut self.hosts[to].member {
-                member.on_packet(now, packet.bytes);
-            }
+        assert!(packet.bytes.len() <= packet.lane.packet_bytes_max());
+        self.recorded
+            .iter_mut()
+            .for_each(|all| all.push((to, packet.bytes.clone())));
+        let (now, it) = (self.time_of(to), &mut self.hosts[to]);
+        let routes = it.member.as_ref().map(|it| Routes(it.view()));
+        if let Some(packet) = routes.and_then(|it| it.relay(&packet.bytes)) {
+            self.carry(to, packet);
+        } else if let Some(member) = it.member_of(Packet::group_of(&packet.bytes)) {
+            member.on_packet(now, packet.bytes);
         }
     }
 

@@ -85,3 +85,34 @@ pub struct AttachedWatch {
     /// The events that [`crate::WatchRequest::Drained`] has yet to report.
     pub in_flight: u32,
 }
+
+/// What remains of the graces in progress, in milliseconds. A planned move passes it to the next
+/// engine, which would otherwise start them again. Needs cluster version 2.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemainingGraces {
+    pub(crate) queues: Vec<(QueueId, RemainingGrace)>,
+    /// The owners of exclusive queues.
+    pub(crate) owners: Vec<(Origin, u64)>,
+}
+
+/// One queue of [`RemainingGraces`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RemainingGrace {
+    pub(crate) leases: Vec<(MessageId, u64)>,
+    /// `None` unless the queue waits for all its subscriptions.
+    pub(crate) subscriptions_ms: Option<u64>,
+    pub(crate) sole_ms: Option<u64>,
+}
+
+impl RemainingGraces {
+    /// Whether no grace is in progress.
+    pub const fn is_empty(&self) -> bool {
+        self.queues.is_empty() && self.owners.is_empty()
+    }
+
+    /// An upper bound of the encoded size.
+    pub fn weight_bytes(&self) -> usize {
+        let of_queues = self.queues.iter().map(|it| 1 + it.1.leases.len());
+        32 * (of_queues.sum::<usize>() + self.owners.len())
+    }
+}

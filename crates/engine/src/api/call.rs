@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis, ParameterKey,
-    QueueId, Subject, ThrottleSpec, VhostId,
+    QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
 };
 
 /// A request from one engine to another.
@@ -60,6 +60,8 @@ pub(crate) enum Order {
     },
     /// Deletes a queue if it is frozen.
     Drop(QueueId),
+    /// Gives a frozen queue the graces that it resumes when it is activated.
+    KeepGraces(RemainingGraces),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,6 +80,8 @@ pub(crate) enum ReturnKind {
     Relayed(Vec<Fate>),
     /// One for each ask. The flag says that the grantor lacks the group's declarations.
     Granted(Vec<Grant>, bool),
+    /// The last part of a queue that waits for detached consumers.
+    ExportedWithGraces(Part, RemainingGraces),
 }
 
 /// The part of the catalog that data groups need.
@@ -220,6 +224,7 @@ impl Call {
             CallKind::Order { order, .. } => match order {
                 Order::Share(it) => it.weight_bytes(),
                 Order::Import(part) => part.bytes(),
+                Order::KeepGraces(it) => it.weight_bytes(),
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
                 Order::Check(_)
@@ -263,6 +268,8 @@ impl Return {
     pub(crate) fn weight_bytes(&self) -> usize {
         if let ReturnKind::Exported(part) = &self.0 {
             part.bytes()
+        } else if let ReturnKind::ExportedWithGraces(part, graces) = &self.0 {
+            part.bytes() + graces.weight_bytes()
         } else {
             0
         }

@@ -91,6 +91,8 @@ pub struct ClusterView {
     pub has_caught_up: bool,
     /// The damage that this node has found in its own data.
     pub damage: Option<String>,
+    /// This node's disk has failed to take a write in the last seconds, and has no alarm.
+    pub is_disk_stalled: bool,
     /// The leader, if this node knows one.
     pub leader: Option<NodeId>,
     /// The Raft term.
@@ -107,6 +109,8 @@ pub struct ClusterView {
     pub nodes: Vec<NodeView>,
     /// The data groups, by number.
     pub groups: Vec<GroupView>,
+    /// The nodes to which the direct link is down, each with the node that relays its packets.
+    pub relays: Vec<(NodeId, NodeId)>,
 }
 
 /// One data group of a [`ClusterView`].

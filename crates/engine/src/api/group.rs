@@ -126,6 +126,11 @@ pub enum GroupRequest {
     Call(Call),
     /// The result of this engine's call; `None` if the outcome is unknown.
     Return(Option<Return>),
+    /// These consumers are connected, but their node does not know where their queues are. A group
+    /// that serves one of the queues renews its consumer's grace. Needs cluster version 2.
+    RenewGraces(Vec<crate::AttachedConsumer>),
+    /// From the engine's own node after a handover. It has no reply.
+    ResumeGraces(crate::RemainingGraces),
 }
 
 /// The reply to a [`GroupRequest`].
@@ -146,6 +151,8 @@ pub enum GroupReply {
     Call(GroupId, Call),
     /// The answer to `Call`.
     Return(Return),
+    /// The answer to `RenewGraces`: those of the queues that this group serves.
+    Served(Vec<QueueId>),
 }
 
 /// Where queues are.
@@ -208,6 +215,8 @@ impl GroupRequest {
     pub(crate) fn weight_bytes(&self) -> usize {
         match self {
             Self::Locate(keys) => keys.len() * 128,
+            Self::RenewGraces(all) => all.iter().map(|it| 256 + it.held.len() * 32).sum(),
+            Self::ResumeGraces(it) => it.weight_bytes(),
             Self::Call(call) => call.weight_bytes(),
             Self::Return(result) => result.as_ref().map_or(0, Return::weight_bytes),
             Self::ListHomes(_) | Self::Census | Self::Move { .. } | Self::Hold(_) => 0,
@@ -221,6 +230,7 @@ impl GroupReply {
         match self {
             Self::Located(it) => it.places.len() * 128,
             Self::Homes(homes) => homes.len() * 64,
+            Self::Served(queues) => size_of_val(queues.as_slice()),
             Self::Call(_, call) => call.weight_bytes(),
             Self::Return(result) => result.weight_bytes(),
             Self::Census(_) | Self::MoveGroup(..) | Self::Held(_) => 0,

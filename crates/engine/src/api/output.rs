@@ -86,8 +86,8 @@ impl fmt::Display for Outcome {
             }
             Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
             Self::Partial => {
-                "a queue refused a message, and queues in other groups may have stored theirs; \
-                 the outcome of the request is unknown"
+                "a queue refused a message or a late acknowledgement, and queues in other groups \
+                 may have committed their part; the outcome of the request is unknown"
             }
         })
     }

@@ -209,11 +209,20 @@ pub enum SettleError {
         is_elsewhere: bool,
     },
     /// The connection's lease has ended, and another connection holds the message. To a client it
-    /// means `MessageNotFound`. Needs cluster version 2.
+    /// means `MessageNotFound`. In a transaction, it is any lost lease, and nothing was committed.
+    /// Needs cluster version 2.
     Superseded,
 }
 
 impl Settlement {
+    /// Whether the client returns the message to its queue, as the end of its lease would.
+    pub const fn is_requeue(self) -> bool {
+        matches!(
+            self,
+            Self::Requeue | Self::RejectAndRequeue | Self::Nack { requeue: true }
+        )
+    }
+
     /// The exact lease named by the settlement, if any: consumer, deliveries, redrives.
     pub(crate) const fn of_lease(self) -> Option<(u64, u32, u32)> {
         match self {

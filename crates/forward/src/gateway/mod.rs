@@ -151,6 +151,16 @@ impl Gateway {
         self.end_sessions(|it| it.channel.is_silent(now));
     }
 
+    /// Closes the connections of nodes that have left the cluster. They get no grace, because they
+    /// cannot attach again.
+    pub fn retain_nodes(&mut self, is_member: impl Fn(NodeId) -> bool) {
+        while let Some(at) = self.sessions.iter().position(|it| !is_member(it.node))
+            && let Some(session) = self.sessions.remove(at)
+        {
+            session.end(&ConnRequest::Disconnect, &mut self.cleanup);
+        }
+    }
+
     /// When [`Self::run`] must next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
@@ -211,7 +221,7 @@ impl Gateway {
     fn end_session(&mut self, at: usize) {
         if let Some(session) = self.sessions.remove(at) {
             self.resets.insert(session.node, session.id);
-            session.end(&mut self.cleanup);
+            session.end(&ConnRequest::Detach, &mut self.cleanup);
         }
     }
 }

@@ -187,10 +187,9 @@ impl Session {
         self.has_paused && !self.channel.has_messages()
     }
 
-    /// Appends the requests that detach the connections, and return what they were not sent.
-    pub(super) fn end(self, cleanup: &mut VecDeque<Request>) {
-        let detach = |conn: &ConnId| Request::Conn(*conn, ConnRequest::Detach);
-        cleanup.extend(self.conns.iter().map(detach));
+    /// Appends `last` for each connection, and the requests that return what they were not sent.
+    pub(super) fn end(self, last: &ConnRequest, cleanup: &mut VecDeque<Request>) {
+        cleanup.extend(self.conns.iter().map(|it| Request::Conn(*it, last.clone())));
         // Newest first, so that list items regain their order.
         for (message, _) in self.outbox.iter().rev() {
             if let GatewayMessage::Event(conn, event) = message

@@ -2,6 +2,7 @@
 //!
 //! The meta group first gets the items whose group is not known, and names the other groups that
 //! need them. A transaction settles nothing before every group has what it publishes.
+//! If it spans groups, it first checks its leases, so that a late commit publishes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +10,12 @@ use std::sync::Arc;
 use tanda_engine::{
     Event, GroupId, Millis, Outcome, PublishBatch, PublishError, PublishResult, PublishTarget,
     QueueEvent, QueueId, QueueKey, QueueRequest, Reasons, SettleBatch, SettleError, SettleResult,
-    Settlement, Span,
+    Settlement,
 };
 
 use super::item_queues::{queue_name, settle_key};
 use super::operation::Kind;
-use super::part::{Failure, Part, compact, joined};
+use super::part::{Failure, Part, joined};
 use super::places::Places;
 
 /// The result of an item that no group has stored yet.
@@ -38,6 +39,8 @@ pub(super) struct Batch {
     parts: BTreeMap<GroupId, Part>,
     /// A part has changed something.
     has_effect: bool,
+    /// This is a transaction whose leases have not been checked.
+    needs_check: bool,
     failure: Option<Failure>,
     /// The groups of the queues that the batch names.
     placed: BTreeMap<Arc<str>, GroupId>,
@@ -67,6 +70,7 @@ impl Batch {
             settlements: Vec::new(),
             parts: BTreeMap::new(),
             has_effect: false,
+            needs_check: kind == Kind::Transaction,
             failure: None,
             placed: BTreeMap::new(),
         };
@@ -142,8 +146,20 @@ impl Batch {
         if !unknown.is_empty() {
             return Err(unknown);
         }
-        self.copies.clear();
         let is_one_group = parts.len() == 1 && parts.keys().eq(settlements.keys());
+        if !is_one_group
+            && parts.len() + settlements.len() > 1
+            && core::mem::take(&mut self.needs_check)
+        {
+            let check = |(group, all)| {
+                (
+                    group,
+                    self.send(group, Part::check(all, &self.settle), Some(0)),
+                )
+            };
+            return Ok(settlements.into_iter().map(check).collect());
+        }
+        self.copies.clear();
         if parts.is_empty() || is_one_group {
             self.settlements.clear();
             for (group, items) in settlements {
@@ -214,37 +230,8 @@ impl Batch {
     }
 
     fn send(&mut self, group: GroupId, part: Part, as_of: Option<u64>) -> QueueRequest {
-        let (whole, all) = (&self.publish, &self.settle);
-        let items = part
-            .items
-            .iter()
-            .filter_map(|at| whole.items.get(*at as usize));
-        let mut publish = PublishBatch {
-            items: items.copied().collect(),
-            routes: part.routes.clone(),
-            data: whole.data.clone(),
-            extra_keys: Vec::new(),
-            as_of,
-            ..*whole
-        };
-        if as_of.is_none() {
-            publish.routes.clone_from(&whole.routes);
-            publish.extra_keys.clone_from(&whole.extra_keys);
-        } else {
-            for (item, queues) in publish.items.iter_mut().zip(&part.targets) {
-                (item.target, item.extra_keys) = (PublishTarget::Queues(*queues), Span::default());
-            }
-            compact(&mut publish);
-        }
-        let items = part
-            .settlements
-            .iter()
-            .filter_map(|at| all.items.get(*at as usize));
-        let settle = SettleBatch {
-            vhost: all.vhost,
-            data: all.data.clone(),
-            items: items.copied().collect(),
-        };
+        let publish = part.publishes(&self.publish, as_of);
+        let settle = part.settlements(&self.settle);
         self.parts.insert(group, part);
         if self.kind == Kind::Transaction {
             QueueRequest::Transaction(publish, settle)
@@ -279,10 +266,16 @@ impl Batch {
     }
 
     /// Takes the reply of a part. Returns whether the group lacked one of its queues.
-    pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> bool {
+    pub(super) fn on_reply(&mut self, group: GroupId, mut event: Event) -> bool {
         let Some(part) = self.parts.remove(&group) else {
             return false;
         };
+        if let Event::Queue(_, QueueEvent::Committed(_, settled)) = &mut event {
+            part.redirect_commit(settled);
+        }
+        if part.is_check {
+            return self.on_checked(&part, event);
+        }
         let unsent = self.copies.len() + self.settlements.len();
         let is_routed = !part.routed.is_empty();
         match event {
@@ -302,6 +295,19 @@ impl Batch {
             }
         }
         self.copies.len() + self.settlements.len() > unsent || is_routed && !part.targets.is_empty()
+    }
+
+    fn on_checked(&mut self, part: &Part, event: Event) -> bool {
+        let Event::Queue(_, QueueEvent::Committed(_, settled)) = event else {
+            self.abandon();
+            return false;
+        };
+        let is_elsewhere = settled.contains(&Err(SettleError::Elsewhere));
+        self.needs_check |= is_elsewhere;
+        if settled.contains(&Err(SettleError::Superseded)) {
+            self.add_committed(part, Vec::new(), settled, false);
+        }
+        is_elsewhere
     }
 
     fn add_published(&mut self, part: &Part, results: Vec<PublishResult>) {
@@ -357,7 +363,8 @@ impl Batch {
         let is_refused = published
             .iter()
             .any(|it| matches!(it, PublishResult::Refused(_)) && !lacks_queue(it))
-            || settled.contains(&Err(SettleError::Forbidden));
+            || settled.contains(&Err(SettleError::Forbidden))
+            || settled.contains(&Err(SettleError::Superseded));
         let is_misdirected = published.iter().any(lacks_queue)
             || settled.contains(&Err(SettleError::Elsewhere)) && !is_routed;
         if is_misdirected && !is_refused {

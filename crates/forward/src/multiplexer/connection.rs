@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    AdminRequest, ConnLimits, ConnRequest, Event, GroupId, Located, ReplyTo, Request, SubId,
-    SubRequest,
+    AdminRequest, AttachedConsumer, ConnLimits, ConnRequest, Event, GroupId, Located, ReplyTo,
+    Request, SubId, SubRequest,
 };
 
 use super::batch::Batch;
@@ -43,6 +43,10 @@ impl Connection {
             self.held.push_back(request);
             self.advance(cx);
         }
+    }
+
+    pub(super) fn following(&self) -> impl Iterator<Item = &AttachedConsumer> {
+        self.dispatcher.pipeline.following()
     }
 
     pub(super) fn is_idle(&self) -> bool {

@@ -17,6 +17,7 @@ pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
 pub(super) enum Requester {
     Engine(Caller),
     Connection(ConnId),
+    Renewal,
 }
 
 #[derive(Debug)]

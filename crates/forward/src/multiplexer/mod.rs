@@ -18,6 +18,7 @@ mod pipeline;
 mod places;
 mod pools;
 mod receipts;
+mod renewal;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ use tanda_engine::{
 use self::connection::Connection;
 use self::links::{Cx, Links, OWN, Requester};
 use self::receipts::Receipts;
+use self::renewal::Renewal;
 use crate::{Downstream, Leader, Upstream};
 
 /// The routers of one node, one for each group.
@@ -40,6 +42,7 @@ pub struct Multiplexer {
     has_groups: bool,
     cluster_version: u16,
     receipts: Receipts,
+    renewal: Renewal,
     connections: BTreeMap<ConnId, Connection>,
     /// The connections that wait for the meta group to locate a queue, and will give up.
     retries: BTreeSet<(Millis, ConnId)>,
@@ -68,6 +71,7 @@ impl Multiplexer {
             has_groups,
             cluster_version: 1,
             receipts: Receipts::new(incarnation),
+            renewal: Renewal::default(),
             connections: BTreeMap::new(),
             retries: BTreeSet::new(),
             events: Vec::new(),
@@ -140,9 +144,13 @@ impl Multiplexer {
             self.retries.remove(&(at, conn));
             self.with_connection(now, conn, Connection::advance);
         }
+        if self.has_groups && self.cluster_version >= 2 {
+            let following = self.connections.values().flat_map(Connection::following);
+            self.renewal.run(now, &mut self.links, following);
+        }
     }
 
-    /// When [`Self::run`] must next be called.
+    /// When [`Self::run`] must next be called, besides at each tick of the node.
     pub fn next_deadline(&self) -> Option<Millis> {
         let retry = self.retries.first().map(|it| it.0);
         self.links.next_deadline().into_iter().chain(retry).min()
@@ -203,6 +211,11 @@ impl Multiplexer {
                     None
                 };
                 self.returns.push((caller, result));
+            }
+            Some(Requester::Renewal) => {
+                if let Some(GroupReply::Served(queues)) = reply {
+                    Renewal::on_served(&mut self.links, group, queues);
+                }
             }
             Some(Requester::Connection(conn)) => {
                 let located = if let Some(GroupReply::Located(it)) = reply {

@@ -1,7 +1,8 @@
 //! The part of a batch that one group gets.
 
 use tanda_engine::{
-    Outcome, PublishBatch, PublishResult, QueueId, SettleError, SettleItem, SettleResult, Span,
+    Outcome, PublishBatch, PublishResult, PublishTarget, QueueId, SettleBatch, SettleError,
+    SettleItem, SettleResult, Settlement, Span,
 };
 
 /// What one group gets.
@@ -17,6 +18,8 @@ pub(super) struct Part {
     pub(super) routed: Vec<u32>,
     /// The queues whose consumers the group has released while the part was in flight.
     pub(super) left: Vec<QueueId>,
+    /// The part only asks whether the leases of `settlements` still exist.
+    pub(super) is_check: bool,
 }
 
 /// Why a part has failed.
@@ -29,6 +32,17 @@ pub(super) enum Failure {
 }
 
 impl Part {
+    /// The check of those settlements that need their leases.
+    pub(super) fn check(mut settlements: Vec<u32>, all: &SettleBatch) -> Self {
+        let item = |at: &u32| all.items.get(*at as usize);
+        settlements.retain(|at| item(at).is_some_and(|it| !it.settlement.is_requeue()));
+        Self {
+            settlements,
+            is_check: true,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn add(&mut self, at: u32, id: QueueId) {
         let end = u32::try_from(self.routes.len()).unwrap_or(u32::MAX);
         match self.targets.last_mut() {
@@ -39,6 +53,50 @@ impl Part {
             }
         }
         self.routes.push(id);
+    }
+
+    /// This part of the publishes. `as_of` is `None` if the meta group is to route them.
+    pub(super) fn publishes(&self, whole: &PublishBatch, as_of: Option<u64>) -> PublishBatch {
+        let items = self
+            .items
+            .iter()
+            .filter_map(|at| whole.items.get(*at as usize));
+        let mut publish = PublishBatch {
+            items: items.copied().collect(),
+            routes: self.routes.clone(),
+            data: whole.data.clone(),
+            extra_keys: Vec::new(),
+            as_of,
+            ..*whole
+        };
+        if as_of.is_none() {
+            publish.routes.clone_from(&whole.routes);
+            publish.extra_keys.clone_from(&whole.extra_keys);
+        } else {
+            for (item, queues) in publish.items.iter_mut().zip(&self.targets) {
+                (item.target, item.extra_keys) = (PublishTarget::Queues(*queues), Span::default());
+            }
+            compact(&mut publish);
+        }
+        publish
+    }
+
+    /// This part of the settlements.
+    pub(super) fn settlements(&self, all: &SettleBatch) -> SettleBatch {
+        let items = self
+            .settlements
+            .iter()
+            .filter_map(|at| all.items.get(*at as usize));
+        let mut items: Vec<_> = items.copied().collect();
+        for item in items.iter_mut().filter(|_| self.is_check) {
+            // This changes nothing about a lease that ends with its connection.
+            item.settlement = Settlement::Extend { by_ms: 0 };
+        }
+        SettleBatch {
+            vhost: all.vhost,
+            data: all.data.clone(),
+            items,
+        }
     }
 
     /// Prepares a settlement for the next group of its queue. Returns false if its result is final.
@@ -54,6 +112,16 @@ impl Part {
             }) => {
                 item.queue.restrict(deliveries);
                 is_elsewhere || has_left
+            }
+        }
+    }
+
+    /// A lease that the group lacks may only wait for its released consumer, so the transaction must
+    /// be sent again.
+    pub(super) fn redirect_commit(&self, results: &mut [SettleResult]) {
+        for it in results {
+            if *it == Err(SettleError::Superseded) && !self.left.is_empty() {
+                *it = Err(SettleError::Elsewhere);
             }
         }
     }
@@ -91,7 +159,7 @@ pub(super) fn joined(
 }
 
 /// Leaves out the bytes of other groups' items, if they are most of the data.
-pub(super) fn compact(batch: &mut PublishBatch) {
+fn compact(batch: &mut PublishBatch) {
     let own: usize = batch.items.iter().map(|it| it.content.len as usize).sum();
     if 2 * own + 4096 >= batch.data.len() {
         return;

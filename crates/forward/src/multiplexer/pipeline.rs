@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{GroupId, Millis, QueueId};
+use tanda_engine::{AttachedConsumer, GroupId, Millis, QueueId};
 
 use super::operation::{Kind, Operation, Work};
 
@@ -26,7 +26,12 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(super) fn add(&mut self, now: Millis, token: u32, work: Work) -> u64 {
+    pub(super) fn add(&mut self, now: Millis, token: u32, mut work: Work) -> u64 {
+        if let Work::Batch(batch) = &mut work {
+            // The part for the meta group overtakes these consumers.
+            let queues = self.following().filter_map(|it| it.queue);
+            queues.for_each(|queue| batch.on_left(GroupId::META, queue));
+        }
         self.count += 1;
         let first = if let Work::Adopt(_) = work {
             0
@@ -65,6 +70,16 @@ impl Pipeline {
             .first()
             .copied()
             .filter(|_| self.draining.is_empty())
+    }
+
+    /// The consumers that have left a group, and have not been sent to the next.
+    pub(super) fn following(&self) -> impl Iterator<Item = &AttachedConsumer> {
+        self.all.range(..FIRST_NUMBER).filter_map(|(_, it)| {
+            let Work::Adopt(consumer) = &it.work else {
+                return None;
+            };
+            Some(&**consumer)
+        })
     }
 
     pub(super) fn waiting(&self) -> impl Iterator<Item = &Operation> {

@@ -1,7 +1,7 @@
 //! The requests that wait for a session, or for its window.
 
 use std::collections::VecDeque;
-use tanda_engine::{SubId, SubRequest};
+use tanda_engine::{AttachedConsumer, ConnRequest, SubId, SubRequest};
 
 use tanda_engine::{Millis, Request};
 
@@ -66,6 +66,16 @@ impl Backlog {
             Some(*sub) != of
         });
         changes
+    }
+
+    /// The consumers that wait to be adopted.
+    pub(super) fn adopted(&self) -> impl Iterator<Item = AttachedConsumer> {
+        self.requests.iter().filter_map(|it| {
+            let Request::Conn(_, ConnRequest::Adopt(consumer)) = &it.request else {
+                return None;
+            };
+            Some(AttachedConsumer::clone(consumer))
+        })
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The node's connections, with the requests and events that are on their way.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_engine::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
 
@@ -9,7 +9,7 @@ use super::connection::Connection;
 use super::pending::Aftermath;
 use super::retry::Ending;
 use crate::undo::{is_undo, undo_request};
-use tanda_engine::{AttachedConsumer, SubId};
+use tanda_engine::{AttachedConsumer, QueueEvent, QueueId, SubId};
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
@@ -155,6 +155,27 @@ impl Connections {
             consumers.on_change(sub?.token, &change);
         }
         consumers.take(number)
+    }
+
+    /// The consumers that the next session attaches or adopts.
+    pub(super) fn consumers(&mut self) -> Vec<AttachedConsumer> {
+        let known = self
+            .all
+            .values_mut()
+            .flat_map(|it| it.consumers().attached());
+        known.chain(self.backlog.adopted()).collect()
+    }
+
+    /// Releases the consumers of these queues, as the engine would have.
+    pub(super) fn release(&mut self, queues: &BTreeSet<QueueId>) {
+        for (conn, connection) in &mut self.all {
+            for it in connection.consumers().attached() {
+                if it.queue.is_some_and(|id| queues.contains(&id)) {
+                    self.events
+                        .push((*conn, Event::Queue(it.token, QueueEvent::Left(it.number))));
+                }
+            }
+        }
     }
 
     /// Whether every unanswered request is a blocking one.

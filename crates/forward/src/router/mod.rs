@@ -7,7 +7,9 @@ mod consumers;
 mod pending;
 mod retry;
 
-use tanda_engine::{ConnId, Event, Millis, NodeId, Request};
+use std::collections::BTreeSet;
+
+use tanda_engine::{ConnId, Event, Millis, NodeId, QueueId, Request};
 
 use self::connections::Connections;
 use self::retry::Ending;
@@ -231,6 +233,26 @@ impl Router {
     /// Whether a gateway has accepted the router, and takes its requests.
     pub(crate) fn has_session(&self) -> bool {
         self.availability == Availability::Available
+    }
+
+    /// The consumers that would not hear if their queue left the group.
+    pub(crate) fn detached_consumers(&mut self) -> Vec<AttachedConsumer> {
+        if self.has_session() {
+            return Vec::new();
+        }
+        let mut all = self.connections.consumers();
+        // This may last for hours, and `on_moved` then releases a consumer at once.
+        if self.availability == Availability::Refusing {
+            all.iter_mut().for_each(|it| it.held = Vec::new());
+        }
+        all
+    }
+
+    /// Another group serves these queues. Their consumers follow once no request waits for them.
+    pub(crate) fn on_moved(&mut self, queues: &BTreeSet<QueueId>) {
+        if self.availability == Availability::Refusing {
+            self.connections.release(queues);
+        }
     }
 
     /// Removes a consumer whose queue has left the group, with the changes that were not sent.

@@ -19,7 +19,7 @@ use std::{io, pin::Pin, sync::Arc, time::Duration};
 use tanda_api::identity;
 use tanda_engine::{Event, Millis, Request};
 use tanda_session::{
-    Buffers, Session, Work, earlier,
+    Buffers, LeaseGuard, Session, Work,
     login::{Authentication, LoginError},
 };
 use tokio::{
@@ -77,6 +77,7 @@ pub(super) struct Connection<P: Protocol> {
     /// When bytes last arrived.
     read_at: Instant,
     output: Output,
+    lease_guard: LeaseGuard,
     /// When the peer is probed next; `None` unless an alarm blocks it.
     probe_at: Option<Instant>,
     /// Reused buffers; empty between rounds.
@@ -144,6 +145,7 @@ impl<P: Protocol> Connection<P> {
             now,
             read_at: Instant::now(),
             output: Output::default(),
+            lease_guard: LeaseGuard::default(),
             probe_at: None,
             events: Vec::new(),
             requests: Vec::new(),
@@ -345,10 +347,7 @@ impl<P: Protocol> Connection<P> {
     /// rejections produce responses), so it loops until none makes progress.
     fn settle(&mut self) -> io::Result<()> {
         loop {
-            // Pending output may no longer be permitted.
-            if self.broadcasts.principals.has_changed().unwrap_or(false) {
-                self.on_principals(self.service.clock.now());
-            }
+            self.check_output()?;
             for event in self.session.take_audit() {
                 self.service.audit.note(self.stream.peer_addr(), &event);
             }
@@ -394,6 +393,7 @@ impl<P: Protocol> Connection<P> {
     /// Tracks whether the shard knows the connection. The shard must have the mailbox before the
     /// first request.
     fn note(&mut self, request: &Request) {
+        self.lease_guard.on_request(request);
         if self.registration.note(request, &self.mailbox) {
             self.handshake_done = self.slot.begin();
             self.stream.on_handshake_done();
@@ -466,22 +466,5 @@ impl<P: Protocol> Connection<P> {
             Some(_) => since + FORCED_WRITE_TIMEOUT,
             None => since + self.service.frame_timeout,
         })
-    }
-
-    /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
-    /// wakeup is cheaper than a reset on every read.
-    fn arm(&mut self, timer: Pin<&mut Sleep>) {
-        let session = earlier(self.session.next_deadline(), self.credentials_expiry());
-        let session = earlier(session, self.presence.deadline());
-        let session = session.map(|at| Instant::from_std(self.service.clock.instant_of(at)));
-        let next = earlier(
-            earlier(session, self.probe_at),
-            earlier(self.frame_deadline(), self.write_deadline()),
-        );
-        let next = earlier(next, self.reservation.deadline(self.woke_at));
-        let next = next.unwrap_or_else(|| self.woke_at + Duration::from_hours(1));
-        if timer.is_elapsed() || next < timer.deadline() {
-            timer.reset(next);
-        }
     }
 }

@@ -14,12 +14,12 @@ use std::{
 
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_cluster::{Handoff, Member, Packet};
-use tanda_engine::{ClusterView, ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
-use tanda_node::{Node, Tables};
+use tanda_engine::{ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
+use tanda_node::Node;
 use tokio::sync::watch;
 
 use super::{
-    BackupReply, Control, DeletedVhosts, InboxLimits, ShardInbox, ShardStatus, ShardTaken,
+    BackupReply, Control, InboxLimits, ShardInbox, ShardStatus, ShardTaken,
     counters::{GroupCounters, NodeCounters},
     dead_letter_log::DeadLetterLog,
     deferred::Deferred,
@@ -29,12 +29,12 @@ use super::{
     member_dispatch::Dispatch,
     members::{MemberHandle, Members},
     memory_report::MemoryReport,
+    meta_parts::MetaParts,
     outboxes::Outboxes,
-    replicas::Replicas,
     script_done,
     store_report::StoreReport,
     sync::Finished,
-    watches::{Watches, note_memory},
+    watches::note_memory,
 };
 use crate::{alarms::Alarms, clock::Clock, disk::RealDisk, script::ScriptHost};
 
@@ -70,30 +70,6 @@ impl Part {
         match self {
             Self::Meta(_) => GroupId::META,
             Self::Replica(group) => *group,
-        }
-    }
-}
-
-/// What only the member of the meta group has, which serves the node's connections.
-pub(super) struct MetaParts {
-    pub(super) watches: Watches,
-    pub(super) view: watch::Sender<Arc<ClusterView>>,
-    pub(super) deleted_vhosts: watch::Sender<DeletedVhosts>,
-    pub(super) replicas: Replicas,
-}
-
-impl MetaParts {
-    fn publish(&mut self, member: &mut Member<RealDisk>) {
-        self.watches.publish(tables_of(member));
-        if !Arc::ptr_eq(&self.view.borrow(), member.view()) {
-            self.view.send_replace(Arc::clone(member.view()));
-        }
-        let deleted = member.take_deleted_vhosts();
-        if !deleted.is_empty() {
-            (self.deleted_vhosts).send_modify(|gone| Arc::make_mut(gone).extend(deleted));
-        }
-        for command in member.take_replica_commands() {
-            self.replicas.apply(command);
         }
     }
 }
@@ -429,15 +405,6 @@ impl MemberDriver {
         {
             drop(reply.send(backup));
         }
-    }
-}
-
-pub(super) const fn tables_of(member: &Member<RealDisk>) -> Tables<'_> {
-    Tables {
-        keys: member.keys(),
-        users: member.users(),
-        quotas: member.quotas(),
-        vhosts: member.vhost_count(),
     }
 }
 

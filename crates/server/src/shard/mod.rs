@@ -18,14 +18,17 @@ mod gather;
 mod guard;
 mod inbox;
 mod instance;
+mod lease;
 mod mailbox;
 mod member_dispatch;
 mod member_driver;
 mod members;
 mod memory_report;
+mod meta_parts;
 mod outboxes;
 mod pace;
 mod pieces;
+mod relay;
 mod replicas;
 mod store_report;
 mod sync;
@@ -68,8 +71,9 @@ use self::{
     driver::{Driver, Helpers},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
-    member_driver::{MemberDriver, MetaParts, NodeParts, Part, tables_of},
+    member_driver::{MemberDriver, NodeParts, Part},
     members::Members,
+    meta_parts::{MetaParts, tables_of},
     replicas::Replicas,
     sync::{Finished, Worker},
     watches::Watches,
@@ -140,6 +144,9 @@ pub(crate) struct ShardStatus {
 #[derive(Clone, Debug)]
 pub(crate) struct Shard {
     instance: instance::Instance,
+    /// These are `None` on a single node with one shard.
+    pub(crate) lease: Option<Arc<lease::SharedLease>>,
+    relay: Option<Arc<relay::Relay>>,
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
     cluster: Option<watch::Receiver<Arc<ClusterView>>>,
@@ -204,6 +211,8 @@ impl Shard {
         // Operators see the connections of all nodes, so their IDs should differ.
         let prefix = u64::try_from(random::u128() >> 104).unwrap_or(0) << 40;
         let (mut shard, watches) = Self::new(limits, tables_of(&member), prefix + 1);
+        let relay = Arc::clone(shard.relay.insert(Arc::new(relay::Relay::new(send))));
+        let send = relay.sender();
         let (view, cluster) = watch::channel(Arc::clone(member.view()));
         shard.transfers = Some(Arc::new(Transfers::new(Arc::clone(&send), cluster.clone())));
         shard.rpc = Some(Arc::new(Rpc::new(Arc::clone(&send), cluster.clone())));
@@ -221,6 +230,8 @@ impl Shard {
         };
         let part = Part::Meta(Box::new(MetaParts {
             watches,
+            relay,
+            lease: Arc::clone(shard.lease.insert(Arc::default())),
             view,
             deleted_vhosts: shard.deleted_vhosts.clone(),
             replicas: Replicas::new(node.clone(), groups),
@@ -239,6 +250,8 @@ impl Shard {
         });
         let shard = Self {
             instance: instance::Instance::random(),
+            lease: None,
+            relay: None,
             inbox: Arc::new(ShardInbox::new(limits)),
             principals,
             quotas: Arc::default(),
@@ -267,6 +280,9 @@ impl Shard {
 
     /// Passes on a packet from another node. Waits while the shard is behind.
     pub(crate) async fn on_packet(&self, packet: Bytes) {
+        if self.relay.as_ref().is_some_and(|it| it.pass_on(&packet)) {
+            return;
+        }
         if let Some((transfers, packet)) = self.transfers().zip(BackupPacket::decode(&packet)) {
             return transfers.on_packet(self, packet);
         }

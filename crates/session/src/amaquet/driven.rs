@@ -138,6 +138,10 @@ impl Session for AmaquetSession {
         }
     }
 
+    fn has_unsent_deliveries(&self) -> bool {
+        self.link.outbound.has_deliveries()
+    }
+
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {
         self.set_now(now);
         self.lacks_memory = is_paused;

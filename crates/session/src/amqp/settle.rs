@@ -168,10 +168,11 @@ impl Open {
         };
         let mut lost = channel.unacked.lose(consumer);
         if let Mode::Tx(tx) = &mut channel.mode {
-            let before = tx.settled.len();
-            tx.settled
-                .retain(|(_, message, _)| message.consumer != consumer);
-            lost += before - tx.settled.len();
+            for (_, message, _) in tx.settled.iter_mut().filter(|it| it.1.consumer == consumer) {
+                message.consumer = HeldMessage::LOST;
+                lost += 1;
+            }
+            tx.settled.retain(affects_commit);
         }
         add(
             &mut self.pool_freed,
@@ -258,7 +259,7 @@ fn settle_in_tx(
         let message = message.ok_or_else(|| unknown_tag(tags.tag))?;
         taken.push((tags.tag, message, settlement));
     }
-    taken.retain(|(_, message, _)| message.consumer != HeldMessage::LOST);
+    taken.retain(affects_commit);
     if settlement == Settlement::Ack {
         channel.acked += taken.len() as u64;
     }
@@ -266,6 +267,11 @@ fn settle_in_tx(
         tx.settled.append(&mut taken);
     }
     Ok(())
+}
+
+/// A reclaimed message is already requeued. Any other settlement of it fails the commit.
+const fn affects_commit((_, message, settlement): &(u64, HeldMessage, Settlement)) -> bool {
+    message.consumer != HeldMessage::LOST || !settlement.is_requeue()
 }
 
 fn unknown_tag(tag: u64) -> Fault {

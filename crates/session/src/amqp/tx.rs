@@ -1,8 +1,8 @@
 //! `tx`: atomic publishes and settlements on a channel.
 
 use tanda_engine::{
-    PublishError, PublishResult, QueueRequest, Reasons, Request, SettleBatch, SettleResult,
-    Settlement,
+    PublishError, PublishResult, QueueRequest, Reasons, Request, SettleBatch, SettleError,
+    SettleResult, Settlement,
 };
 use tanda_wire::amqp::{Arguments, tx};
 
@@ -12,6 +12,9 @@ use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::unacked::HeldMessage;
+
+const LOST_LEASE: &str = "the transaction settles a message that the broker has requeued, after a \
+    consumer timeout or a loss of the leader; nothing was committed";
 
 /// An uncommitted settlement.
 type Settled = (u64, HeldMessage, Settlement);
@@ -66,6 +69,13 @@ impl Open {
         if tx.is_empty() {
             link.outbound.method(number, tx::CommitOk {});
             return Ok(());
+        }
+        if tx
+            .settled
+            .iter()
+            .any(|it| it.1.consumer == HeldMessage::LOST)
+        {
+            return Err(Fault::precondition(LOST_LEASE));
         }
         let Tx { batch, settled, .. } = core::mem::take(&mut **tx);
         let batch = Batch {
@@ -129,8 +139,9 @@ impl Open {
         if let Some(error) = refused {
             return self.on_commit_failed(link, number, settled, partial_commit(error, reasons));
         }
-        // As in RabbitMQ, a late ack of a message that was redelivered elsewhere does not fail the
-        // commit.
+        if done.contains(&Err(SettleError::Superseded)) {
+            return self.on_commit_failed(link, number, settled, Fault::precondition(LOST_LEASE));
+        }
         debug_assert!(done.len() == settled.len() || done.is_empty());
         for (_, message, _) in &settled {
             self.note_freed(number, message);

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, WallOffset};
+use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Outcome, Request, WallOffset};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Refusal};
 use super::keepalive::Due;
 use super::slots::Slots;
 use super::{FilaSession, LONE_LENGTH_MS, State, events};
@@ -193,6 +193,21 @@ impl Session for FilaSession {
             unanswered_bytes: self.link.slots.published_bytes(),
             delivery_bytes: self.link.outbound.delivery_bytes(),
         }
+    }
+
+    fn has_unsent_deliveries(&self) -> bool {
+        self.link.outbound.has_deliveries()
+    }
+
+    fn withdraw_deliveries(&mut self) -> bool {
+        // A subscription that continued would have lost the credit of its deliveries.
+        self.link
+            .refuse_subscriptions(&Refusal::Unavailable(Outcome::NotExecuted));
+        for lot in &self.link.outbound.withdraw(|_| false) {
+            self.link.requeue_lot(lot);
+        }
+        self.after_output();
+        true
     }
 
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {

@@ -105,9 +105,12 @@ impl Link {
 
     /// Ends the live subscriptions if this node no longer leads. Their leases continue.
     pub(super) fn check_leadership(&mut self) {
-        let Some(refusal) = self.cluster.as_ref().and_then(Cluster::subscription_end) else {
-            return;
-        };
+        if let Some(refusal) = self.cluster.as_ref().and_then(Cluster::subscription_end) {
+            self.refuse_subscriptions(&refusal);
+        }
+    }
+
+    pub(super) fn refuse_subscriptions(&mut self, refusal: &Refusal) {
         for request_id in self.slots.subscribed_ids() {
             // A pending subscription is checked when the engine answers it.
             if self.slots.is_live(request_id) {

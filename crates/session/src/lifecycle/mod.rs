@@ -35,6 +35,8 @@ pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn
 use reading::Reading;
 use state::State;
 
+const OVERLOAD: &str = "connections hold too much memory, and this one holds most";
+
 /// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
 pub struct Lifecycle<P: Protocol> {
@@ -152,6 +154,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
         }
     }
 
+    fn has_unsent_deliveries(&self) -> bool {
+        self.link.outbound.has_deliveries()
+    }
+
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {
         self.tell(now);
         self.reading.lacks_memory = is_paused;
@@ -159,17 +165,15 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn begin_shutdown(&mut self, now: Millis) {
-        self.on_dismissed(now, P::SHUTDOWN_REASON);
+        // Some clients never confirm a close, and their messages wait for it.
+        self.on_forced_close(now, P::SHUTDOWN_REASON);
     }
 
     fn on_overload(&mut self, now: Millis) {
         self.tell(now);
         match &self.state {
             State::Preamble | State::Handshake(_) => self.end(),
-            State::Open(_) => {
-                let text = "connections hold too much memory, and this one holds most";
-                self.fail(&P::resource_error(text));
-            }
+            State::Open(_) => self.fail(&P::resource_error(OVERLOAD)),
             State::Closing(_) | State::Gone => {}
         }
     }
@@ -257,10 +261,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn summary(&self) -> Option<Summary> {
-        Some(Summary {
-            is_blocked: self.is_blocked(),
-            ..self.state.open()?.summary()
-        })
+        let mut summary = self.state.open()?.summary();
+        summary.is_blocked = self.is_blocked();
+        Some(summary)
     }
 
     fn status(&self) -> Status {

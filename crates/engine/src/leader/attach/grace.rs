@@ -1,13 +1,14 @@
 //! What the leader keeps for detached connections, and until when.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::attach::RemainingGrace;
 use crate::leader::delivery::holders::Holder;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::record::clients::SoleConsumer;
 use crate::state::queue::entries::Slot;
-use crate::{ConnId, Millis, Origin, QueueId};
+use crate::{AttachedConsumer, ConnId, ConsumerState, HeldLease, Millis, Origin, QueueId};
 
 /// How long a detached connection keeps its leases, its exclusive queues and its subscriptions'
 /// places.
@@ -23,10 +24,12 @@ pub(crate) struct Awaited {
     subscriptions_until: Millis,
     sole: Option<SoleConsumer>,
     sole_until: Millis,
+    /// The graces of a frozen queue, which do not run.
+    pub(super) suspended: RemainingGrace,
 }
 
 /// Something whose grace may have ended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
     Consumers(QueueId),
     Owner(Origin),
@@ -36,8 +39,7 @@ pub(super) enum Timer {
 pub(crate) struct Grace {
     /// The exclusive queues of detached connections, with the end of their grace.
     owned: BTreeMap<Origin, (Millis, Vec<QueueId>)>,
-    /// In order, because the grace has a fixed length.
-    timers: VecDeque<(Millis, Timer)>,
+    timers: BTreeSet<(Millis, Timer)>,
     /// The queues whose clients may differ from their record.
     pub(super) changed: BTreeSet<QueueId>,
 }
@@ -64,9 +66,74 @@ impl Grace {
         (awaited.sole, awaited.sole_until) = (Some(sole), until);
     }
 
+    /// Starts the grace of a consumer again, unless it has ended.
+    pub(super) fn renew(&mut self, now: Millis, it: &AttachedConsumer, queue: &mut Queue) {
+        for held in &it.held {
+            if let Some(lease) = queue.unclaimed_lease(held) {
+                let expires_at = lease.expires_at.max(now.after_ms(GRACE_MS));
+                queue.leases.insert(
+                    held.id,
+                    Lease {
+                        expires_at,
+                        ..lease
+                    },
+                );
+            }
+        }
+        if it.state == ConsumerState::Live && queue.awaited_subscriptions() > 0 {
+            self.await_subscriptions(now, 0, queue);
+        }
+        if let Some(sole) = queue.awaited_sole().filter(|sole| sole.number == it.number) {
+            self.await_sole(now, sole, queue);
+        }
+    }
+
+    /// Shortens the graces of a queue that has just started to what remained of them.
+    pub(crate) fn resume(&mut self, now: Millis, left: &RemainingGrace, queue: &mut Queue) {
+        for (id, ms) in &left.leases {
+            if let Some(lease) = queue.leases.find(*id).filter(Lease::is_reclaim) {
+                let expires_at = lease.expires_at.min(now.after_ms(*ms));
+                queue.leases.insert(
+                    *id,
+                    Lease {
+                        expires_at,
+                        ..lease
+                    },
+                );
+            }
+        }
+        let timer = Timer::Consumers(queue.identity().id);
+        let Some(it) = &mut queue.awaited else {
+            return;
+        };
+        for (until, ms) in [
+            (&mut it.subscriptions_until, left.subscriptions_ms),
+            (&mut it.sole_until, left.sole_ms),
+        ] {
+            if let Some(ms) = ms {
+                *until = now.after_ms(ms).min(*until);
+                self.timers.insert((*until, timer));
+            }
+        }
+    }
+
+    pub(super) fn remaining_of_owners(&self, now: Millis) -> Vec<(Origin, u64)> {
+        self.owned
+            .iter()
+            .map(|(owner, it)| (*owner, now.until(it.0)))
+            .collect()
+    }
+
+    pub(super) fn resume_owner(&mut self, owner: Origin, until: Millis) {
+        if let Some(it) = self.owned.get_mut(&owner).filter(|it| until < it.0) {
+            it.0 = until;
+            self.timers.insert((until, Timer::Owner(owner)));
+        }
+    }
+
     fn arm(&mut self, now: Millis, timer: Timer) -> Millis {
         let until = now.after_ms(GRACE_MS);
-        self.timers.push_back((until, timer));
+        self.timers.insert((until, timer));
         until
     }
 
@@ -77,15 +144,45 @@ impl Grace {
     }
 
     pub(super) fn pop_due(&mut self, now: Millis) -> Option<Timer> {
-        Some(self.timers.pop_front_if(|it| it.0 <= now)?.1)
+        self.next_time().filter(|at| *at <= now)?;
+        Some(self.timers.pop_first()?.1)
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        self.timers.front().map(|it| it.0)
+        self.timers.first().map(|it| it.0)
     }
 }
 
 impl Queue {
+    /// The lease that is kept for this delivery.
+    pub(super) fn unclaimed_lease(&self, it: &HeldLease) -> Option<Lease> {
+        self.leases.find(it.id).filter(|lease| {
+            lease.is_reclaim() && self.is_delivery(*lease, (0, it.deliveries, it.redrives))
+        })
+    }
+
+    /// `None` if the queue waits for no consumer.
+    pub(crate) fn remaining_grace(&self, now: Millis) -> Option<RemainingGrace> {
+        let unclaimed = self.leases.iter().filter(|it| it.1.is_reclaim());
+        let mut left = RemainingGrace {
+            leases: unclaimed
+                .map(|(id, it)| (*id, now.until(it.expires_at)))
+                .collect(),
+            ..RemainingGrace::default()
+        };
+        left.leases.sort_unstable();
+        match &self.awaited {
+            Some(it) if self.home().is_frozen() => left.clone_from(&it.suspended),
+            Some(it) => {
+                let awaits_all = it.subscriptions > 0 && self.consumers.is_empty();
+                left.subscriptions_ms = awaits_all.then(|| now.until(it.subscriptions_until));
+                left.sole_ms = it.sole.map(|_| now.until(it.sole_until));
+            }
+            None => {}
+        }
+        (left != RemainingGrace::default()).then_some(left)
+    }
+
     /// The subscriptions of detached connections.
     pub(crate) fn awaited_subscriptions(&self) -> u32 {
         self.awaited.as_ref().map_or(0, |it| it.subscriptions)

@@ -5,6 +5,7 @@
 //! of each queue's clients tell it what to keep.
 
 pub(crate) mod grace;
+mod moved;
 
 use bytes::Bytes;
 
@@ -72,12 +73,8 @@ impl Engine {
         conn: ConnId,
         it: &AttachedConsumer,
     ) {
-        let (token, queues) = (it.token, &self.state.queues);
-        let index = it.queue.map_or_else(
-            || queues.find_in(it.spec.vhost, &it.spec.queue),
-            |id| queues.index_of(id),
-        );
-        let event = if self.is_elsewhere(index) {
+        let token = it.token;
+        let event = if it.is_elsewhere(self) {
             QueueEvent::Left(it.number)
         } else if self
             .attach_consumer(cx, SubId { conn, token }, it)
@@ -137,11 +134,7 @@ impl Engine {
     fn claim(&mut self, now: Millis, index: QueueIndex, number: u64, held: &[HeldLease]) {
         for it in held {
             let queue = self.state.queues.at_mut(index);
-            let Some(lease) = queue.leases.find(it.id).filter(Lease::is_reclaim) else {
-                continue;
-            };
-            let entry = queue.entries.at(lease.slot);
-            if (entry.deliveries, u32::from(entry.redrives)) == (it.deliveries, it.redrives) {
+            if let Some(lease) = queue.unclaimed_lease(it) {
                 queue.lease(lease.slot, number, Holder::UNKNOWN, now, Millis::NEVER);
                 self.hold(now, number, lease.slot);
             }
@@ -253,7 +246,9 @@ impl Engine {
                     }
                 }
                 Some(Timer::Consumers(id)) => {
-                    if let Some(index) = self.state.queues.index_of(id) {
+                    if let Some(index) = self.state.queues.index_of(id)
+                        && self.home(index).is_here()
+                    {
                         self.end_grace(cx, index);
                     }
                 }

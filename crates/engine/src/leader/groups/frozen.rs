@@ -12,7 +12,9 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::{messages::MessageChange, queue::entries::Slot, queues::QueueRole};
-use crate::{ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, ReplayError};
+use crate::{
+    ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, RemainingGraces, ReplayError,
+};
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;
@@ -40,8 +42,17 @@ impl Engine {
             }
             self.freeze(cx, index, frozen);
         }
-        self.read_part(cx, index, from)
-            .map_or(ReturnKind::Busy, ReturnKind::Exported)
+        let Some(part) = self.read_part(cx, index, from) else {
+            return ReturnKind::Busy;
+        };
+        let is_due = part.next.is_none() && self.config.cluster_version >= 2;
+        match is_due
+            .then(|| graces(self, index, cx.now))
+            .filter(|it| !it.is_empty())
+        {
+            Some(graces) => ReturnKind::ExportedWithGraces(part, graces),
+            None => ReturnKind::Exported(part),
+        }
     }
 
     fn with_dead_letters(&self, index: QueueIndex) -> impl Iterator<Item = QueueIndex> + use<> {
@@ -81,6 +92,7 @@ impl Engine {
     }
 
     fn freeze(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: Home) {
+        let graces = graces(self, index, cx.now);
         self.write_clients(cx);
         self.set_home(cx, index, home);
         for index in self.with_dead_letters(index) {
@@ -89,6 +101,7 @@ impl Engine {
             self.abandon_scripts(cx, index);
             self.drop_schedule(cx.now, index);
         }
+        graces.resume(self, cx.now);
     }
 
     /// Tells the connections that their consumers must follow the queue.
@@ -245,13 +258,16 @@ impl Engine {
 
     /// Serves a frozen queue.
     pub(super) fn activate(&mut self, cx: &mut Cx<'_>, index: QueueIndex, since: u64) {
+        let graces = graces(self, index, cx.now);
         self.set_home(cx, index, Home::Here { since });
         for index in self.with_dead_letters(index) {
+            self.state.queues.at_mut(index).awaited = None;
             self.state.queues.at_mut(index).state.reset_for_schedule();
             // Should a mixed page be unreadable, the engine has noted the damage, and the next
             // leader serves its messages.
             drop(self.schedule_queue(cx, index, 0));
         }
+        graces.resume(self, cx.now);
     }
 
     /// Removes the messages of a queue that has left the meta group.
@@ -269,6 +285,7 @@ impl Engine {
                     self.apply(index, MessageChange::Removed(*slot, cx.now));
                 }
             }
+            self.state.queues.at_mut(index).awaited = None;
             // The deduplication keys have left with the messages.
             self.state
                 .queues
@@ -277,6 +294,11 @@ impl Engine {
             self.touch(index);
         }
     }
+}
+
+fn graces(engine: &Engine, index: QueueIndex, now: Millis) -> RemainingGraces {
+    let both = engine.with_dead_letters(index);
+    RemainingGraces::of_queues(both.map(|it| engine.state.queues.at(it)), now)
 }
 
 /// A record of a part, if there is anything to put in one, and the slot at which more follow.

@@ -195,6 +195,15 @@ impl Engine {
                 return self.on_return(cx, to.token, result.map(|it| it.0));
             }
             GroupRequest::Return(_) => return,
+            GroupRequest::RenewGraces(consumers) => {
+                let served = consumers
+                    .iter()
+                    .filter_map(|it| it.renew_grace(self, cx.now));
+                GroupReply::Served(served.collect())
+            }
+            GroupRequest::ResumeGraces(graces) => {
+                return graces.resume(self, cx.now.after_ms(self.config.start_ms));
+            }
         };
         self.answer(cx, to, reply.into());
     }

@@ -165,6 +165,11 @@ impl Engine {
                 let to = it.to;
                 self.order(cx, to, Order::Import(part), Purpose::Import(id));
             }
+            Some(ReturnKind::ExportedWithGraces(part, graces)) => {
+                let to = it.to;
+                self.on_exported(cx, id, Some(ReturnKind::Exported(part)));
+                self.order(cx, to, Order::KeepGraces(graces), Purpose::Notice);
+            }
             Some(ReturnKind::Busy) if cx.now < it.busy_until => {
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
             }

@@ -49,6 +49,10 @@ impl Engine {
                 messages_max,
             } => self.export(cx, queue, from, (messages_max, Home::Frozen)),
             Order::Import(part) => self.import(cx, &part),
+            Order::KeepGraces(graces) => {
+                graces.resume(self, cx.now);
+                ReturnKind::Done
+            }
             Order::Activate { queue, since } => match index_of(queue) {
                 None => ReturnKind::Missing,
                 Some(index) => {

@@ -1,8 +1,7 @@
 //! Atomic publishes and settlements.
 //!
-//! Everything is validated first, then applied in one atomic step. Settling a message that is no
-//! longer leased does not fail the transaction: the message is gone anyway, and the client should
-//! not lose the rest.
+//! Everything is validated first, then applied in one atomic step. A transaction fails if its
+//! consumer has lost a message that it settles, because another delivery repeats that work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +48,14 @@ struct Receivers {
 /// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
     !matches!(result, Ok(_) | Err(SettleError::MessageNotFound))
+}
+
+/// Whether a consumer relies on still holding the message.
+const fn needs_lease(item: &SettleItem) -> bool {
+    matches!(
+        item.queue,
+        SettleQueue::Held { .. } | SettleQueue::Delivered { .. }
+    ) && !item.settlement.is_requeue()
 }
 
 /// What the check of one message leaves for the next.
@@ -287,10 +294,14 @@ impl Engine {
                 .ok_or(missing)?;
             let lease = self.state.queues.at(index).lease_for(item);
             let is_new = seen.insert((index, item.id));
-            let found = lease.filter(|_| is_new);
-            found
-                .map(|_| Default::default())
-                .ok_or(SettleError::MessageNotFound)
+            match lease.filter(|_| is_new) {
+                Some(_) => Ok(Default::default()),
+                // A node of cluster version 1 would report the refusal as a success.
+                None if needs_lease(item) && self.config.cluster_version >= 2 => {
+                    Err(SettleError::Superseded)
+                }
+                None => Err(SettleError::MessageNotFound),
+            }
         });
         results.collect()
     }

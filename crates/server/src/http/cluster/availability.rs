@@ -95,6 +95,20 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
                 "check the disk, and start any missing node so that the rebuild can begin",
             )
         }
+        None if let Some(id) = view.own_id.filter(|_| view.is_disk_stalled) => (
+            "peer",
+            format!("the disk of node {id} does not keep up with its writes"),
+            "check the disk; the node leads only if no other can",
+        ),
+        None if let Some((to, relay)) = view.relays.first()
+            && missing(view.nodes.iter()).is_none() =>
+        {
+            (
+                "peer",
+                format!("this node reaches node {to} only through node {relay}"),
+                "repair the network between the two nodes",
+            )
+        }
         None => (
             "peer",
             format!("this node does not reach {}", missing(view.nodes.iter())?),

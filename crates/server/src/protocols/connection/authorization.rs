@@ -1,7 +1,7 @@
 //! Re-checks a connection's authorization when users, API keys, virtual hosts or the cluster
 //! change.
 
-use std::{mem, sync::Arc};
+use std::{io, mem, sync::Arc};
 
 use tanda_engine::Millis;
 use tanda_session::Session;
@@ -51,6 +51,24 @@ impl<P: Protocol> Connection<P> {
         if self.broadcasts.principals.has_changed().unwrap_or(false) {
             self.on_principals(now);
         }
+    }
+
+    /// Call this before a write, because pending output may no longer be permitted.
+    pub(super) fn check_output(&mut self) -> io::Result<()> {
+        // The lease goes first: the keys must be at least as new.
+        let lease = self.service.shard.lease.as_ref().map(|it| it.load());
+        if self.broadcasts.principals.has_changed().unwrap_or(false) {
+            self.on_principals(self.service.clock.now());
+        }
+        if let Some(lease) = lease
+            && !self
+                .lease_guard
+                .check(self.service.clock.now(), &lease, &mut self.session)
+        {
+            tracing::info!("closed a connection with unsent deliveries, as the node's lease ended");
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(())
     }
 
     pub(super) fn on_principals(&mut self, now: Millis) {

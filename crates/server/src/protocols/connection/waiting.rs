@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use tanda_session::Session;
-use tokio::time::Sleep;
+use tanda_session::{Session, earlier};
+use tokio::time::{Duration, Instant, Sleep};
 
 use super::Connection;
 use crate::protocols::{login, protocol::Protocol};
@@ -26,6 +26,24 @@ pub(super) struct Woken {
 }
 
 impl<P: Protocol> Connection<P> {
+    /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
+    /// wakeup is cheaper than a reset on every read.
+    pub(super) fn arm(&mut self, timer: Pin<&mut Sleep>) {
+        let session = earlier(self.session.next_deadline(), self.credentials_expiry());
+        let session = earlier(session, self.presence.deadline());
+        let session = earlier(session, self.lease_guard.deadline());
+        let session = session.map(|at| Instant::from_std(self.service.clock.instant_of(at)));
+        let next = earlier(
+            earlier(session, self.probe_at),
+            earlier(self.frame_deadline(), self.write_deadline()),
+        );
+        let next = earlier(next, self.reservation.deadline(self.woke_at));
+        let next = next.unwrap_or_else(|| self.woke_at + Duration::from_hours(1));
+        if timer.is_elapsed() || next < timer.deadline() {
+            timer.reset(next);
+        }
+    }
+
     pub(super) async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> io::Result<Woken> {
         let reads = self.session.wants_read() && !self.ended;
         let writes = !self.is_written();

@@ -504,3 +504,41 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     peer.consume_q();
     assert!(peer.session.next_deadline().is_some());
 }
+
+#[test]
+fn a_commit_fails_if_it_acks_a_message_that_has_timed_out() {
+    use tanda_wire::amqp::tx;
+    for is_acked_first in [true, false] {
+        let mut peer = Peer::open();
+        let token = peer.consume_q();
+        peer.deliver(token, 1);
+        peer.say(1, tx::Select {});
+        for acks in [is_acked_first, !is_acked_first] {
+            if acks {
+                peer.say(
+                    1,
+                    basic::Ack {
+                        delivery_tag: 1,
+                        multiple: false,
+                    },
+                );
+            } else {
+                let end = SubscriptionEnd::AckTimedOut { timeout_ms: 1 };
+                peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(end)));
+            }
+        }
+        peer.say(1, tx::Commit {});
+        assert!(
+            peer.lines()
+                .last()
+                .unwrap()
+                .contains("nothing was committed")
+        );
+        assert!(
+            !peer
+                .requests()
+                .iter()
+                .any(|it| matches!(it, Request::Queue(..)))
+        );
+    }
+}

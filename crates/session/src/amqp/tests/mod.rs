@@ -8,6 +8,7 @@ mod deliveries;
 mod handshake;
 mod headers;
 mod hostile;
+mod lease_guard;
 mod lifecycle;
 mod permissions;
 mod publishes;

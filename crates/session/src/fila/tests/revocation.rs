@@ -67,6 +67,25 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     peer.refusal(8, ErrorCode::Unauthorized);
 }
 
+#[test]
+fn unsent_deliveries_do_not_outlast_the_lease_of_their_node() {
+    // The lease continues, ends, or returns before the connection has noticed its end.
+    for (start_ms, end_ms, is_sent) in [(0, 9, true), (0, 3, false), (4, 9, false)] {
+        let mut peer = open_as("worker", &worker().0.table());
+        let (live, batch) = (peer.subscribe(7), deliveries(&[b"a", b"b"]));
+        peer.event(Event::Queue(live, QueueEvent::Delivery(batch.clone())));
+        let (now, mut guard) = (peer.now, crate::LeaseGuard::default());
+        assert!(guard.check(now, &(now..now.after_ms(3)), &mut peer.session));
+        let lease = now.after_ms(start_ms)..now.after_ms(end_ms);
+        assert!(guard.check(now.after_ms(5), &lease, &mut peer.session));
+        assert_eq!(peer.session.has_unsent_deliveries(), is_sent);
+        if !is_sent {
+            assert_eq!(returned(&peer.requests()), unsent(&batch));
+            peer.refusal(7, ErrorCode::NodeNotReady);
+        }
+    }
+}
+
 /// Only forbidden deliveries are withdrawn; the frames around them stay intact.
 #[test]
 fn revoking_a_permission_withdraws_its_deliveries() {

@@ -1,0 +1,47 @@
+//! Notices that a member's disk is full or has stalled, so that the node hands over its groups.
+
+use tanda_consensus::TICK_MS;
+
+/// A flush that takes this long has stalled. Ticks do not count a pause of the whole process.
+const STALL_TICKS: u64 = 5_000 / TICK_MS;
+/// Longer than a stall takes to show, so that a disk that stays slow gets no leadership back.
+const RECOVERY_TICKS: u64 = 6_000 / TICK_MS;
+
+#[derive(Debug, Default)]
+pub(crate) struct DiskHealth {
+    /// The age of the flush in flight.
+    flush_ticks: Option<u64>,
+    /// The time until the disk counts as healthy again.
+    impaired_ticks: u64,
+    /// The value of [`Self::is_impaired`] that the node has been told.
+    reported: bool,
+}
+
+impl DiskHealth {
+    pub(crate) fn set_flushing(&mut self, is_flushing: bool) {
+        self.flush_ticks = is_flushing.then_some(0);
+    }
+
+    pub(crate) fn on_tick(&mut self, is_full: bool) {
+        self.flush_ticks = self.flush_ticks.map(|it| it + 1);
+        self.impaired_ticks = match is_full || self.is_stalled() {
+            true => RECOVERY_TICKS,
+            false => self.impaired_ticks.saturating_sub(1),
+        };
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.flush_ticks >= Some(STALL_TICKS)
+    }
+
+    /// Whether the disk is full or stalled, or was a moment ago.
+    pub(crate) const fn is_impaired(&self) -> bool {
+        self.impaired_ticks > 0
+    }
+
+    /// The new value of [`Self::is_impaired`], once after each change.
+    pub(crate) fn take_change(&mut self) -> Option<bool> {
+        let is_impaired = self.is_impaired();
+        (core::mem::replace(&mut self.reported, is_impaired) != is_impaired).then_some(is_impaired)
+    }
+}

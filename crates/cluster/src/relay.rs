@@ -1,0 +1,159 @@
+//! Sends packets through a third node while the link between two nodes is down.
+//!
+//! Each node tells every other directly which nodes it hears. [`Reachability`] chooses the relays
+//! from that, and the node's driver passes all packets through [`Routes`].
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use tanda_consensus::TICK_MS;
+use tanda_engine::{ClusterView, Millis, NodeId};
+
+use crate::packet::{Body, Envelope, Outbox};
+use crate::peers::Peers;
+use crate::roster::NODES_MAX;
+use crate::{Lane, Packet};
+
+/// The first byte of a packet for a relay, which is the number of no group.
+const TAG: u8 = 253;
+const REPORT_MS: u64 = 2 * TICK_MS;
+/// A link without a report for this long is down.
+const SILENT_MS: u64 = 800;
+/// How long a route stays once it has failed, and while it works but is no longer needed. A change
+/// may fail the requests in flight, but must come before the node's lease ends.
+const FAILED_TICKS: u64 = 600 / TICK_MS;
+const WORKING_TICKS: u64 = 3_000 / TICK_MS;
+
+/// The state of this node's direct links. Only the meta group's member has any.
+#[derive(Debug, Default)]
+pub(crate) struct Reachability {
+    /// The nodes that each node hears, and when it said so.
+    reports: BTreeMap<NodeId, (Vec<NodeId>, Millis)>,
+    routes: BTreeMap<NodeId, Route>,
+    report_at: Millis,
+}
+
+#[derive(Debug, Default)]
+struct Route {
+    relay: Option<NodeId>,
+    /// For how long another route has been better.
+    worse_ticks: u64,
+}
+
+impl Reachability {
+    pub(crate) fn on_report(&mut self, now: Millis, from: NodeId, heard: Vec<NodeId>) {
+        if self.routes.contains_key(&from) && heard.len() <= 2 * NODES_MAX {
+            self.reports.insert(from, (heard, now));
+        }
+    }
+
+    pub(crate) fn on_tick(&mut self, now: Millis, peers: &Peers, out: &mut Outbox) {
+        self.routes.retain(|id, _| peers.get(*id).is_some());
+        self.reports.retain(|_, it| now < it.1.after_ms(SILENT_MS));
+        for id in peers.ids() {
+            self.choose_route(out.from, id);
+        }
+        if self.report_at <= now {
+            self.report_at = Millis((now.0 + 1).next_multiple_of(REPORT_MS));
+            for id in peers.ids() {
+                peers.send(
+                    out,
+                    id,
+                    Body::Heard(self.reports.keys().copied().collect()),
+                    &[],
+                );
+            }
+        }
+    }
+
+    fn choose_route(&mut self, own_id: NodeId, to: NodeId) {
+        let hears = |id, other| {
+            self.reports
+                .get(&id)
+                .is_some_and(|it| it.0.contains(&other))
+        };
+        // A node that this one does not hear is assumed to hear the nodes that hear it.
+        let reaches = |id| hears(to, id) || !self.reports.contains_key(&to) && hears(id, to);
+        let route = self.routes.entry(to).or_default();
+        let mut relays = route.relay.into_iter().chain(self.reports.keys().copied());
+        let best = relays.find(|id| !hears(to, own_id) && hears(*id, own_id) && reaches(*id));
+        route.worse_ticks = if best == route.relay {
+            0
+        } else {
+            route.worse_ticks + 1
+        };
+        let is_working = route
+            .relay
+            .is_some_and(|id| hears(id, own_id) && reaches(id));
+        let needed = if is_working {
+            WORKING_TICKS
+        } else {
+            FAILED_TICKS
+        };
+        if route.worse_ticks >= needed {
+            (route.relay, route.worse_ticks) = (best, 0);
+        }
+    }
+
+    /// See [`ClusterView::relays`].
+    pub(crate) fn relays(&self) -> Vec<(NodeId, NodeId)> {
+        self.routes
+            .iter()
+            .filter_map(|(id, it)| Some((*id, it.relay?)))
+            .collect()
+    }
+}
+
+/// The routes in a node's view of the meta group, which apply to all its packets.
+#[derive(Clone, Copy, Debug)]
+pub struct Routes<'a>(pub &'a ClusterView);
+
+impl Routes<'_> {
+    /// Addresses an outgoing packet to its relay, if it needs one.
+    #[must_use]
+    pub fn apply(self, packet: Packet) -> Packet {
+        self.wrap(&packet).unwrap_or(packet)
+    }
+
+    fn wrap(self, packet: &Packet) -> Option<Packet> {
+        let (to, relay) = self
+            .0
+            .relays
+            .iter()
+            .find(|it| self.address(it.0) == Some(&packet.to))?;
+        let (lane, is_meta) = (packet.lane, Packet::group_of(&packet.bytes).is_meta());
+        // These packets test the direct link.
+        if lane == Lane::Control
+            && is_meta
+            && matches!(Envelope::decode(&packet.bytes)?.0.body, Body::Heard(_))
+        {
+            return None;
+        }
+        let bytes = [&[TAG, lane as u8][..], &to.0.to_be_bytes(), &packet.bytes].concat();
+        let to = self.address(*relay)?.into();
+        (bytes.len() <= lane.packet_bytes_max()).then(|| Packet {
+            to,
+            lane,
+            bytes: bytes.into(),
+        })
+    }
+
+    /// The packet to send directly to another member, if the incoming bytes ask for that.
+    #[must_use]
+    pub fn relay(self, bytes: &Bytes) -> Option<Packet> {
+        let (lane, rest) = bytes.strip_prefix(&[TAG])?.split_first()?;
+        let (to, rest) = rest.split_first_chunk()?;
+        let lane = *Lane::ALL.get(usize::from(*lane))?;
+        let to = self.address(NodeId(u64::from_be_bytes(*to)))?.into();
+        let is_valid = *rest.first()? != TAG && rest.len() <= lane.packet_bytes_max();
+        is_valid.then(|| Packet {
+            to,
+            lane,
+            bytes: bytes.slice_ref(rest),
+        })
+    }
+
+    fn address(&self, id: NodeId) -> Option<&str> {
+        Some(&self.0.node(id)?.info.address)
+    }
+}

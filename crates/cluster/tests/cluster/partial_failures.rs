@@ -1,0 +1,116 @@
+//! A link or a disk fails while its node continues to run.
+
+use bytes::Bytes;
+use tanda_cluster::Routes;
+use tanda_engine::{QueueRequest, Request};
+
+use crate::client::{QUEUE, batch};
+use crate::net::Net;
+
+#[test]
+fn every_node_serves_every_queue_while_one_link_is_down() {
+    let mut net = Net::with_groups(3);
+    net.create(0);
+    let leases = |net: &mut Net| [0, 1, 2].map(|host| net.member(host).lease().start);
+    let (before, mut count) = (leases(&mut net), 0);
+    for cuts in [[(1, 2), (2, 1)], [(0, 1), (1, 0)], [(0, 2); 2], [(2, 0); 2]] {
+        net.drops = Box::new(move |from, to, _| cuts.contains(&(from, to)));
+        net.pass(3_000);
+        let (from, to) = cuts[0];
+        assert_eq!(net.view(from).relays, [(net.id(to), net.id(3 - from - to))]);
+        for leader in 0..3 {
+            net.move_queue(QUEUE, leader);
+            for host in 0..3 {
+                net.publish(host, count..count + 1);
+                count += 1;
+            }
+        }
+        net.drops = Box::new(|_, _, _| false);
+        net.until(|net| (0..3).all(|host| net.view(host).relays.is_empty()));
+    }
+    assert_eq!(leases(&mut net), before, "a node has lost its lease");
+    net.assert_holds(1, 0..count);
+}
+
+#[test]
+fn a_node_that_is_down_gets_no_relay() {
+    let mut net = Net::formed();
+    net.crash(2);
+    for _ in 0..50 {
+        net.pass(100);
+        assert!(net.view(0).relays.is_empty() && net.view(1).relays.is_empty());
+    }
+}
+
+#[test]
+fn a_relay_passes_a_packet_on_once_and_only_to_a_member() {
+    let net = Net::formed();
+    let relay = |bytes: &[u8]| Routes(net.view(0)).relay(&Bytes::copy_from_slice(bytes));
+    let valid = [253, 2, 0, 0, 0, 0, 0, 0, 0, 2, 7];
+    assert_eq!(*relay(&valid).unwrap().bytes, [7]);
+    assert!((0..valid.len()).all(|len| relay(&valid[..len]).is_none()));
+    for (at, byte) in [(0, 0), (1, 4), (9, 4), (10, 253)] {
+        let mut changed = valid;
+        changed[at] = byte;
+        assert!(relay(&changed).is_none(), "{changed:?}");
+    }
+}
+
+#[test]
+fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
+    let faults: [fn(&mut Net, bool); 3] = [
+        |net, is_on| net.hosts[0].is_stalled = is_on,
+        |net, is_on| net.hosts[0].is_disk_low = is_on,
+        |net, is_on| {
+            net.hosts[0].disk.set_capacity(is_on.then_some(0));
+            // Only the meta group writes to this disk.
+            while is_on && net.member(0).store().is_some_and(|it| !it.is_disk_short()) {
+                let (key, value) = (format!("k{}", net.counter), "v".repeat(900));
+                net.admin(1, tanda_engine::AdminRequest::SetConfig { key, value });
+            }
+        },
+    ];
+    for fault in faults {
+        let mut net = Net::with_groups(3);
+        net.create(0);
+        net.move_queue(QUEUE, 0);
+        fault(&mut net, true);
+        // A stall shows only once there is something to write. This publish may fail.
+        net.send(1, |reply| {
+            Request::Queue(reply, QueueRequest::Publish(batch(0..1, 0)))
+        });
+        let leads = |net: &mut Net| !net.led_by(0).is_empty() || net.leader() == Some(0);
+        assert!(net.until(|net| !leads(net)) < 8_000);
+        net.pass(2_000);
+        let terms = |net: &Net| {
+            net.hosts[1]
+                .replicas
+                .values()
+                .map(|it| it.view().term)
+                .sum::<u64>()
+                + net.view(1).term
+        };
+        let before = terms(&net);
+        for number in 1..15 {
+            net.publish(1, number..number + 1);
+            net.pass(1_000);
+        }
+        assert_eq!((leads(&mut net), terms(&net)), (false, before));
+        fault(&mut net, false);
+        net.until_balanced();
+        assert!(net.consume(0).ends_with(&Vec::from_iter(1..15)));
+    }
+}
+
+#[test]
+fn the_leaders_stay_if_every_node_is_short_of_disk_space() {
+    let mut net = Net::with_groups(3);
+    net.hosts.iter_mut().for_each(|it| it.is_disk_low = true);
+    net.pass(2_000);
+    let leaders = |net: &Net| (net.view(0).term, [0, 1, 2].map(|host| net.led_by(host)));
+    let before = leaders(&net);
+    for _ in 0..20 {
+        net.pass(300);
+        assert_eq!(leaders(&net), before);
+    }
+}

@@ -1,0 +1,50 @@
+//! Passes the state of the meta group's member to the rest of the node.
+
+use std::sync::Arc;
+
+use tanda_cluster::Member;
+use tanda_engine::ClusterView;
+use tanda_node::Tables;
+use tokio::sync::watch;
+
+use super::{
+    DeletedVhosts, lease::SharedLease, relay::Relay, replicas::Replicas, watches::Watches,
+};
+use crate::disk::RealDisk;
+
+/// What only the member of the meta group has, which serves the node's connections.
+pub(super) struct MetaParts {
+    pub(super) watches: Watches,
+    pub(super) lease: Arc<SharedLease>,
+    pub(super) relay: Arc<Relay>,
+    pub(super) view: watch::Sender<Arc<ClusterView>>,
+    pub(super) deleted_vhosts: watch::Sender<DeletedVhosts>,
+    pub(super) replicas: Replicas,
+}
+
+impl MetaParts {
+    pub(super) fn publish(&mut self, member: &mut Member<RealDisk>) {
+        self.watches.publish(tables_of(member));
+        self.lease.store(&member.lease());
+        if !Arc::ptr_eq(&self.view.borrow(), member.view()) {
+            self.relay.on_view(member.view());
+            self.view.send_replace(Arc::clone(member.view()));
+        }
+        let deleted = member.take_deleted_vhosts();
+        if !deleted.is_empty() {
+            (self.deleted_vhosts).send_modify(|gone| Arc::make_mut(gone).extend(deleted));
+        }
+        for command in member.take_replica_commands() {
+            self.replicas.apply(command);
+        }
+    }
+}
+
+pub(super) const fn tables_of(member: &Member<RealDisk>) -> Tables<'_> {
+    Tables {
+        keys: member.keys(),
+        users: member.users(),
+        quotas: member.quotas(),
+        vhosts: member.vhost_count(),
+    }
+}

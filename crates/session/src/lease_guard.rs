@@ -1,0 +1,69 @@
+//! What a connection does when its cluster node has no lease.
+//!
+//! Without a lease, the node cannot know whether the client's credentials were revoked, or whether
+//! its messages have gone to other consumers.
+
+use std::ops::Range;
+
+use tanda_engine::{Millis, QueueRequest, Request, SubRequest, WatchRequest};
+
+use crate::Session;
+
+/// How long a consumer waits for the lease to return. With the 3 s of the lease, this is longer
+/// than several elections.
+const WAIT_MS: u64 = 7_000;
+const REASON: &str = "this node has lost contact with its cluster; connect to another node";
+
+/// Keeps a connection from sending deliveries after the end of its node's lease, and closes a
+/// consumer's connection if the lease does not return.
+#[derive(Debug, Default)]
+pub struct LeaseGuard {
+    is_consumer: bool,
+    /// Since when the session has had unsent deliveries at every check.
+    unsent_since: Option<Millis>,
+    /// Since when this consumer has waited for a lease.
+    waiting_since: Option<Millis>,
+}
+
+impl LeaseGuard {
+    /// Follows a request of the session.
+    pub const fn on_request(&mut self, request: &Request) {
+        self.is_consumer |= matches!(
+            request,
+            Request::Sub(_, SubRequest::Subscribe(_))
+                | Request::Watch(_, WatchRequest::Start(_))
+                | Request::Queue(_, QueueRequest::Get(_))
+        );
+    }
+
+    /// Call it before and after each write, when the node's state changes, and at
+    /// [`Self::deadline`]. The session's credentials must be at least as new as `lease`. If it
+    /// returns false, the driver must close the connection without writing.
+    #[must_use]
+    pub fn check(&mut self, now: Millis, lease: &Range<Millis>, session: &mut dyn Session) -> bool {
+        let has_ended = lease.end <= now;
+        let waiting_since = self.waiting_since.unwrap_or(now).max(lease.start);
+        self.waiting_since = (has_ended && self.is_consumer).then_some(waiting_since);
+        if self.deadline().is_some_and(|at| at <= now) {
+            (self.is_consumer, self.waiting_since) = (false, None);
+            session.on_dismissed(now, REASON);
+            // This limits the wait for the client's reply.
+            session.begin_shutdown(now);
+        }
+        let since = self.unsent_since.take().unwrap_or(now);
+        if !session.has_unsent_deliveries() {
+            return true;
+        }
+        if has_ended || since < lease.start {
+            return session.withdraw_deliveries();
+        }
+        self.unsent_since = Some(since);
+        true
+    }
+
+    /// When a consumer's connection closes unless the lease returns.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Millis> {
+        self.waiting_since.map(|at| at.after_ms(WAIT_MS))
+    }
+}
