@@ -111,7 +111,6 @@ const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 const SEARCHED_SEEDS: u64 = 300;
 
 #[test]
-#[expect(clippy::print_stdout, reason = "names the seed for the table")]
 fn every_canary_is_found_with_data_groups() {
     for &canary in Canary::ALL.iter().filter(|it| !HARMLESS.contains(it)) {
         let listed = CANARIES.iter().find(|it| it.0 == canary);

@@ -26,6 +26,13 @@ impl Attachments {
         }
     }
 
+    /// Since when the connection of a request has been detached, if it is.
+    pub(crate) fn detached_since(&self, request: &Request) -> Option<Millis> {
+        self.detached_since
+            .get(&(request.conn()?.0 & CONN_BITS))
+            .copied()
+    }
+
     /// Follows a request to the newest leader's engine.
     pub(crate) fn on_request(&mut self, now: Millis, request: &Request) {
         let Request::Conn(id, request) = request else {

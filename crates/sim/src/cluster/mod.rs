@@ -52,6 +52,8 @@ pub struct ClusterCounts {
     pub moves: u64,
     /// Replicas of data groups that were deleted.
     pub discards: u64,
+    /// Packets that passed through a third node.
+    pub relayed_packets: u64,
 }
 
 /// The leader with the highest term that has started an engine. No other can commit.

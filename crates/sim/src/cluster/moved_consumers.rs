@@ -1,21 +1,21 @@
-//! Tracks how long consumers have taken to follow a queue that has moved.
+//! Finds the consumers that a partition or a pause has kept from following a moved queue. Any other
+//! consumer must keep its leases, however long it takes to follow.
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, ConnRequest, Event, Millis, QueueEvent, Request};
+use tanda_engine::{
+    AdminRequest, ConnId, ConnRequest, Engine, Event, GroupRequest, Millis, QueueEvent, Request,
+};
 
 use super::attachments::GRACE_MS;
 use crate::invariants::commit_first::CONN_BITS;
 
-/// A group that releases a consumer this soon after its arrival did not have the queue.
-const BOUNCE_MS: u64 = 1_000;
-
 #[derive(Default)]
 pub(crate) struct MovedConsumers {
-    /// When each consumer was released, by connection and number.
-    released: BTreeMap<(u64, u64), Millis>,
-    /// The same for those that have reached a group since, with the time at which they did.
-    arrived: BTreeMap<(u64, u64), (Millis, Millis)>,
+    /// When the queue's leader last heard of each consumer that follows, by number and connection.
+    following: BTreeMap<(u64, u64), Millis>,
+    /// The last time at which a node was paused or had no lease, or the network had a fault.
+    pub(crate) cut_off_at: Millis,
 }
 
 impl MovedConsumers {
@@ -23,16 +23,37 @@ impl MovedConsumers {
     pub(crate) fn on_events(&mut self, now: Millis, events: &[(ConnId, Event)]) {
         for (conn, event) in events {
             if let Event::Queue(_, QueueEvent::Left(number)) = event {
-                let key = (conn.0 & CONN_BITS, *number);
-                let arrival = self.arrived.remove(&key);
-                let bounce = arrival.filter(|(_, at)| now <= at.after_ms(BOUNCE_MS));
-                (self.released.entry(key)).or_insert_with(|| bounce.map_or(now, |it| it.0));
+                self.following
+                    .entry((*number, conn.0 & CONN_BITS))
+                    .or_insert(now);
             }
         }
     }
 
-    /// Follows a request to a group's newest leader.
-    pub(crate) fn on_request(&mut self, now: Millis, request: &Request) {
+    /// Follows a request to a group's newest leader, from which its connection may be detached.
+    pub(crate) fn on_request(
+        &mut self,
+        now: Millis,
+        detached_since: Option<Millis>,
+        request: &Request,
+        engine: &Engine,
+    ) {
+        if let Request::Admin {
+            request: AdminRequest::Group(request),
+            ..
+        } = request
+            && let GroupRequest::RenewGraces(all) = &**request
+        {
+            for it in all
+                .iter()
+                .filter(|it| !it.is_elsewhere(engine) && !it.held.is_empty())
+            {
+                let known = self
+                    .following
+                    .range_mut((it.number, 0)..=(it.number, u64::MAX));
+                known.for_each(|(_, since)| *since = now);
+            }
+        }
         let Request::Conn(conn, request) = request else {
             return;
         };
@@ -43,17 +64,24 @@ impl MovedConsumers {
         } else {
             &[]
         };
-        for key in consumers.iter().map(|it| (conn.0 & CONN_BITS, it.number)) {
-            if let Some(since) = self.released.remove(&key) {
-                self.arrived.insert(key, (since, now));
+        for it in consumers {
+            let key = (it.number, conn.0 & CONN_BITS);
+            if !it.is_elsewhere(engine) {
+                self.following.remove(&key);
+            } else if let Some(since) = detached_since {
+                self.following.entry(key).or_insert(since);
             }
         }
     }
 
     /// Takes a connection of which a consumer's grace may have ended. It may be closed.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Option<u64> {
-        let has_expired = |_: &(u64, u64), since: &mut Millis| since.after_ms(GRACE_MS) <= now;
-        let mut expired = self.released.extract_if(.., has_expired);
-        expired.next().map(|((conn, _), _)| conn)
+        let has_expired = |_: &(u64, u64), since: &mut Millis| {
+            since.after_ms(GRACE_MS) <= now && *since <= self.cut_off_at
+        };
+        self.following
+            .extract_if(.., has_expired)
+            .next()
+            .map(|((_, conn), _)| conn)
     }
 }

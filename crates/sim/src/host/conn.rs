@@ -8,7 +8,7 @@ use tanda_engine::{
     ApiKeyTable, ClusterView, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent,
     QueueRequest, Request, WatchEvent,
 };
-use tanda_session::Session;
+use tanda_session::{LeaseGuard, Session};
 
 use crate::invariants::bounded_memory::Bounds;
 
@@ -42,10 +42,13 @@ pub(crate) struct Conn {
     /// Whether the session detects dead peers.
     pub(crate) has_pings: bool,
     pub(crate) load: Load,
+    pub(super) lease_guard: LeaseGuard,
     /// The connection's memory limits.
     pub(super) bounds: Bounds,
     /// A socket timeout has expired.
     pub(crate) is_given_up: bool,
+    /// The connection must close without another write.
+    pub(super) is_cut_off: bool,
     /// When bytes were last read.
     pub(super) read_at: Millis,
     /// Since when the output has made no progress.
@@ -108,7 +111,9 @@ impl Conn {
             is_restricted: false,
             has_pings: true,
             load: Load::default(),
+            lease_guard: LeaseGuard::default(),
             is_given_up: false,
+            is_cut_off: false,
             read_at: now,
             blocked_at: None,
         }
@@ -126,6 +131,7 @@ impl Conn {
 
     /// Updates the load for a request to the engine.
     pub(crate) fn note(&mut self, request: &Request) {
+        self.lease_guard.on_request(request);
         let items = match request {
             Request::Queue(_, QueueRequest::Publish(batch)) => batch.items.len(),
             Request::Queue(_, QueueRequest::Settle(batch)) => batch.items.len(),
@@ -201,7 +207,7 @@ impl Conn {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let own = self.session.next_deadline();
+        let own = tanda_session::earlier(self.session.next_deadline(), self.lease_guard.deadline());
         own.into_iter().chain(self.socket_deadline()).min()
     }
 

@@ -100,7 +100,27 @@ impl Host {
     /// Passes the newest view of the cluster and key table to a session that lacks them. Must
     /// precede anything that a change may forbid.
     pub(super) fn sync_keys(&mut self, number: u64, now: Millis) -> bool {
-        self.paused_until.is_none() && (self.sync_view(number, now) | self.sync_table(number, now))
+        if self.paused_until.is_some() {
+            return false;
+        }
+        let has_news = self.sync_view(number, now) | self.sync_table(number, now);
+        self.check_lease(number, now);
+        has_news
+    }
+
+    pub(super) fn check_lease(&mut self, number: u64, now: Millis) {
+        if let Some(Process::Member(member)) = &self.process
+            && let Some(conn) = self.conns.get_mut(&number)
+        {
+            if !conn
+                .lease_guard
+                .check(now, &member.lease(), &mut *conn.session)
+            {
+                conn.is_cut_off = true;
+                conn.is_given_up = true;
+            }
+            self.pump(number);
+        }
     }
 
     fn sync_view(&mut self, number: u64, now: Millis) -> bool {

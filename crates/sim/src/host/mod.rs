@@ -326,6 +326,7 @@ impl Host {
             conn.session.on_written(count);
             conn.decode_rest(now);
         }
+        self.check_lease(number, now);
         self.pump(number);
         count
     }
@@ -344,6 +345,7 @@ impl Host {
             conn.session.on_event(now, event);
         }
         conn.decode_rest(now);
+        self.check_lease(number, now);
         self.pump(number);
         count
     }
@@ -355,7 +357,7 @@ impl Host {
         }
         self.sync_keys(number, now);
         self.sync_alarm(number, now);
-        self.conns.get_mut(&number)
+        self.conns.get_mut(&number).filter(|it| !it.is_cut_off)
     }
 
     /// Fires the due session and socket timers.

@@ -5,7 +5,7 @@ use tanda_engine::Millis;
 use crate::clients::{Client, Cx, Hello};
 use crate::failure::Check;
 use crate::history::{Holder, Keys, Need};
-use crate::host::{Hosts, ROOT_SECRET};
+use crate::host::ROOT_SECRET;
 use crate::invariants::authority;
 
 use super::World;
@@ -47,15 +47,6 @@ fn show(keys: &Keys, client: &mut Client, now: Millis) -> Option<(Holder, Option
     Some((Holder::Key(number), Some(secret)))
 }
 
-/// The offset in a connection's stream from which a confirmed change of its key applies.
-fn cutoff(hosts: &mut Hosts, number: u64) -> Option<u64> {
-    let is_paused = hosts.of_conn(number).paused_until.is_some();
-    let conn = hosts.conn_mut(number)?;
-    // A process that was paused sends what it had accepted before the change.
-    let has_unsent = !conn.mail.is_empty() || !conn.session.output().is_empty();
-    (!is_paused || !has_unsent).then_some(conn.sent_bytes)
-}
-
 impl World {
     /// Notifies the clients whose key has a newly confirmed change.
     pub(super) fn notify_key_changes(&mut self) {
@@ -63,7 +54,8 @@ impl World {
             let holder = Holder::Key(number);
             for client in &mut self.clients {
                 let peer = client.peer.as_ref().filter(|peer| peer.holder == holder);
-                let Some(sent_bytes) = peer.and_then(|it| cutoff(&mut self.hosts, it.conn)) else {
+                let conn = peer.and_then(|peer| self.hosts.conn(peer.conn));
+                let Some(sent_bytes) = conn.map(|conn| conn.sent_bytes) else {
                     continue;
                 };
                 let mut cx = Cx {

@@ -80,10 +80,28 @@ impl World {
         while let Some(conn) = self.cluster.group(group).attachments.take_expired(self.now) {
             self.on_connection_expired(conn)?;
         }
+        if group.is_meta() {
+            self.expire_removed_nodes(index)?;
+        }
         while let Some(conn) = self.cluster.moved_consumers.take_expired(self.now) {
             self.on_connection_expired(conn)?;
         }
         Ok(())
+    }
+
+    /// The connections of a removed node get no grace.
+    fn expire_removed_nodes(&mut self, leader: usize) -> Check {
+        let Some(view) = self.hosts[leader].member().map(|it| it.view()) else {
+            return Ok(());
+        };
+        let removed = self.hosts.iter().filter(|host| {
+            let id = host.member().and_then(|it| it.view().own_id);
+            id.is_some_and(|id| view.node(id).is_none())
+        });
+        let conns: Vec<_> = removed.flat_map(|it| it.conns.keys().copied()).collect();
+        conns
+            .into_iter()
+            .try_for_each(|it| self.on_connection_expired(it))
     }
 
     fn on_new_leader(&mut self, group: GroupId, leader: Leader) {

@@ -1,6 +1,6 @@
 //! Runs the members of a cluster, and carries their packets.
 
-use tanda_cluster::{Lane, Member};
+use tanda_cluster::{Lane, Member, Packet, Routes};
 use tanda_engine::{Event, GroupId, GroupView, OwnState};
 
 use super::World;
@@ -55,6 +55,17 @@ impl World {
         let host = &mut self.hosts[index];
         let local = host.clock.local(self.now);
         let has_resumed = host.paused_until.take_if(|until| *until <= local).is_some();
+        let is_stale = host.member().is_some_and(|it| it.lease().end <= local);
+        if has_resumed
+            || host.paused_until.is_some()
+            || is_stale
+            || !self
+                .cluster
+                .links
+                .is_healthy(self.cluster.elapsed_ms(self.now))
+        {
+            self.cluster.moved_consumers.cut_off_at = self.now;
+        }
         if host.member().is_none() || host.paused_until.is_some() {
             return Ok(0);
         }
@@ -178,7 +189,7 @@ impl World {
         index: usize,
         group: GroupId,
     ) -> Result<usize, Violation> {
-        let (mut packets, now_ms) = (Vec::new(), self.cluster.elapsed_ms(self.now));
+        let mut packets = Vec::new();
         if let Some(member) = self.hosts[index].member_of_mut(group) {
             member.drain_packets(&mut packets);
             for notice in member.take_notices() {
@@ -187,19 +198,28 @@ impl World {
             }
         }
         let count = packets.len();
-        for it in packets {
-            let to = host_of(&it.to).filter(|_| it.bytes.len() <= it.lane.packet_bytes_max());
-            let to = to.ok_or_else(|| {
-                let (to, bytes) = (&it.to, it.bytes.len());
-                recovers::stuck(&format!("no link takes {bytes} bytes to {to:?}"))
-            })?;
-            if self.hosts[to].process.is_some() {
-                self.cluster
-                    .links
-                    .send(now_ms, (index, to), (it.lane, it.bytes));
+        for mut it in packets {
+            if let Some(member) = self.hosts[index].member() {
+                it = Routes(member.view()).apply(it);
             }
+            self.send_packet(index, it)?;
         }
         Ok(count)
+    }
+
+    pub(super) fn send_packet(&mut self, from: usize, it: Packet) -> Check {
+        let to = host_of(&it.to).filter(|_| it.bytes.len() <= it.lane.packet_bytes_max());
+        let to = to.ok_or_else(|| {
+            let (to, bytes) = (&it.to, it.bytes.len());
+            recovers::stuck(&format!("no link takes {bytes} bytes to {to:?}"))
+        })?;
+        if self.hosts[to].process.is_some() {
+            let now_ms = self.cluster.elapsed_ms(self.now);
+            self.cluster
+                .links
+                .send(now_ms, (from, to), (it.lane, it.bytes));
+        }
+        Ok(())
     }
 
     pub(super) fn handle_forwarded(&mut self, index: usize, group: GroupId, most: usize) -> usize {
@@ -214,8 +234,16 @@ impl World {
                 format!("  h{index}.{group} handles {:.300}", format!("{request:?}"))
             });
             if is_leader {
+                let since = checks.attachments.detached_since(&request);
                 checks.attachments.on_request(self.now, &request);
-                self.cluster.moved_consumers.on_request(self.now, &request);
+                if let Some(node) = host.member_of(group).and_then(Member::node) {
+                    self.cluster.moved_consumers.on_request(
+                        self.now,
+                        since,
+                        &request,
+                        node.engine(),
+                    );
+                }
                 self.history.leaders.on_request(self.now, &request);
             }
             self.history.on_forwarded(self.now, &request);

@@ -84,7 +84,7 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 21] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 22] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
@@ -111,6 +111,7 @@ impl Report {
             ("comparisons of replicas", cluster.comparisons),
             ("moves of queues", cluster.moves),
             ("discarded replicas", cluster.discards),
+            ("relayed packets", cluster.relayed_packets),
         ]
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the replicas of data groups.
 
-use tanda_cluster::{Lane, Member, OpenError, Packet, REMOVED, ReplicaCommand};
+use tanda_cluster::{Lane, Member, OpenError, Packet, REMOVED, ReplicaCommand, Routes};
 use tanda_engine::GroupId;
 
 use super::World;
@@ -20,6 +20,11 @@ impl World {
                 bytes = altered(&bytes).into();
             }
             self.trace.packet(self.now, index, lane, &bytes);
+            let member = self.hosts[index].member();
+            if let Some(packet) = member.and_then(|it| Routes(it.view()).relay(&bytes)) {
+                self.cluster.counts.relayed_packets += 1;
+                self.send_packet(index, packet)?;
+            }
             if let Some(replica) = self.hosts[index]
                 .replicas
                 .get_mut(&Packet::group_of(&bytes))

@@ -54,7 +54,10 @@ impl AmqpClient {
                 cx.trace
                     .note(cx.now, || format!("  channel closed: {text}"));
                 let outcome = unexpected::unavailable(&text).filter(|_| cx.history.leaders.exist);
-                if outcome.is_none() && !self.was_refused(code, cx)? {
+                let amqp = &cx.history.amqp;
+                let is_late = text.contains(unexpected::LOST_LEASE)
+                    && (amqp.disturbed.contains(&self.conn) || amqp.has_ack_timeouts());
+                if outcome.is_none() && !is_late && !self.was_refused(code, cx)? {
                     unexpected::on_close(code, &text)?;
                 }
                 if outcome.is_some_and(|it| it != tanda_engine::Outcome::NotExecuted) {
@@ -296,9 +299,7 @@ impl AmqpClient {
                 for id in self.channel.held.values() {
                     cx.history.amqp.on_unsure(id, self.conn, false);
                 }
-                if is_disturbed {
-                    cx.history.amqp.on_tx_acks_late(number);
-                }
+
                 let outcome = Outcome::Confirmed(cx.now);
                 return cx.history.amqp.on_tx_ended(number, outcome);
             }

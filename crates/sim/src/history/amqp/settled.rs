@@ -154,13 +154,6 @@ impl Amqp {
         }
     }
 
-    /// The broker may have requeued a transaction's messages, which does not fail its commit.
-    pub(crate) fn on_tx_acks_late(&mut self, number: usize) {
-        if let Some(tx) = self.txs.get_mut(number) {
-            tx.acked.clear();
-        }
-    }
-
     /// Records the outcome of a transaction.
     pub(crate) fn on_tx_ended(&mut self, number: usize, outcome: Outcome) -> Check {
         let Some(tx) = self.txs.get_mut(number) else {
@@ -176,9 +169,6 @@ impl Amqp {
         }
         self.counts.committed += 1;
         for id in acked {
-            if self.has_ack_timeout(&id) {
-                continue;
-            }
             let outlives = self.outlives(&id);
             if let Some(copy) = self.copies.get_mut(&id) {
                 copy.holder = None;

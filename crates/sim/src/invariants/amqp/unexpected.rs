@@ -10,6 +10,9 @@ use crate::failure::{Check, Violation, ensure};
 
 pub(crate) const NAME: &str = "the broker speaks AMQP";
 
+/// Part of the error for a commit whose acknowledgements have lost their leases.
+pub(crate) const LOST_LEASE: &str = "a message that the broker has requeued";
+
 pub(crate) fn of(detail: String) -> Violation {
     Violation {
         invariant: NAME,
