@@ -213,6 +213,11 @@ impl Client {
         };
         peer.receive(bytes);
         while let Some(frame) = peer.next_frame()? {
+            if frame.opcode == Opcode::Disconnect && cx.history.leaders.cut_off.contains(&peer.conn)
+            {
+                peer.has_ended = true;
+                continue;
+            }
             if frame.opcode == Opcode::Error {
                 let error = ErrorFrame::decode(&frame.body)
                     .map_err(|error| protocol::bad_body(frame.opcode, error))?;

@@ -1,6 +1,7 @@
 //! The changes of leader in a cluster. Clients cannot see them, so the world reports them.
 
 use core::ops::RangeInclusive;
+use std::collections::BTreeSet;
 
 use tanda_engine::{AdminRequest, GroupRequest, Millis, Request};
 
@@ -10,6 +11,8 @@ pub(crate) struct Leaders {
     pub(crate) exist: bool,
     /// The cluster has data groups.
     pub(crate) has_groups: bool,
+    /// The connections whose node has been without a lease.
+    pub(crate) cut_off: BTreeSet<u64>,
     /// The times from which the engine's clock jumped ahead, and how far.
     pub(crate) jumps: Vec<(Millis, u64)>,
     /// When a part of a moving queue reached its group, and how long it had travelled.

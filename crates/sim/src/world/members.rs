@@ -56,6 +56,9 @@ impl World {
         let local = host.clock.local(self.now);
         let has_resumed = host.paused_until.take_if(|until| *until <= local).is_some();
         let is_stale = host.member().is_some_and(|it| it.lease().end <= local);
+        if is_stale {
+            self.history.leaders.cut_off.extend(host.conns.keys());
+        }
         if has_resumed
             || host.paused_until.is_some()
             || is_stale

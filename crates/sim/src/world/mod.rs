@@ -240,7 +240,7 @@ impl World {
             weights,
             purges: schedule.one_in(4),
             backups: schedule.one_in(3) && !has_keys,
-            policies: policies::PolicyOperator::new(seed),
+            policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },

@@ -20,13 +20,19 @@ const UNREACHABLE: u64 = 1 << 40;
 pub(super) struct PolicyOperator {
     random: Random,
     is_active: bool,
+    /// The policies of imports alone would exceed the memory limit of a small broker.
+    is_small: bool,
 }
 
 impl PolicyOperator {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, is_small: bool) -> Self {
         let mut random = Random::stream(seed, "policies");
         let is_active = random.one_in(3);
-        Self { random, is_active }
+        Self {
+            random,
+            is_active,
+            is_small,
+        }
     }
 
     pub(super) fn next_request(&mut self) -> Option<AdminRequest> {
@@ -54,7 +60,7 @@ impl PolicyOperator {
             priority: random.below(2).cast_signed(),
             definition: definition.into(),
         };
-        if random.one_in(3) {
+        if random.one_in(3) && !self.is_small {
             let entries = import(kind, policy)?;
             return Some(SetPolicies { vhost, entries }.into_request());
         }
