@@ -6,6 +6,9 @@ use tanda_consensus::TICK_MS;
 const STALL_TICKS: u64 = 5_000 / TICK_MS;
 /// Longer than a stall takes to show, so that a disk that stays slow gets no leadership back.
 const RECOVERY_TICKS: u64 = 6_000 / TICK_MS;
+/// Each stall within this time of the last doubles the recovery, at most `DOUBLINGS_MAX` times.
+const RELAPSE_TICKS: u64 = 600_000 / TICK_MS;
+const DOUBLINGS_MAX: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskHealth {
@@ -13,6 +16,9 @@ pub(crate) struct DiskHealth {
     flush_ticks: Option<u64>,
     /// The time until the disk counts as healthy again.
     impaired_ticks: u64,
+    /// The time until the last stall is forgotten.
+    relapse_ticks: u64,
+    doublings: u32,
     /// The value of [`Self::is_impaired`] that the node has been told.
     reported: bool,
 }
@@ -24,8 +30,13 @@ impl DiskHealth {
 
     pub(crate) fn on_tick(&mut self, is_full: bool) {
         self.flush_ticks = self.flush_ticks.map(|it| it + 1);
+        self.relapse_ticks = self.relapse_ticks.saturating_sub(1);
+        if self.is_stalled() && !self.is_impaired() {
+            let is_relapse = core::mem::replace(&mut self.relapse_ticks, RELAPSE_TICKS) > 0;
+            self.doublings = u32::from(is_relapse) * DOUBLINGS_MAX.min(self.doublings + 1);
+        }
         self.impaired_ticks = match is_full || self.is_stalled() {
-            true => RECOVERY_TICKS,
+            true => RECOVERY_TICKS << self.doublings,
             false => self.impaired_ticks.saturating_sub(1),
         };
     }
@@ -43,5 +54,28 @@ impl DiskHealth {
     pub(crate) fn take_change(&mut self) -> Option<bool> {
         let is_impaired = self.is_impaired();
         (core::mem::replace(&mut self.reported, is_impaired) != is_impaired).then_some(is_impaired)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_relapse_doubles_the_recovery_until_the_disk_has_been_healthy_for_long() {
+        let mut disk = DiskHealth::default();
+        let seconds = [0, 0, 0, 0, 0, 0, 0, RELAPSE_TICKS].map(|healthy_ticks| {
+            (0..healthy_ticks).for_each(|_| disk.on_tick(false));
+            disk.set_flushing(true);
+            (0..STALL_TICKS).for_each(|_| disk.on_tick(false));
+            disk.set_flushing(false);
+            let mut ms = 0;
+            while disk.is_impaired() {
+                disk.on_tick(false);
+                ms += TICK_MS;
+            }
+            ms / 1_000
+        });
+        assert_eq!(seconds, [6, 12, 24, 48, 96, 192, 192, 6]);
     }
 }

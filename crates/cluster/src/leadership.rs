@@ -60,7 +60,7 @@ pub(crate) struct Members<'a> {
     pub(crate) is_leaving: bool,
     pub(crate) is_damaged: bool,
     /// This member's flush makes no progress.
-    pub(crate) is_disk_stalled: bool,
+    pub(crate) is_flush_stalled: bool,
     /// The disk is full or stalled for any member of this node.
     pub(crate) is_disk_impaired: bool,
     /// In the meta group, the data groups.
@@ -258,7 +258,7 @@ impl<D: Disk> Leadership<D> {
             since: self.since,
             is_rebalancing: self.node.is_rebalancing(),
             is_intact: !members.is_leaving && !members.is_damaged && !members.is_disk_impaired,
-            has_bad_disk: members.is_disk_impaired || self.node.store().is_disk_short(),
+            has_bad_disk: members.is_disk_impaired || self.is_short_of_space(),
             roster: members.roster,
             peers: members.peers,
             group: members.group,
@@ -266,7 +266,7 @@ impl<D: Disk> Leadership<D> {
         };
         // A stalled disk would not commit the last records of a handover.
         if let Some(successor) = members
-            .is_disk_stalled
+            .is_flush_stalled
             .then(|| cluster.successor())
             .flatten()
         {
@@ -295,6 +295,15 @@ impl<D: Disk> Leadership<D> {
             Action::Wait => {}
         }
         None
+    }
+
+    /// A node without file descriptors keeps leading, because it could not reopen its log.
+    fn is_short_of_space(&self) -> bool {
+        let store = self.node.store();
+        store.is_disk_short()
+            && store
+                .storage_error()
+                .is_none_or(|it| !it.is_out_of_descriptors())
     }
 
     /// Tells the engine which groups may get queues.

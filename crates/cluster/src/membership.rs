@@ -406,7 +406,7 @@ impl<D: Disk> Membership<D> {
             group: &self.replication.group,
             is_leaving: self.is_leaving,
             is_damaged: cx.published.damage.is_some(),
-            is_disk_stalled: self.disk.is_stalled(),
+            is_flush_stalled: self.disk.is_stalled(),
             is_disk_impaired: cx.published.is_disk_impaired,
             groups: &cx.published.view.groups,
             plan: cx.plan,

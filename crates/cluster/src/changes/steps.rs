@@ -70,6 +70,11 @@ impl Cluster<'_> {
             && self.successor().is_some_and(|id| self.is_up(id))
     }
 
+    /// A node that is short of space leads only while all others are too.
+    fn would_keep_leading(&self, id: NodeId) -> bool {
+        self.is_up(id) || self.can_lead(id) && self.has_bad_disk && !self.has_healthier_successor()
+    }
+
     pub(crate) fn has_intact_majority(&self) -> bool {
         let is_intact = |id: &NodeId| *id == self.own_id && self.is_intact || self.can_lead(*id);
         2 * self.roster.voters().filter(is_intact).count() > self.roster.voters().count()
@@ -139,7 +144,7 @@ impl Cluster<'_> {
                     "node {id} is drained; cancel its drain first"
                 )));
             }
-            MoveLeader(_) if self.is_up(id) => return Ok(Some(Action::HandOver(id))),
+            MoveLeader(_) if self.would_keep_leading(id) => return Ok(Some(Action::HandOver(id))),
             MoveLeader(_) => {
                 return Err(refused(format!(
                     "node {id} is unreachable, catching up or short of disk space; try again later"
@@ -254,7 +259,10 @@ impl Cluster<'_> {
                 .voters()
                 .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
         };
-        if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && self.is_up(*id)) {
+
+        if let Some(id) =
+            voter_on(plan.leader).filter(|id| *id != self.own_id && self.would_keep_leading(*id))
+        {
             return Some(Action::HandOver(id));
         }
         let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());

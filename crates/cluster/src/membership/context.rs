@@ -36,11 +36,8 @@ impl<D: Disk> Cx<'_, D> {
 
     /// Runs at each tick. All members of a node share a disk, so a replica tells the others.
     pub(super) fn check_disk(&mut self, disk: &mut DiskHealth) {
-        disk.on_tick(
-            self.role
-                .store()
-                .is_some_and(|it| it.storage_error().is_some()),
-        );
+        let error = self.role.store().and_then(|it| it.storage_error());
+        disk.on_tick(error.is_some_and(|it| !it.is_out_of_descriptors()));
         let Some(is_impaired) = disk.take_change() else {
             return;
         };

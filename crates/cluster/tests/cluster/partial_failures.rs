@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tanda_cluster::Routes;
-use tanda_engine::{QueueRequest, Request};
+use tanda_engine::{AdminRequest, ClusterChange, QueueRequest, Request};
 
 use crate::client::{QUEUE, batch};
 use crate::net::Net;
@@ -66,7 +66,7 @@ fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
             // Only the meta group writes to this disk.
             while is_on && net.member(0).store().is_some_and(|it| !it.is_disk_short()) {
                 let (key, value) = (format!("k{}", net.counter), "v".repeat(900));
-                net.admin(1, tanda_engine::AdminRequest::SetConfig { key, value });
+                net.admin(1, AdminRequest::SetConfig { key, value });
             }
         },
     ];
@@ -103,7 +103,7 @@ fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
 }
 
 #[test]
-fn the_leaders_stay_if_every_node_is_short_of_disk_space() {
+fn the_leaders_stay_until_a_drain_if_every_node_is_short_of_disk_space() {
     let mut net = Net::with_groups(3);
     net.hosts.iter_mut().for_each(|it| it.is_disk_low = true);
     net.pass(2_000);
@@ -113,4 +113,8 @@ fn the_leaders_stay_if_every_node_is_short_of_disk_space() {
         net.pass(300);
         assert_eq!(leaders(&net), before);
     }
+    let host = (0..3)
+        .find(|it| net.leader() != Some(*it) && !net.led_by(*it).is_empty())
+        .unwrap();
+    assert_eq!(net.change(0, ClusterChange::Drain(net.id(host))), Ok(()));
 }

@@ -97,12 +97,14 @@ spec:
                 command: [tanda, health, --wait-to-stop]
           # Recovery of a large backlog takes minutes.
           startupProbe:
+            terminationGracePeriodSeconds: 30
             httpGet:
               path: /healthz
               port: http
             periodSeconds: 2
             failureThreshold: 900
           livenessProbe:
+            terminationGracePeriodSeconds: 30
             httpGet:
               path: /healthz
               port: http

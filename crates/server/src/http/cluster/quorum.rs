@@ -125,9 +125,14 @@ pub(in crate::http) fn may_stop(view: &ClusterView, wall_now: Millis) -> bool {
     let now_ms = wall_now.0.saturating_add_signed(leader.clock_skew_ms);
     let turn = usize::try_from(now_ms / TURN_MS % view.nodes.len() as u64).unwrap_or(0);
     let is_turn = view.nodes.get(turn).map(|it| it.id) == view.own_id;
-    let own = Quorum::all(view).filter(|it| it.includes(view.own_id));
-    let are_others_up = own
-        .flat_map(|it| it.voters)
-        .all(|(id, is_up)| is_up || Some(id) == view.own_id);
-    is_turn && now_ms % TURN_MS < TURN_OPEN_MS && are_others_up && !is_critical(view)
+    // A group of fewer than three voters can never spare one, so this does not ask for a majority.
+    let mut own = Quorum::all(view).filter(|it| it.includes(view.own_id));
+    let are_others_up = own.all(|it| {
+        it.has_leader
+            && it
+                .voters
+                .iter()
+                .all(|(id, is_up)| *is_up || Some(*id) == view.own_id)
+    });
+    is_turn && now_ms % TURN_MS < TURN_OPEN_MS && are_others_up
 }
