@@ -58,9 +58,9 @@ sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones:
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
 
 DURATION ?= 30m
-# Runs one of the CLI's long tests, with the build of `make cluster` or the binary that BROKER names.
+# Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
-	$(CARGO) test --profile quick --test integration -- --ignored --nocapture $(1)
+	$(CARGO) test --workspace --test integration -- --ignored --nocapture $(1)
 
 soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::)

@@ -9,7 +9,7 @@ use tanda_client::{
 use tanda_wire::amqp::confirm;
 use tokio::time::sleep;
 
-use super::load::{PAUSE, Shared};
+use super::load::Shared;
 use crate::cli::amqp_peer::AmqpPeer;
 
 const QUEUE: &str = "shared";
@@ -34,7 +34,7 @@ async fn firemq(shared: &Shared, node: usize) -> Option<FireClient> {
 }
 
 fn amqp(shared: &Shared, node: usize) -> Result<AmqpPeer, String> {
-    thread::sleep(PAUSE);
+    thread::sleep(shared.pause);
     let address = shared.address(node, "amqp").ok_or("the node is down")?;
     AmqpPeer::open(&address, "guest", "guest")
 }
@@ -75,7 +75,7 @@ pub(super) fn publish_by_amqp(shared: &Shared, node: usize) {
             peer.publish(QUEUE, &item.to_string(), None);
             peer.try_expect("Basic(Ack(")?;
             on_confirmed(shared, "amqp", item);
-            thread::sleep(PAUSE);
+            thread::sleep(shared.pause);
         }
         Ok::<(), String>(())
     };
@@ -84,7 +84,7 @@ pub(super) fn publish_by_amqp(shared: &Shared, node: usize) {
 
 pub(super) async fn consume_by_firemq(shared: Arc<Shared>, node: usize) {
     loop {
-        sleep(PAUSE).await;
+        sleep(shared.pause).await;
         if let Some(client) = firemq(&shared, node).await
             && let Ok(mut subscription) = client.subscribe(QUEUE).prefetch(20).open().await
         {

@@ -18,8 +18,7 @@ use crate::{
 };
 
 const PROTOCOLS: [&str; 4] = ["fila", "amqp", "firemq", "amaquet"];
-/// Keeps the load from starving the nodes of CPU time.
-pub(super) const PAUSE: Duration = Duration::from_millis(10);
+
 /// More confirms per protocol than can have been on their way when a fault began.
 const CONFIRMS: u64 = 10;
 
@@ -33,6 +32,8 @@ pub(crate) struct Load {
 /// What the clients know.
 #[derive(Default)]
 pub(super) struct Shared {
+    /// The time between a client's requests, which keeps the load from starving the nodes.
+    pub(super) pause: Duration,
     /// By node and protocol.
     addresses: Mutex<BTreeMap<(usize, &'static str), String>>,
     confirms: Mutex<BTreeMap<&'static str, u64>>,
@@ -53,10 +54,13 @@ pub(super) struct Items {
 }
 
 impl Load {
-    pub(crate) fn start(cluster: &Cluster) -> Self {
+    pub(crate) fn start(cluster: &Cluster, pause: Duration) -> Self {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::new(Shared {
+            pause,
+            ..Shared::default()
+        });
         runtime.block_on(kill9::create_queues(&cluster.node(0).addr));
         runtime.block_on(exchange::declare(&cluster.node(0).address("firemq")));
         let (mut producers, mut consumers) = (JoinSet::new(), JoinSet::new());
@@ -162,7 +166,7 @@ impl Shared {
 
     /// Pauses, and returns whether the load continues.
     pub(super) async fn pace(&self) -> bool {
-        sleep(PAUSE).await;
+        sleep(self.pause).await;
         self.is_running()
     }
 

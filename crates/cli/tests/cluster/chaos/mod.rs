@@ -42,7 +42,7 @@ fn nothing_confirmed_is_lost_and_nothing_acked_comes_back() {
     let mut cluster = Cluster::new(3);
     cluster.options = vec!["--snapshot-bytes=1MiB".to_owned()];
     cluster.start_all();
-    let mut load = Load::start(&cluster);
+    let mut load = Load::start(&cluster, Duration::from_millis(10));
     for round in 0..rounds {
         load.wait_for_confirms();
         let (fault, pass) = (FAULTS[round % FAULTS.len()], round / FAULTS.len());
@@ -77,7 +77,7 @@ fn a_cluster_grows_to_five_nodes_and_shrinks_again_under_load() {
     cluster.options = options.map(str::to_owned).into();
     (0..3).for_each(|index| cluster.start_node(index, &["--cluster-zone=a"]));
     cluster.wait_until_formed();
-    let mut load = Load::start(&cluster);
+    let mut load = Load::start(&cluster, Duration::from_millis(10));
     for (index, zone) in [(3, "b"), (4, "c")] {
         load.wait_for_confirms();
         cluster.start_node(index, &["--cluster-zone", zone]);

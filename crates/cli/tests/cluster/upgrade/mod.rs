@@ -7,7 +7,7 @@ mod tap;
 #[path = "../../../../server/src/cluster/link/tls.rs"]
 mod tls;
 
-use std::{collections::BTreeSet, env, path::PathBuf};
+use std::{collections::BTreeSet, env, path::PathBuf, time::Duration};
 
 use serde_json::Value;
 
@@ -95,7 +95,8 @@ impl Upgrade {
         cluster.start_all();
         cluster.retry(0, "queue declare kept");
         Self {
-            load: Load::start(&cluster),
+            // The previous release is built without optimization.
+            load: Load::start(&cluster, Duration::from_millis(250)),
             traffic: Traffic::start(&cluster, 200),
             cluster,
             releases: [Release::Previous; 3],
