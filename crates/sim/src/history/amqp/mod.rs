@@ -94,6 +94,8 @@ pub(crate) struct Amqp {
     pub(crate) disturbed: BTreeSet<u64>,
     /// When a leader last took back the deliveries of a connection that was cut off from it.
     pub(crate) expired_at: BTreeMap<u64, Millis>,
+    /// When a cluster last leased each copy.
+    pub(crate) leased_at: BTreeMap<CopyId, Millis>,
     /// The lease times of the deliveries that no client has read, by connection, tag and queue.
     pub(crate) unread: BTreeMap<(u64, usize, String), VecDeque<Millis>>,
     /// Until then, a cluster may count a subscription whose reply was lost as a consumer.

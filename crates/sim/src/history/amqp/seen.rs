@@ -84,6 +84,11 @@ impl Amqp {
             };
             let unread = self.unread.entry((conn, tag, batch.queue.to_string()));
             unread.or_default().push_back(batch.leased_at);
+            let latest = self
+                .leased_at
+                .entry((tag, origin_of(&batch.queue).to_owned()))
+                .or_default();
+            *latest = batch.leased_at.max(*latest);
             if limit.is_some_and(|limit| item.deliveries > limit) {
                 let copy = self.copies.entry((tag, batch.queue.to_string()));
                 copy.or_default().may_be_gone = true;
@@ -109,8 +114,11 @@ impl Amqp {
     fn may_be_overtaken(&self, id: &CopyId, message: &Arrived, leased_at: Option<Millis>) -> bool {
         let holder = message.holder.filter(|_| !self.is_draining);
         let expired_at = holder.and_then(|it| self.expired_at.get(&it.conn).copied());
+        // A refused request closes the channel, which requeues the deliveries that are in flight.
+        let is_closed =
+            holder.is_some_and(|it| it.is_unsure) && leased_at < self.leased_at.get(id).copied();
         leased_at.is_some()
-            && leased_at <= expired_at
+            && (leased_at <= expired_at || is_closed)
             && (self.copies.get(id)).is_some_and(|it| !it.delivered.is_empty())
     }
 
