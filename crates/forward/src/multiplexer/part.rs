@@ -116,8 +116,8 @@ impl Part {
         }
     }
 
-    /// A lease that the group lacks may only wait for its released consumer, so the transaction must
-    /// be sent again.
+    /// A lease that the group lacks may only wait for its released consumer, so the transaction
+    /// must be sent again.
     pub(super) fn redirect_commit(&self, results: &mut [SettleResult]) {
         for it in results {
             if *it == Err(SettleError::Superseded) && !self.left.is_empty() {

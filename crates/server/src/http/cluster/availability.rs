@@ -46,6 +46,14 @@ impl Outage {
                 let cause = "this node has no complete copy of the cluster's state yet";
                 ("catching_up", cause.to_owned(), elsewhere)
             }
+            OwnState::Stale if view.is_disk_stalled => {
+                let cause = "this node's disk has stalled, so its state is not current";
+                (
+                    "catching_up",
+                    cause.to_owned(),
+                    "use another node, and check this node's disk",
+                )
+            }
             OwnState::Stale if view.has_quorum() => {
                 let cause = "no leader has confirmed that this node's state is current";
                 ("no_leader", cause.to_owned(), elsewhere)
