@@ -63,10 +63,12 @@ fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
         |net, is_on| net.hosts[0].is_disk_low = is_on,
         |net, is_on| {
             net.hosts[0].disk.set_capacity(is_on.then_some(0));
-            // Only the meta group writes to this disk.
-            while is_on && net.member(0).store().is_some_and(|it| !it.is_disk_short()) {
-                let (key, value) = (format!("k{}", net.counter), "v".repeat(900));
-                net.admin(1, AdminRequest::SetConfig { key, value });
+            // Only the meta group writes to this disk, and it must first use up its spare segments.
+            for number in (0..500).filter(|_| is_on) {
+                let (key, value) = (format!("k{number}"), "v".repeat(900));
+                let request = AdminRequest::SetConfig { key, value };
+                net.send(1, |reply| Request::Admin { reply, request });
+                net.pass(10);
             }
         },
     ];
@@ -106,7 +108,8 @@ fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
 fn the_leaders_stay_until_a_drain_if_every_node_is_short_of_disk_space() {
     let mut net = Net::with_groups(3);
     net.hosts.iter_mut().for_each(|it| it.is_disk_low = true);
-    net.pass(2_000);
+    // The first node to notice hands over before it hears the others' alarms.
+    net.pass(6_000);
     let leaders = |net: &Net| (net.view(0).term, [0, 1, 2].map(|host| net.led_by(host)));
     let before = leaders(&net);
     for _ in 0..20 {
