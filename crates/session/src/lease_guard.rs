@@ -45,10 +45,8 @@ impl LeaseGuard {
         let waiting_since = self.waiting_since.unwrap_or(now).max(lease.start);
         self.waiting_since = (has_ended && self.is_consumer).then_some(waiting_since);
         if self.deadline().is_some_and(|at| at <= now) {
-            (self.is_consumer, self.waiting_since) = (false, None);
             session.on_dismissed(now, REASON);
-            // This limits the wait for the client's reply.
-            session.begin_shutdown(now);
+            self.on_closing(now, session);
         }
         let since = self.unsent_since.take().unwrap_or(now);
         if !session.has_unsent_deliveries() {
@@ -59,6 +57,16 @@ impl LeaseGuard {
         }
         self.unsent_since = Some(since);
         true
+    }
+
+    /// Call it when a cluster node has begun to close the session. It limits the wait for a
+    /// consumer, whose messages other nodes could deliver: some clients never confirm a close.
+    pub fn on_closing(&mut self, now: Millis, session: &mut dyn Session) {
+        self.waiting_since = None;
+        if core::mem::take(&mut self.is_consumer) {
+            // A closing session sends no second reason.
+            session.on_forced_close(now, "");
+        }
     }
 
     /// When a consumer's connection closes unless the lease returns.

@@ -165,8 +165,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn begin_shutdown(&mut self, now: Millis) {
-        // Some clients never confirm a close, and their messages wait for it.
-        self.on_forced_close(now, P::SHUTDOWN_REASON);
+        self.on_dismissed(now, P::SHUTDOWN_REASON);
     }
 
     fn on_overload(&mut self, now: Millis) {

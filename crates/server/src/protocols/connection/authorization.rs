@@ -34,6 +34,9 @@ impl<P: Protocol> Connection<P> {
             self.stopping = *self.broadcasts.stop.borrow_and_update();
             if self.stopping {
                 self.session.begin_shutdown(now);
+                if self.broadcasts.cluster.is_some() {
+                    self.lease_guard.on_closing(now, &mut self.session);
+                }
             }
         }
     }
