@@ -47,7 +47,7 @@ impl EngineClock {
         roster: &Roster,
     ) -> Option<i64> {
         self.offset_ms().or_else(|| match config.group().is_meta() {
-            true => agreed_offset_ms(peers, roster.voters().count()),
+            true => agreed_offset_ms(peers, roster),
             false => config.meta_offset_ms,
         })
     }
@@ -59,12 +59,15 @@ impl EngineClock {
     }
 }
 
-/// The offset after all nodes have restarted: the lower median of their estimates, which one wrong
-/// clock cannot advance. `None` until there are as many estimates as a majority of the `voters`.
-fn agreed_offset_ms(peers: &Peers, voters: usize) -> Option<i64> {
-    let others = peers.ids().filter_map(|id| peers.get(id)?.engine_offset_ms);
+/// The offset after all nodes have restarted: the lower median of the voters' estimates, which one
+/// wrong clock cannot advance. `None` without a majority of them.
+fn agreed_offset_ms(peers: &Peers, roster: &Roster) -> Option<i64> {
+    // A learner that has just joined knows only its wall clock.
+    let others = roster
+        .voters()
+        .filter_map(|id| peers.get(id)?.engine_offset_ms);
     let mut offsets: Vec<_> = others.chain([0]).collect();
     offsets.sort_unstable();
     let median = offsets.get((offsets.len() - 1) / 2).copied();
-    median.filter(|_| 2 * offsets.len() > voters)
+    median.filter(|_| 2 * offsets.len() > roster.voters().count())
 }

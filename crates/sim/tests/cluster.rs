@@ -12,7 +12,7 @@ const SEEDS_WITHOUT_GROUPS: u64 = 4;
 /// Seeds that found bugs without data groups, as in `seeds.rs`.
 const FOUND: &[u64] = &[1436, 2147, 4579, 6465, 8418, 14574, 16045, 16284];
 /// The same with the groups that the seed chooses.
-const FOUND_WITH_GROUPS: &[u64] = &[2109, 3553, 5675, 6055, 7736];
+const FOUND_WITH_GROUPS: &[u64] = &[2109, 3553, 5675, 6055, 7736, 702_145];
 
 #[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
 fn passes(seed: u64, shards: Option<u8>) -> Report {
