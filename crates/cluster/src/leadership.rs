@@ -352,7 +352,7 @@ impl<D: Disk> Leadership<D> {
             let engine_ms = now
                 .0
                 .saturating_add_signed(self.node.store().engine_offset_ms());
-            let graces = RemainingGraces::of(self.node.engine(), Millis(engine_ms));
+            let graces = self.node.engine().remaining_graces(Millis(engine_ms));
             // Only the lane of the election keeps them ahead of it.
             let fits = graces.weight_bytes() <= Lane::Control.packet_bytes_max() / 2;
             if members.roster.version >= 2 && !graces.is_empty() && fits {

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// A session ends after this long without a packet.
 const SILENCE_MS: u64 = 2_000;

@@ -1,7 +1,7 @@
 //! The packets between a router and a gateway, and the messages in them.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{AdminReply, ConnId, Event, KvReply, QueueEvent, Request, WatchEvent};
+use tanda_model::{AdminReply, ConnId, Event, KvReply, QueueEvent, Request, WatchEvent};
 
 use crate::channel::{Message, Packet};
 

@@ -1,6 +1,6 @@
 //! Returns what an event carried to the engine, if the event cannot reach its client.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, Event, KvInput, QueueEvent, ReplyTo, Request,
 };
 

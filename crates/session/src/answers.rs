@@ -1,6 +1,6 @@
 //! Engine replies shared by the AMQP and FireMQ sessions.
 
-use tanda_engine::{AdminReply, DeclaredQueue, SubscribeError, TopologyCode, TopologyError};
+use tanda_model::{AdminReply, DeclaredQueue, SubscribeError, TopologyCode, TopologyError};
 
 /// The result of a topology request.
 pub(crate) enum Answer {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, CredentialError};
+use tanda_model::{ApiKey, CredentialError};
 
 /// Maximum bytes of peer-supplied text in an event.
 const OBJECT_BYTES_MAX: usize = 255;

@@ -1,11 +1,11 @@
 //! Collects the messages of one read into one publish request.
 
 use bytes::Bytes;
-use tanda_engine::{ConnId, PublishBatch, PublishItem, Span, VhostId};
+use tanda_model::{ConnId, PublishBatch, PublishItem, Span, VhostId};
 
 use crate::envelope::Envelope;
 
-/// The text for [`tanda_engine::PublishError::RouteTooCostly`].
+/// The text for [`tanda_model::PublishError::RouteTooCostly`].
 pub(crate) const ROUTE_TOO_COSTLY: &str =
     "routing the message takes too much work: use fewer routing keys, or fewer or simpler bindings";
 

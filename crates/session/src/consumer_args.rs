@@ -3,7 +3,7 @@
 //! `x-priority` is a number; higher is served first. `x-consumer-timeout` is the time in
 //! milliseconds to settle a delivery. The engine parses and validates `x-throttles`.
 
-use tanda_engine::{ThrottleArgumentError, ThrottleSpec, parse_throttles};
+use tanda_model::{ThrottleArgumentError, ThrottleSpec, parse_throttles};
 use tanda_wire::amqp::{Table, Value};
 use tanda_wire::cursor::DecodeError;
 

@@ -3,7 +3,7 @@
 //! The server sends one after half an interval without output, and disconnects a peer that is
 //! silent for two intervals. Silence does not count while the socket is not read.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// The heartbeat action that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use tanda_engine::{Millis, QueueRequest, Request, SubRequest, WatchRequest};
+use tanda_model::{Millis, QueueRequest, Request, SubRequest, WatchRequest};
 
 use crate::Session;
 

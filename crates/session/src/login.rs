@@ -5,7 +5,7 @@
 
 use core::fmt;
 
-use tanda_engine::Subject;
+use tanda_model::Subject;
 
 /// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

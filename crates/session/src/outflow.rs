@@ -13,7 +13,7 @@ mod parts;
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use tanda_engine::{DeliveryBatch, DeliveryItem};
+use tanda_model::{DeliveryBatch, DeliveryItem};
 
 pub(crate) use self::body::{Body, Encoding};
 pub(crate) use self::parts::Bodies;

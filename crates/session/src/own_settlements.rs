@@ -1,7 +1,7 @@
 //! Settlements that a session originates: oversized deliveries, which are requeued for other
 //! consumers, and no-ack deliveries that the engine holds until they are sent.
 
-use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, SettleItem, SettleQueue, Settlement};
+use tanda_model::{DeliveryBatch, DeliveryItem, FrameLimit, SettleItem, SettleQueue, Settlement};
 
 use crate::unacked::HeldMessage;
 

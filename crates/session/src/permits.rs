@@ -1,6 +1,6 @@
 //! Permission checks on exchanges and queues. Each error is the text to send to the peer.
 
-use tanda_engine::{BindingSpec, Destination};
+use tanda_model::{BindingSpec, Destination};
 use tanda_wire::amqp::Table;
 
 use crate::login::{Identity, Permission, TopicAccess};

@@ -1,6 +1,6 @@
 //! Holds the texts for rejected messages until the publish reply that they precede.
 
-use tanda_engine::Reasons;
+use tanda_model::Reasons;
 
 #[derive(Debug, Default)]
 pub(crate) struct PendingReasons(Option<(u32, Reasons)>);

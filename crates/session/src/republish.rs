@@ -5,7 +5,7 @@
 //! a duplicate of the original. The marker is a digest of the key: a client that copies the headers
 //! and sets a new key gets deduplication for the new key.
 
-use tanda_engine::idempotency_hash;
+use tanda_model::idempotency_hash;
 use tanda_wire::amqp::{self, ShortStr, Table, TableWriter};
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::firemq::writer::MapWriter;

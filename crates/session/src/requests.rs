@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{ConnId, ConnRequest, Millis, Request, SubRequest};
+use tanda_model::{ConnId, ConnRequest, Millis, Request, SubRequest};
 
 /// Delay before rejected requests are retried.
 const RETRY_MS: u64 = 2;
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn a_disconnect_comes_last_and_only_for_a_connection_that_was_known() {
         let mut requests = Requests::new(CONN);
-        let limits = tanda_engine::ConnLimits {
+        let limits = tanda_model::ConnLimits {
             outbound_bytes_max: 1,
             subscriptions_max: 1,
         };

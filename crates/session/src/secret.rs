@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use tanda_engine::ApiKeyHash;
+use tanda_model::ApiKeyHash;
 
 /// The prefix of every secret, so that secret scanners can find leaked keys.
 pub const SECRET_PREFIX: &str = "tanda_";

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
+use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};

@@ -1,7 +1,7 @@
 //! What an open connection shows to operators.
 
 use bytes::Bytes;
-use tanda_engine::Caller;
+use tanda_model::Caller;
 use tanda_wire::amqp::{Table, Value};
 
 /// Maximum size of the client properties that a connection keeps, as an encoded field table.

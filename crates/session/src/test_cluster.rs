@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, Membership, NodeId, NodeInfo, NodeRole, NodeView, OwnState};
+use tanda_model::{ClusterView, Membership, NodeId, NodeInfo, NodeRole, NodeView, OwnState};
 
 /// Node 1's view of three nodes. Node 2 drains; node 3 is unreachable and has no TLS listener.
 pub(crate) fn view(leader: Option<u64>, own_state: OwnState) -> Arc<ClusterView> {

@@ -1,7 +1,7 @@
 //! Engine replies for the tests of the AMQP and FireMQ sessions.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form, Limit,
     MessageId, Millis, PublishError, PublishResult, QueueEvent, QueueId, Reasons, Request,
     TopologyCode, TopologyError, VhostId,

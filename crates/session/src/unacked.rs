@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{MessageId, QueueId, SettleItem, SettleQueue, Settlement};
+use tanda_model::{MessageId, QueueId, SettleItem, SettleQueue, Settlement};
 
 /// Up to this many holes are never compacted.
 const HOLES_MIN: usize = 1024;
@@ -19,7 +19,7 @@ pub(crate) struct HeldMessage {
     /// The receiving consumer's token; [`HeldMessage::GET`] for `basic.get`, [`HeldMessage::LOST`]
     /// once the broker has reclaimed it.
     pub(crate) consumer: u32,
-    /// The lease's [`tanda_engine::DeliveryBatch::holder`], so that a settlement cannot affect
+    /// The lease's [`tanda_model::DeliveryBatch::holder`], so that a settlement cannot affect
     /// another lease.
     pub(crate) holder: u32,
 }

@@ -11,7 +11,7 @@ use crate::tree::SourceFile;
 
 /// The folders of the engine, bottom first.
 pub const ORDER: &[&str] = &[
-    "api", "storage", "record", "throttle", "state", "replica", "leader",
+    "storage", "record", "throttle", "state", "replica", "leader",
 ];
 
 const SOURCES: &str = "crates/engine/src/";

@@ -37,12 +37,16 @@ pub const LAYERS: &[Layer] = &[
     pure("tanda-wire", &[]),
     pure("tanda-base", &[]),
     pure("tanda-kv", &["tanda-base"]),
-    pure("tanda-engine", &["tanda-wire", "tanda-base", "tanda-kv"]),
+    pure("tanda-model", &["tanda-wire", "tanda-base", "tanda-kv"]),
+    pure(
+        "tanda-engine",
+        &["tanda-wire", "tanda-base", "tanda-kv", "tanda-model"],
+    ),
     pure("tanda-wal", &["tanda-base"]),
-    pure("tanda-session", &["tanda-wire", "tanda-engine"]),
+    pure("tanda-session", &["tanda-wire", "tanda-model"]),
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),
     pure("tanda-consensus", &[]),
-    pure("tanda-forward", &["tanda-base", "tanda-engine"]),
+    pure("tanda-forward", &["tanda-base", "tanda-model"]),
     pure(
         "tanda-cluster",
         &[

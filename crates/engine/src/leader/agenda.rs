@@ -7,8 +7,8 @@ use super::delivery::returns::Return;
 use super::emptied::Emptied;
 use super::paging_agenda::PagingAgenda;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
 use crate::{EngineConfig, Millis};
+use tanda_model::ids::QueueIndex;
 
 /// The work that [`Engine::run`](crate::Engine::run) has to do.
 #[derive(Debug, Default)]

@@ -10,12 +10,12 @@ use bytes::{Buf, Bytes};
 use super::Cx;
 use super::publish::incoming::Incoming;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
 use crate::record::atomic::{HEADER, LENGTH, RELATIVE, absolute, is_relative};
 use crate::record::{Kind, begin, put_long};
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
 use crate::{ContentRead, Engine, Journal, Lsn, PageSlot, PublishError, QueueId};
+use tanda_model::ids::QueueIndex;
 
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.

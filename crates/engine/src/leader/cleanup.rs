@@ -5,9 +5,9 @@
 
 use super::Cx;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
 use crate::state::queue::location::ReleaseCursor;
 use crate::{Engine, Millis};
+use tanda_model::ids::QueueIndex;
 
 /// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::queue::Queue;
 use crate::Millis;
-use crate::api::ids::QueueIndex;
+use tanda_model::ids::QueueIndex;
 
 /// A busy queue is often empty, and keeps its tables for this long.
 const IDLE_MS: u64 = 1000;

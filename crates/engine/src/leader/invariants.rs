@@ -2,7 +2,7 @@
 
 use super::Engine;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
+use tanda_model::ids::QueueIndex;
 
 pub(super) fn check(engine: &Engine) {
     engine.state.assert_invariants();

@@ -9,12 +9,12 @@ use super::Cx;
 use super::queue::Queue;
 use super::routing::traffic::Traffic;
 use super::watch::Watches;
-use crate::api::ids::ExchangeId;
 use crate::state::queues::Queues;
 use crate::state::topology::Topology;
 use crate::{
     Engine, Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
 };
+use tanda_model::ids::ExchangeId;
 
 /// The queues and exchanges, whose names the published dialect shares with the keys.
 struct Catalog<'a> {

@@ -58,7 +58,6 @@ use self::quota::Quotas;
 use self::routing::RouteScratch;
 use self::script::Scripts;
 use self::watch::Watches;
-use crate::api::ids::QueueIndex;
 use crate::record::RecordWriter;
 use crate::record::catalog::CatalogRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
@@ -71,6 +70,7 @@ use crate::{
     ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, Journal, KvInput, Lsn, Millis, Output,
     QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
 };
+use tanda_model::ids::QueueIndex;
 
 /// One shard of the broker, as its leader.
 pub struct Engine {

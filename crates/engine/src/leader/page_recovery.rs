@@ -5,12 +5,12 @@ use super::Cx;
 use super::pager::Pager;
 use super::queue::placement::Placement;
 use crate::ReplayError;
-use crate::api::ids::QueueIndex;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::Change;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::mixed;
+use tanda_model::ids::QueueIndex;
 
 pub(super) struct PageRecovery<'a> {
     pub(super) pager: Pager<'a>,

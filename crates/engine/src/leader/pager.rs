@@ -7,7 +7,6 @@ use super::queue::found::Found;
 use super::queue::oldest::Subset;
 use super::queue::placement::Placement;
 use super::queue::sweep::{Choice, Sweep};
-use crate::api::ids::QueueIndex;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, encode_page_loaded};
 use crate::state::messages::MessageChange;
@@ -18,6 +17,7 @@ use crate::storage::Storage;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
 use crate::{EngineConfig, Millis, page_bytes};
+use tanda_model::ids::QueueIndex;
 
 /// Retry delay for an unreadable page.
 const RETRY_MS: u64 = 1_000;

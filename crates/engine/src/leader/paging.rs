@@ -7,9 +7,9 @@ use super::pager::Pager;
 use super::queue::oldest::Subset;
 use super::queue::picks::{LaneWalk, Taken};
 use super::queue::wait_lists::WaitListCursor;
-use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, PageErrors, PageSlot};
+use tanda_model::ids::QueueIndex;
 
 /// Maximum pages read per step; each is one disk read.
 pub(crate) const READS_MAX: u32 = 16;

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::queue::Queue;
 use crate::EngineConfig;
-use crate::api::ids::QueueIndex;
+use tanda_model::ids::QueueIndex;
 
 #[derive(Debug, Default)]
 pub(crate) struct PagingAgenda {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use super::admin::declare::REPLY_QUEUE;
 use super::queue::Queue;
-use crate::api::call::ByteLimit;
 use crate::manage::quotas::QuotaStatus;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
@@ -16,6 +15,7 @@ use crate::state::State;
 use crate::state::queue::entries::NIL;
 use crate::state::topology::Topology;
 use crate::{Limit, PublishError, Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
+use tanda_model::call::ByteLimit;
 
 /// The quotas, and an account for each subject that has a queue or a quota.
 #[derive(Debug, Default)]

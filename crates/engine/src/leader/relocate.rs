@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use super::queue::found::PageReader;
-use crate::api::ids::QueueIndex;
 use crate::record::image::ImageContent;
 use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::keys::PageCursor;
@@ -16,6 +15,7 @@ use crate::state::queues::{QueueRole, Queues};
 use crate::storage::Storage;
 use crate::storage::page_ref::{NewPage, PageRef};
 use crate::{Engine, Journal, Lsn, QueueId, Replica};
+use tanda_model::ids::QueueIndex;
 
 /// A message whose content is in a segment being emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

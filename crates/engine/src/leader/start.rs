@@ -24,12 +24,12 @@ use super::routing::RouteScratch;
 use super::script::Scripts;
 use super::watch::Watches;
 use super::{Cx, Space};
-use crate::api::ids::QueueIndex;
 use crate::leader::delivery::holders::Holder;
 use crate::record::page::encode_page_loaded;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
 use crate::{Engine, EngineConfig, Journal, Millis, ReplayError, Replica};
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Makes a replica that has replayed its whole log the leader.

@@ -2,7 +2,7 @@
 
 use super::Cx;
 use crate::Engine;
-use crate::api::ids::QueueIndex;
+use tanda_model::ids::QueueIndex;
 
 /// Steps of each kind per queue and pass.
 const TIMER_STEPS: usize = 1024;

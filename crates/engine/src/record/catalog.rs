@@ -8,8 +8,8 @@ use super::reader::{Header, Reader};
 use super::topology::{TopologyRecord, put_exchanges, read_exchanges};
 use super::users::UserRecord;
 use super::{Kind, begin, put_long, put_short};
-use crate::api::ids::ExchangeId;
 use crate::{Millis, QueueId, Rebalancing, ReplayError};
+use tanda_model::ids::ExchangeId;
 
 /// One catalog record.
 #[derive(Clone, Debug)]

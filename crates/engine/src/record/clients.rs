@@ -2,8 +2,8 @@
 //! waits for, and the queue's group.
 
 use super::reader::Reader;
-use crate::api::group::{GroupId, Home};
 use crate::{ConnId, NodeId, Origin, ReplayError};
+use tanda_model::group::{GroupId, Home};
 
 const HAS_OWNER: u8 = 1;
 const HAS_SOLE: u8 = 2;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_long, put_positions, put_short};
-use crate::api::call::{Address, Letter, Message};
 use crate::{DeadLetterReason, Form, MessageId, Millis, QueueId, ReplayError, VhostId};
+use tanda_model::call::{Address, Letter, Message};
 
 #[derive(Clone, Debug)]
 pub(crate) enum OrphanRecord {

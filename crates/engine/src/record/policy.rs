@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::reader::Reader;
-use crate::api::policy::arguments::{Declared, queue_text};
 use crate::record::put_long;
 use crate::{AmqpPolicy, DeclareQueue, ReplayError};
+use tanda_model::policy::arguments::{Declared, queue_text};
 
 const DURABLE: u8 = 1;
 const EXCLUSIVE: u8 = 2;

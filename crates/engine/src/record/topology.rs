@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_long, put_short};
-use crate::api::binding::{Binding, Target};
-use crate::api::ids::ExchangeId;
 use crate::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
+use tanda_model::binding::{Binding, Target};
+use tanda_model::ids::ExchangeId;
 
 // Subkinds. Only the `Vhost` record has `COUNTERS`.
 const CREATED: u8 = 1;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::parameter::definition::Definition;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::page::PagedLane;
@@ -12,6 +11,7 @@ use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::parameters::Parameters;
 use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
+use tanda_model::parameter::definition::Definition;
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
 /// applied the same log give the same lines, since these leave out:

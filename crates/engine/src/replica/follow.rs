@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use super::Replica;
-use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
 use crate::state::snapshot::SnapshotProgress;
 use crate::storage::page::PageKind;
 use crate::{ApiKeyTable, Lsn, PageSlot, QuotaTable, SegmentUse, UserTable, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// Queues, deduplication keys and throttle buckets that one [`Replica::sweep`] visits.
 const SWEEP_STEPS: u32 = 8192;

@@ -11,13 +11,13 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::group::Home;
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::topology::TopologyRecord;
 use crate::{GroupId, Millis, QueueId, Rebalancing, ReplayError, Replica, VhostId};
+use tanda_model::group::Home;
 
 /// The position of the queue's ID in a record's header.
 const QUEUE_ID: core::ops::Range<usize> = 2..6;

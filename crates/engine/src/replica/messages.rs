@@ -7,7 +7,6 @@ use hashbrown::HashMap;
 
 use super::ReplayCounts;
 use super::pages::PageOrigin;
-use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
@@ -22,6 +21,7 @@ use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queues::QueueRole;
 use crate::storage::Storage;
 use crate::{EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
+use tanda_model::ids::QueueIndex;
 
 /// A queue of a replica.
 #[derive(Debug)]

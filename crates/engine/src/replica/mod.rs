@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::follow::Following;
 use self::messages::{Address, IndexedQueue, MessageReplay};
 use self::pages::{PageOrigin, PageReplay};
-use crate::api::ids::QueueIndex;
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::Identity;
@@ -27,6 +26,7 @@ use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::location::ReleaseCursor;
 use crate::state::snapshot::SnapshotProgress;
+use tanda_model::ids::QueueIndex;
 
 use crate::state::{Change, State};
 use crate::storage::Storage;

@@ -2,7 +2,6 @@
 //! log addresses, and so needs no more memory than the leader did.
 
 use super::messages::MessageReplay;
-use crate::api::ids::QueueIndex;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, PagedLane, decode_mixed_page, decode_page};
 use crate::record::reader::Reader;
@@ -12,6 +11,7 @@ use crate::state::queue::{QueueState, mixed};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
 use crate::{PageSlot, PageStore, QueueId, ReplayError};
+use tanda_model::ids::QueueIndex;
 
 /// How a replica got a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,6 @@
 use super::queue::entries::{Flags, NIL, Slot};
 use super::queue::moving::Moving;
 use super::queues::{QueueRole, Queues};
-use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
 use crate::record::classified::Classified;
 use crate::record::image::{Image, KeyImage};
@@ -13,6 +12,7 @@ use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
 use crate::{MessageId, Millis};
+use tanda_model::ids::QueueIndex;
 
 /// What happens to one message of a queue, or to one page of them.
 #[derive(Debug)]

@@ -33,14 +33,14 @@ use self::queues::{QueueRole, Queues};
 use self::settings::Settings;
 use self::topology::Topology;
 use self::users::Users;
-use crate::api::ids::QueueIndex;
-use crate::api::parameter::USER_QUOTA_COMPONENT;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::record::users::UserRecord;
 use crate::storage::segments::SegmentRefs;
 use crate::{ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject};
+use tanda_model::ids::QueueIndex;
+use tanda_model::parameter::USER_QUOTA_COMPONENT;
 
 /// The replicated state. `Q` is a queue together with what the node's role keeps for it.
 #[derive(Debug)]

@@ -8,10 +8,10 @@ use hashbrown::{Equivalent, HashMap};
 
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
-use crate::api::ids::QueueIndex;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
 use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// Name prefix of a queue whose record has not been replayed yet; clients cannot use it.
 pub(crate) const UNNAMED: char = '\0';

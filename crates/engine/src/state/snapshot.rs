@@ -14,12 +14,12 @@ use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
 use super::topology::snapshot::Cursor;
-use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
 use crate::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
+use tanda_model::ids::QueueIndex;
 
 /// A snapshot in progress.
 #[derive(Debug)]

@@ -7,9 +7,9 @@ use tanda_base::collections::{Chunks, IncrementalTable};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
-use crate::api::ids::NIL;
-use crate::api::ids::QueueIndex;
 use crate::{Millis, UsageByVhost, VhostId};
+use tanda_model::ids::NIL;
+use tanda_model::ids::QueueIndex;
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 
 use super::registry::Throttles;
-use crate::api::ids::NIL;
-use crate::api::ids::QueueIndex;
 use crate::{Lsn, Millis};
+use tanda_model::ids::NIL;
+use tanda_model::ids::QueueIndex;
 
 /// Maximum delay before a release is logged.
 const LOG_DELAY_MS: u64 = 100;

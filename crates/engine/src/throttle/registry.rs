@@ -14,9 +14,9 @@ use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
 use super::tokens::{Need, Tokens};
-use crate::api::ids::NIL;
-use crate::api::ids::QueueIndex;
 use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::ids::NIL;
+use tanda_model::ids::QueueIndex;
 
 /// The granularity of a throttle's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::registry::Throttles;
-use crate::api::call::{Ask, Grant, TokenRequest};
 use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
+use tanda_model::call::{Ask, Grant, TokenRequest};
 
 /// A token may be used for this long after it was asked for.
 pub(crate) const USE_MS: u64 = 1_000;

@@ -4,7 +4,7 @@ mod session;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{ConnId, ConnRequest, Event, Millis, NodeId, Request};
+use tanda_model::{ConnId, ConnRequest, Event, Millis, NodeId, Request};
 
 use self::session::{Prefixes, Session};
 use crate::packet::{

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, Event, Millis, NodeId, Origin, PublishBatch, QueueEvent,
     QueueRequest, Request,
 };

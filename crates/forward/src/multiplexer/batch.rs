@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     Event, GroupId, Millis, Outcome, PublishBatch, PublishError, PublishResult, PublishTarget,
     QueueEvent, QueueId, QueueKey, QueueRequest, Reasons, SettleBatch, SettleError, SettleResult,
     Settlement,

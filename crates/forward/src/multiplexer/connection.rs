@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, AttachedConsumer, ConnLimits, ConnRequest, Event, GroupId, Located, ReplyTo,
     Request, SubId, SubRequest,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, GroupId, GroupRequest, Held,
     Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest, SubscribeError,
     SubscriptionEnd,

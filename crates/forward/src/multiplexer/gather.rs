@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::manage::monitor::GROUP_SHIFT;
-use tanda_engine::manage::{self, consumers, monitor, throttles};
-use tanda_engine::{
-    AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary,
-};
+use tanda_model::manage::monitor::GROUP_SHIFT;
+use tanda_model::manage::{self, consumers, monitor, throttles};
+use tanda_model::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
 
 /// Whether every group must answer; `Some(true)` if the reply is wrong without one of them.
 pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {

@@ -1,6 +1,6 @@
 //! The queues that the items of a batch refer to.
 
-use tanda_engine::{
+use tanda_model::{
     Content, PublishBatch, PublishItem, PublishTarget, QueueKey, SettleBatch, SettleQueue,
 };
 

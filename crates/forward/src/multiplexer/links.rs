@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnLimits, ConnRequest, Event, GroupId, GroupRequest, Millis, ReplyTo, Request,
 };
 

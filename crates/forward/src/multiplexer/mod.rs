@@ -23,7 +23,7 @@ mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest, Millis,
     NodeId, QueueRequest, Request, Return, SettleQueue, Settlement,
 };

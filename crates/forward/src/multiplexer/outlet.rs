@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     ConnLimits, ConnRequest, Event, GroupId, Millis, PoolChange, QueueEvent, Request, WatchEvent,
 };
 

@@ -1,6 +1,6 @@
 //! The part of a batch that one group gets.
 
-use tanda_engine::{
+use tanda_model::{
     Outcome, PublishBatch, PublishResult, PublishTarget, QueueId, SettleBatch, SettleError,
     SettleItem, SettleResult, Settlement, Span,
 };

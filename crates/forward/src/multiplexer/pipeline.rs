@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{AttachedConsumer, GroupId, Millis, QueueId};
+use tanda_model::{AttachedConsumer, GroupId, Millis, QueueId};
 
 use super::operation::{Kind, Operation, Work};
 

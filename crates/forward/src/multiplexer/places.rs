@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_engine::{GroupId, Located, QueueId, QueueKey, VhostId};
+use tanda_model::{GroupId, Located, QueueId, QueueKey, VhostId};
 
 /// Above this number of entries, the connection starts again.
 const ENTRIES_MAX: usize = 32 << 10;

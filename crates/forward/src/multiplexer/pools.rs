@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{DeliveryBatch, GroupId, PoolChange};
+use tanda_model::{DeliveryBatch, GroupId, PoolChange};
 
 /// Amounts that the session will report as done, oldest first, each with the group that is waiting
 /// for the report.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use tanda_base::collections::FairCache;
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, Event, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch,
     SettleQueue, Settlement,
 };

@@ -1,7 +1,7 @@
 //! Keeps the leases of connected consumers that cannot follow their queue yet, because a lookup is
 //! slow or the queue's previous group has no leader. The node names them to all groups.
 
-use tanda_engine::{AttachedConsumer, GroupId, GroupRequest, Millis, QueueId};
+use tanda_model::{AttachedConsumer, GroupId, GroupRequest, Millis, QueueId};
 
 use super::links::{Links, Requester};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{GroupId, SubscribeSpec};
+use tanda_model::{GroupId, SubscribeSpec};
 
 /// The ended subscriptions whose pool is remembered, for deliveries that were on their way.
 const ENDED_MAX: usize = 64;

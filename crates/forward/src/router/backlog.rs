@@ -1,9 +1,9 @@
 //! The requests that wait for a session, or for its window.
 
 use std::collections::VecDeque;
-use tanda_engine::{AttachedConsumer, ConnRequest, SubId, SubRequest};
+use tanda_model::{AttachedConsumer, ConnRequest, SubId, SubRequest};
 
-use tanda_engine::{Millis, Request};
+use tanda_model::{Millis, Request};
 
 /// From this size on, the node takes no more requests from its connections.
 const BYTES_MAX: usize = 8 << 20;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     AttachedWatch, Attachment, ConnId, ConnLimits, ConnRequest, Event, Millis, Origin, Outcome,
     PublishResult, QueueEvent, QueueRequest, Request, SettleError, SubRequest, WatchEvent,
     WatchRequest,

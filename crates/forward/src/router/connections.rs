@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_engine::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
+use tanda_model::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
 
 use super::backlog::{Backlog, Unsent};
 use super::connection::Connection;
 use super::pending::Aftermath;
 use super::retry::Ending;
 use crate::undo::{is_undo, undo_request};
-use tanda_engine::{AttachedConsumer, QueueEvent, QueueId, SubId};
+use tanda_model::{AttachedConsumer, QueueEvent, QueueId, SubId};
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {

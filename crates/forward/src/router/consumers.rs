@@ -3,7 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{
+use tanda_model::{
     AttachedConsumer, ConsumerState, DeliveryBatch, Held, HeldLease, LeaseMode, MessageId, Millis,
     PoolChange, QueueId, SettleItem, SettleQueue, Settlement, SubRequest, SubscribeSpec, Take,
     holder_of,

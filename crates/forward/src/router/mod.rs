@@ -9,7 +9,7 @@ mod retry;
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{ConnId, Event, Millis, NodeId, QueueId, Request};
+use tanda_model::{ConnId, Event, Millis, NodeId, QueueId, Request};
 
 use self::connections::Connections;
 use self::retry::Ending;
@@ -17,7 +17,7 @@ use crate::channel::Channel;
 use crate::packet::{
     Downstream, DownstreamBody, GatewayMessage, RouterMessage, SessionId, Upstream, UpstreamBody,
 };
-use tanda_engine::AttachedConsumer;
+use tanda_model::AttachedConsumer;
 
 /// How long requests wait for a leader.
 const WAIT_MS: u64 = 5_000;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, Event, KvInput, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleItem,
     SubRequest, WatchEvent, WatchRequest,
 };

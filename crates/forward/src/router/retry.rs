@@ -1,7 +1,7 @@
 //! Which requests may be resent when their session ends without a reply.
 
-use tanda_engine::manage::{self, browse, policy, quotas};
-use tanda_engine::{
+use tanda_model::manage::{self, browse, policy, quotas};
+use tanda_model::{
     AdminRequest, GroupRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError,
     SettleItem, SettleQueue, SettleResult, Settlement, Take,
 };
@@ -196,7 +196,7 @@ const fn is_read(request: &manage::Request) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{MessageId, Span};
+    use tanda_model::{MessageId, Span};
 
     use super::*;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Permission;
+use tanda_model::Permission;
 
 use super::claims::{Claim, Reserved};
 use super::command::Call;

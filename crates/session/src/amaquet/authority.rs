@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject, WallOffset};
+use tanda_model::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject, WallOffset};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;

@@ -1,6 +1,6 @@
 //! COMMAND frames: dispatch, and the state kept until the reply.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, Caller, GetSpec, KvInput, KvRequest, Permission, QueueCounts, ReplyTo, Request,
 };
 use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{
+use tanda_model::{
     ApiKeyTable, ClusterView, Event, Millis, OwnState, Request, VhostId, WallOffset,
 };
 use tanda_wire::amaquet::envelope::Failure;

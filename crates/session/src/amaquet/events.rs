@@ -3,7 +3,7 @@
 //! Replies can be large and arrive in bursts. While the peer is not reading, they are kept as
 //! events, which share their bytes with the store, and are encoded once the output has capacity.
 
-use tanda_engine::{Event, KvReply, Outcome, QueueEvent, WatchEvent};
+use tanda_model::{Event, KvReply, Outcome, QueueEvent, WatchEvent};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 

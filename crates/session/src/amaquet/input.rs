@@ -1,7 +1,7 @@
 //! Reads frames from the input and closes the connection on framing errors.
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::{ErrorCode, FrameError, Header, Kind, Sender, Split, split_frame};
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, Caller, Condition, Datum, DatumForm, IndexRange, KeyScan, KeyType, KvOp, KvRead,
     KvWrite, ListSide, RankingPart, RankingSpan, RemovedPart,
 };

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{Datum, DatumForm, KeyType, KvError, KvReply, VersionedDatum, VhostId};
+use tanda_model::{Datum, DatumForm, KeyType, KvError, KvReply, VersionedDatum, VhostId};
 use tanda_wire::amaquet::command::Spec;
 use tanda_wire::amaquet::envelope::{Failure, write_result};
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;

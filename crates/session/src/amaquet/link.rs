@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, Outcome, PublishItem,
     ReplyTo, Request, Subject, VhostId, WallOffset,
 };

@@ -3,7 +3,7 @@
 //! A small event can start the next request of a large BATCH or complete its response, and a write
 //! releases the replies that waited for it, so the driver cannot tell from the argument alone.
 
-use tanda_engine::Event;
+use tanda_model::Event;
 use tanda_wire::amaquet::Split;
 
 use super::AmaquetSession;

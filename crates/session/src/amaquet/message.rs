@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Form, PublishItem, Span};
+use tanda_model::{Form, PublishItem, Span};
 use tanda_wire::amaquet::Payload;
 use tanda_wire::amaquet::command::{FieldProblem, NAME_BYTES_MAX, RequestError, TextFields};
 use tanda_wire::amqp::{LongStr, PropertyValues, ShortStr, Table, TableWriter, Value};

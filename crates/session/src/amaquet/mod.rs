@@ -77,7 +77,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis, WallOffset};
+use tanda_model::{ConnId, Millis, WallOffset};
 use tanda_wire::amaquet::envelope::Failure;
 
 use active::{Active, Stop};

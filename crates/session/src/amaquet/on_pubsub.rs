@@ -1,7 +1,7 @@
 //! The `pubsub.*` commands.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget, QueueRequest, Reasons, Request,
 };

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, Caller, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
     PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
     SettleQueue, Settlement, Span, Take,

@@ -1,6 +1,6 @@
 //! The `server.info` command.
 
-use tanda_engine::AdminReply;
+use tanda_model::AdminReply;
 
 use super::active::Entry;
 use super::link::Link;

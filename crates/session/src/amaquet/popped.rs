@@ -3,7 +3,7 @@
 //! Messages that do not fit in the reply are requeued. Those too large for any reply are not
 //! offered to Amaquet again.
 
-use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, Got, SettleItem};
+use tanda_model::{DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, Got, SettleItem};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};

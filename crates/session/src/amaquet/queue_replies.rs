@@ -1,6 +1,6 @@
 //! Replies to `queue.*` commands.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, Limit,
     PublishError, PublishResult, QueueCounts, QueueNotFound, QueueRequest, Reasons, RedriveError,
     Request, SettleError, SettleResult, Take, TopologyCode, TopologyError,

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{
+use tanda_model::{
     Backoff, CreateQueueError, DeliveryDurability, KeyKind, KeyPart, MissingOrderingKey, Ordering,
     QueueSpec, VhostId,
 };

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{
+use tanda_model::{
     Millis, Outcome, Permission, Request, SubId, TopologyError, WatchRequest, WatchSpec,
     WatchedMessage,
 };

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// Caches the last formatted timestamp, which many events share under load.
 #[derive(Debug, Default)]

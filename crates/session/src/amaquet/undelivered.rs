@@ -1,6 +1,6 @@
 //! Returns items, locks and messages whose reply never reached the client.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, DeliveryBatch, DeliveryItem, KvInput, KvReply, Millis, QueueRequest, Request,
     SettleBatch, SettleItem, VhostId,
 };

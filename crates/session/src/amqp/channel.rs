@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{PublishItem, Settlement, Span};
+use tanda_model::{PublishItem, Settlement, Span};
 
 use super::barrier::PublishBarrier;
 use super::checks::Found;

@@ -2,7 +2,7 @@
 //!
 //! Properties are re-encoded only to strip `BCC` or to replace the direct reply-to address.
 
-use tanda_engine::{Form, PublishItem, PublishTarget, Span};
+use tanda_model::{Form, PublishItem, PublishTarget, Span};
 use tanda_wire::amqp::{
     Edit, Properties, Property, ReplyCode, ShortStr, Table, TableWriter, Value,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, QueueRequest,
     Request, SubRequest, SubscribeSpec, Take, ThrottleSpec,
 };

@@ -4,7 +4,7 @@
 //! protocols are converted first.
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 

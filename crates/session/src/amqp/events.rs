@@ -1,6 +1,6 @@
 //! Converts engine events to frames.
 
-use tanda_engine::{
+use tanda_model::{
     DeliveryBatch, Event, GetError, Got, QueueEvent, SettleItem, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::amqp::{Arguments, MethodId, ReplyCode, ShortStr, basic};

@@ -1,6 +1,6 @@
 //! Channel and connection errors.
 
-use tanda_engine::{TopologyCode, TopologyError};
+use tanda_model::{TopologyCode, TopologyError};
 use tanda_wire::amqp::{MethodId, ReplyCode, Scope};
 use tanda_wire::cursor::{DecodeError, DecodeErrorKind};
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, Event};
+use tanda_model::{AdminReply, Event};
 use tanda_wire::amqp::frame::FRAME_MIN_SIZE;
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, LongStr, Method, MethodId, ReplyCode, Scope, ShortStr, Table,

@@ -1,6 +1,6 @@
 //! The AMQP part of the state that all phases of a connection use.
 
-use tanda_engine::{AdminRequest, FrameLimit, Request};
+use tanda_model::{AdminRequest, FrameLimit, Request};
 use tanda_wire::amqp::{ShortStr, channel, connection};
 
 use super::fault::Fault;

@@ -53,7 +53,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_wire::amqp::frame::FRAME_MIN_SIZE;
 
 use crate::lifecycle::{Lifecycle, Limits};

@@ -1,6 +1,6 @@
 //! Frame validation and dispatch for an open connection.
 
-use tanda_engine::{AdminRequest, QueueRequest, Request, SettleBatch, SettleItem};
+use tanda_model::{AdminRequest, QueueRequest, Request, SettleBatch, SettleItem};
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, Method, MethodError, MethodId, ReplyCode, basic, channel,
     connection, tx,

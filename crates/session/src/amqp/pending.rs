@@ -1,6 +1,6 @@
 //! Engine requests that await a reply.
 
-use tanda_engine::Settlement;
+use tanda_model::Settlement;
 use tanda_wire::amqp::MethodId;
 
 use super::channel::Published;

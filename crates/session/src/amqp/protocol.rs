@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::Event;
+use tanda_model::Event;
 use tanda_wire::amqp::frame::{
     FRAME_OVERHEAD_BYTES, PROTOCOL_HEADER, ProtocolHeader, protocol_header,
 };

@@ -3,7 +3,7 @@
 //! The envelope is built at the end of the connection's batch, with one copy from the frames. A
 //! message moves to a separate buffer only if it spans reads or another channel interleaves.
 
-use tanda_engine::{AdminRequest, ExchangeSpec, QueueRequest, Request, Span};
+use tanda_model::{AdminRequest, ExchangeSpec, QueueRequest, Request, Span};
 use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
 
 use super::barrier;

@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_engine::{Limit, PublishError, PublishResult, Reasons};
+use tanda_model::{Limit, PublishError, PublishResult, Reasons};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
 use super::barrier;

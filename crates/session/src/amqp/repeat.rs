@@ -4,7 +4,7 @@
 //! bytes, apart from the body size, and a single body frame skips decoding, validation and
 //! authorization. Anything that could change the result clears the cache.
 
-use tanda_engine::PublishItem;
+use tanda_model::PublishItem;
 use tanda_wire::amqp::FrameType;
 use tanda_wire::amqp::frame::FRAME_END;
 

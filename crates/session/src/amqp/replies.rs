@@ -1,6 +1,6 @@
 //! Converts the engine's replies to topology methods into frames.
 
-use tanda_engine::{AdminReply, DeclaredQueue, TopologyCode, TopologyError};
+use tanda_model::{AdminReply, DeclaredQueue, TopologyCode, TopologyError};
 use tanda_wire::amqp::{ShortStr, basic, exchange, queue};
 
 use super::channel::Mode;

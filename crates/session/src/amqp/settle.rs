@@ -1,6 +1,6 @@
 //! Acknowledgements of all kinds: `ack`, `nack`, `reject`, `recover`.
 
-use tanda_engine::{ConnRequest, PoolChange, Request, Settlement, SubRequest};
+use tanda_model::{ConnRequest, PoolChange, Request, Settlement, SubRequest};
 use tanda_wire::amqp::{ReplyCode, basic};
 
 use super::channel::{Channel, Mode};

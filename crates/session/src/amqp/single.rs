@@ -1,6 +1,6 @@
 //! An AMQP message that arrives without an AMQP connection, such as over HTTP.
 
-use tanda_engine::{PublishBatch, VhostId};
+use tanda_model::{PublishBatch, VhostId};
 use tanda_wire::amqp::{Properties, ReplyCode, ShortStr};
 
 use super::channel::{Batch, Channel};

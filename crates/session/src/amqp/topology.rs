@@ -1,7 +1,7 @@
 //! Validates exchange, queue and binding methods and converts them to engine requests.
 
 use bytes::Bytes;
-use tanda_engine::{AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec};
+use tanda_model::{AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec};
 use tanda_wire::amqp::{Arguments, ReplyCode, ShortStr, Table, exchange, queue};
 
 use super::checks::REPLY_TO;

@@ -1,6 +1,6 @@
 //! `tx`: atomic publishes and settlements on a channel.
 
-use tanda_engine::{
+use tanda_model::{
     PublishError, PublishResult, QueueRequest, Reasons, Request, SettleBatch, SettleError,
     SettleResult, Settlement,
 };

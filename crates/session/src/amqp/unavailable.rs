@@ -1,6 +1,6 @@
 //! Requests that the cluster could not answer. At most their channel closes.
 
-use tanda_engine::{Held, Outcome, Request, SubRequest};
+use tanda_model::{Held, Outcome, Request, SubRequest};
 use tanda_wire::amqp::{Arguments, basic};
 
 use super::barrier;

@@ -1,6 +1,6 @@
 //! How delivery changes `x-delay` and `x-idempotency-key` in AMQP and FireMQ.
 
-use tanda_engine::Form;
+use tanda_model::Form;
 use tanda_wire::amqp::{self, Properties, Property, ShortStr, Table, TableWriter};
 use tanda_wire::firemq::writer::MapWriter;
 use tanda_wire::firemq::{Props, RawMap, Value};
@@ -68,7 +68,7 @@ fn a_delivery_negates_the_delay_and_marks_the_key() {
 fn headers_that_fill_the_frame_are_delivered_unchanged() {
     let content = published(Form::Amqp, 500);
     let (batch, item) = delivered(Form::Amqp, &content);
-    let properties = tanda_engine::Content::new(Form::Amqp, &content).properties();
+    let properties = tanda_model::Content::new(Form::Amqp, &content).properties();
     let mut scratch = Scratch::default();
     let message = to_amqp(&batch, &item, properties.len(), &mut scratch).unwrap();
     assert_eq!(message.properties, properties);

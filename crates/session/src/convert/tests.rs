@@ -1,7 +1,7 @@
 //! A message from each protocol, as each protocol delivers it.
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryBatch, DeliveryItem, Form, MessageId};
+use tanda_model::{DeliveryBatch, DeliveryItem, Form, MessageId};
 use tanda_wire::amaquet::{Payload, json::Writer};
 use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value as Amqp};
 use tanda_wire::fila::headers::Headers;

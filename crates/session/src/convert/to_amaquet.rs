@@ -13,7 +13,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use tanda_engine::{Content, Form};
+use tanda_model::{Content, Form};
 use tanda_wire::amaquet::{Json, Payload};
 use tanda_wire::amqp::{Properties, PropertyKind};
 use tanda_wire::mapping::FireMessage;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form};
 
 /// An item's content in Fila's layout. Fila messages are borrowed unchanged.
 #[inline]

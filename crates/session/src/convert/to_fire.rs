@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::Properties;
 use tanda_wire::fila::headers::Headers;
 use tanda_wire::firemq::{Props, RawMap};

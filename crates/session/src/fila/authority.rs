@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     ApiKeyTable, Caller, CredentialError, Millis, Permission, PublishError, PublishItem,
     PublishTarget, SettleError, SettleItem, SettleQueue, Settlement, WallOffset,
 };

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, NodeId, NodeView, Outcome, OwnState};
+use tanda_model::{ClusterView, NodeId, NodeView, Outcome, OwnState};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 
 use super::outbound::Outbound;
 use crate::login::STALE_NODE;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// The cluster as seen from one listener.
 #[derive(Debug)]

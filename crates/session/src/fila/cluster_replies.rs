@@ -1,6 +1,6 @@
 //! The results of cluster requests. Routes and the status need no leader.
 
-use tanda_engine::{ClusterChangeError, ClusterStatus, NodeView, Outcome, Rebalancing};
+use tanda_model::{ClusterChangeError, ClusterStatus, NodeView, Outcome, Rebalancing};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::{
     DrainNodeResult, GetClusterStatusResult, GetRoutesResult, MoveQueueLeaderResult, NodeInfo,
@@ -12,7 +12,7 @@ use super::link::Link;
 use super::on_cluster::RouteNames;
 use super::slots::{Entry, Kind};
 use std::sync::Arc;
-use tanda_engine::{GroupId, GroupRequest};
+use tanda_model::{GroupId, GroupRequest};
 
 /// Answers `GetRoutes`, whose validated body is `body`. Omits the queues that the peer has no
 /// permission on, and missing ones if the engine has listed its `queues`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::VhostId;
+use tanda_model::VhostId;
 
 pub use crate::login::Authentication;
 use crate::secret::Entropy;

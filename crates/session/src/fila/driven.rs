@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, ClusterView, Event, Millis, Outcome, Request, WallOffset};
+use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Outcome, Request, WallOffset};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
@@ -344,7 +344,7 @@ impl Session for FilaSession {
 mod tests {
     use std::sync::Arc;
 
-    use tanda_engine::ConnId;
+    use tanda_model::ConnId;
 
     use super::*;
     use crate::fila::SessionConfig;

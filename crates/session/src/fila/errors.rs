@@ -1,6 +1,6 @@
 //! Maps engine errors to Fila error codes.
 
-use tanda_engine::{
+use tanda_model::{
     CreateApiKeyError, CreateQueueError, DeleteQueueError, PublishError, RedriveError,
     RuntimeConfigError, SetAclError, SettleError, SubscribeError, UpdateQueueError,
 };

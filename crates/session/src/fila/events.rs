@@ -1,6 +1,6 @@
 //! Converts engine events to frames.
 
-use tanda_engine::{
+use tanda_model::{
     Content, DeliveryBatch, DeliveryItem as Item, Event, Form, Limit, MessageId, Outcome,
     PublishError, PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
 };
@@ -20,7 +20,7 @@ use super::slots::Kind;
 use super::unsent::Lot;
 use crate::convert::to_fila;
 use std::sync::Arc;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// Target body size of a delivery frame; a single message may exceed it. It amortizes the frame
 /// overhead without delaying queued replies for long.

@@ -1,6 +1,6 @@
 //! The Fila handshake.
 
-use tanda_engine::{ConnLimits, ConnRequest, Millis, Request};
+use tanda_model::{ConnLimits, ConnRequest, Millis, Request};
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::META_MAX_VERSION;
 use tanda_wire::fila::frame::FrameHeader;

@@ -1,6 +1,6 @@
 //! Detects dead peers: pings after idle time, and closes if no pong follows.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::SessionConfig;
 

@@ -1,6 +1,6 @@
 //! Converts API key replies to result frames and audit events.
 
-use tanda_engine::{
+use tanda_model::{
     AclOf, AdminReply, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, SetAclError,
 };
 use tanda_wire::fila::ErrorCode;

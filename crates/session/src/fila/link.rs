@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnId, Held, Millis, ReplyTo, Request, SubId, SubRequest, WallOffset,
 };
 use tanda_wire::cursor::{DecodeError, Reader};
@@ -18,7 +18,7 @@ use super::requests::Requests;
 use super::slots::{Kind, Slots};
 use crate::quota::Admission;
 use crate::reasons::PendingReasons;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// A complete, undecoded request.
 #[derive(Debug)]

@@ -54,7 +54,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tanda_engine::{ConnId, ConnRequest, Millis, Request, WallOffset};
+use tanda_model::{ConnId, ConnRequest, Millis, Request, WallOffset};
 use tanda_wire::fila::frame::{FrameError, FrameHeader, LENGTH_BYTES, split_frame};
 
 use crate::Session;
@@ -144,7 +144,7 @@ impl FilaSession {
         }
     }
 
-    /// Names the connection's listener, as in [`tanda_engine::NodeInfo`]; `fila` by default.
+    /// Names the connection's listener, as in [`tanda_model::NodeInfo`]; `fila` by default.
     #[must_use]
     pub const fn at_listener(mut self, name: &'static str) -> Self {
         self.listener = name;

@@ -1,6 +1,6 @@
 //! Admin requests for queues and runtime configuration.
 
-use tanda_engine::AdminRequest;
+use tanda_model::AdminRequest;
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::config::{GetConfig, ListConfig, SetConfig};
 use tanda_wire::fila::queue_admin::{
@@ -104,9 +104,9 @@ pub(super) fn on_redrive(link: &mut Link, call: &Call) {
         return;
     };
     let reclassify = match Reclassify::from_wire(frame.reclassify) {
-        Some(Reclassify::All) => tanda_engine::Reclassify::All,
-        Some(Reclassify::UnclassifiedOnly) => tanda_engine::Reclassify::Unclassified,
-        Some(Reclassify::None) => tanda_engine::Reclassify::None,
+        Some(Reclassify::All) => tanda_model::Reclassify::All,
+        Some(Reclassify::UnclassifiedOnly) => tanda_model::Reclassify::Unclassified,
+        Some(Reclassify::None) => tanda_model::Reclassify::None,
         None => {
             let error_code = ErrorCode::InvalidConfigValue;
             let result = RedriveResult {

@@ -1,6 +1,6 @@
 //! Cluster requests.
 
-use tanda_engine::{AdminRequest, ClusterChange, NodeId, Rebalancing};
+use tanda_model::{AdminRequest, ClusterChange, NodeId, Rebalancing};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::{
@@ -11,7 +11,7 @@ use tanda_wire::fila::cluster::{
 use super::cluster_replies;
 use super::link::{Call, Link};
 use super::slots::Kind;
-use tanda_engine::GroupRequest;
+use tanda_model::GroupRequest;
 
 /// Validates the names now and parses them again when the engine's list arrives, so that millions
 /// of names need no memory beyond their frame.

@@ -1,6 +1,6 @@
 //! Requests about API keys and their permissions.
 
-use tanda_engine::{AdminRequest, Grant, Millis, NewApiKey, Permission};
+use tanda_model::{AdminRequest, Grant, Millis, NewApiKey, Permission};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::keys::{
     CreateApiKey, GetAcl, ListApiKeys, PERMISSION_ADMIN, PERMISSION_CONSUME, PERMISSION_PRODUCE,

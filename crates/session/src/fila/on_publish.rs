@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{
+use tanda_model::{
     PublishBatch, PublishError, PublishItem, PublishTarget, QueueRequest, Request, Span,
 };
 use tanda_wire::cursor::DecodeError;
@@ -14,7 +14,7 @@ use super::SessionConfig;
 use super::link::{Call, Link};
 use super::slots::Kind;
 use std::sync::Arc;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     let items = match EnqueueBatch::decode_header(&call.body) {

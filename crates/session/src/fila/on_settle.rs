@@ -1,6 +1,6 @@
 //! `Ack`, `Nack` and `ExtendLease`.
 
-use tanda_engine::{
+use tanda_model::{
     MessageId, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
 };
 use tanda_wire::fila::REQUEUE_ERROR;

@@ -1,6 +1,6 @@
 //! `Consume`, `Credit` and `CancelConsume`.
 
-use tanda_engine::{LeaseMode, Request, SubRequest, SubscribeSpec};
+use tanda_model::{LeaseMode, Request, SubRequest, SubscribeSpec};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 

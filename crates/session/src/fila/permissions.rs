@@ -3,7 +3,7 @@
 //! `Enqueue`, `Ack`, `Nack` and `ExtendLease` are checked per item instead, and lists are filtered
 //! when the reply arrives.
 
-use tanda_engine::Permission;
+use tanda_model::Permission;
 use tanda_wire::cursor::Reader;
 use tanda_wire::fila::cluster::{
     DrainNodeResult, GetClusterStatusResult, MoveQueueLeaderResult, SetRebalancingResult,

@@ -3,7 +3,7 @@
 //! This module rejects unknown enum values and combinations that the specification forbids, all as
 //! `InvalidConfigValue`. The engine checks names, lengths and limits.
 
-use tanda_engine::{
+use tanda_model::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueChanges,
     QueueSpec, ScriptFailure, VhostId,
 };

@@ -1,6 +1,6 @@
 //! Converts admin replies to result frames.
 
-use tanda_engine::{AdminReply, QueueNotFound, QueueStats, QueueSummary, RedriveError, Redriven};
+use tanda_model::{AdminReply, QueueNotFound, QueueStats, QueueSummary, RedriveError, Redriven};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::SetRebalancingResult;
 use tanda_wire::fila::config::{ConfigEntry, GetConfigResult, ListConfigResult, SetConfigResult};
@@ -16,7 +16,7 @@ use super::key_replies;
 use super::link::Link;
 use super::slots::{Entry, Kind};
 use super::throttles;
-use tanda_engine::GroupReply;
+use tanda_model::GroupReply;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each kind of reply")]
 pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
@@ -94,11 +94,11 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
     }
 }
 
-fn created(link: &mut Link, id: u32, result: &Result<String, tanda_engine::CreateQueueError>) {
+fn created(link: &mut Link, id: u32, result: &Result<String, tanda_model::CreateQueueError>) {
     let (error_code, queue_id) = match result {
         Ok(queue_id) => (ErrorCode::Ok, queue_id.as_str()),
         // The result has no field for a text.
-        Err(error @ tanda_engine::CreateQueueError::OverQuota(exceeded)) => {
+        Err(error @ tanda_model::CreateQueueError::OverQuota(exceeded)) => {
             let (code, text) = (errors::create_queue(error), exceeded.to_string());
             return link.outbound.error(id, code, &text, &[]);
         }

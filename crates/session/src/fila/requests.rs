@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{ConnId, ConnRequest, Millis, Request, SubRequest};
+use tanda_model::{ConnId, ConnRequest, Millis, Request, SubRequest};
 
 /// Delay before a rejected request is retried.
 const RETRY_MS: u64 = 5;
@@ -120,7 +120,7 @@ fn merge(kept: &mut Request, new: &Request) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::SubId;
+    use tanda_model::SubId;
 
     use super::*;
 
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn nothing_overtakes_a_connect() {
         let mut requests = Requests::default();
-        let limits = tanda_engine::ConnLimits {
+        let limits = tanda_model::ConnLimits {
             outbound_bytes_max: 1,
             subscriptions_max: 1,
         };

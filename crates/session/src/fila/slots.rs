@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 use tanda_wire::fila::ErrorCode;
 
 use super::on_keys::KeysCall;
 use std::sync::Arc;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// The request or subscription behind a token.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Converts throttle declarations from the wire, and throttle statistics to it.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleName,
     ThrottleNotFound, ThrottleSpec, ThrottleStats, ThrottleSummary,
 };
@@ -121,7 +121,7 @@ pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, Thr
 pub(super) fn bucket(
     link: &mut Link,
     id: u32,
-    result: &Result<tanda_engine::BucketStats, ThrottleNotFound>,
+    result: &Result<tanda_model::BucketStats, ThrottleNotFound>,
 ) {
     let (error_code, bucket) = match result {
         Ok(stats) => (ErrorCode::Ok, bucket_stats(stats)),
@@ -167,7 +167,7 @@ fn key_part(part: &KeyPart) -> property_key::KeyPart<'_> {
     }
 }
 
-fn bucket_stats(stats: &tanda_engine::BucketStats) -> BucketStats<'_> {
+fn bucket_stats(stats: &tanda_model::BucketStats) -> BucketStats<'_> {
     let kind = if stats.shared {
         BucketKind::Shared
     } else {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     DeliveryBatch, DeliveryItem, MessageId, Millis, QueueId, QueueRequest, Request, SettleBatch,
     SettleItem, SettleQueue, Settlement,
 };

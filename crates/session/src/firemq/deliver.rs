@@ -4,7 +4,7 @@
 //! protocols are converted first.
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryBatch, DeliveryItem, Request, SettleItem, SubRequest};
+use tanda_model::{DeliveryBatch, DeliveryItem, Request, SettleItem, SubRequest};
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::consume::{Cancelled, Deliver, GetOk};
 use tanda_wire::firemq::frame::{Framing, write_head};

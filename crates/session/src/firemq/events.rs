@@ -1,6 +1,6 @@
 //! Converts engine events to frames.
 
-use tanda_engine::{
+use tanda_model::{
     Event, GetError, Got, QueueEvent, SubscribeError, SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::firemq::ReplyCode;

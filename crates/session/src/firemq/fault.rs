@@ -1,6 +1,6 @@
 //! Errors sent to the peer.
 
-use tanda_engine::{TopologyCode, TopologyError};
+use tanda_model::{TopologyCode, TopologyError};
 use tanda_wire::firemq::{ReplyCode, SyntaxError};
 
 use crate::consumer_args::ArgumentError;

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, Event};
+use tanda_model::{AdminReply, Event};
 use tanda_wire::amqp::Table;
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::session::{Auth, Hello, MECHANISM_PLAIN, ServerInfo, Welcome};

@@ -1,6 +1,6 @@
 //! The FireMQ part of the state that all phases of a connection use.
 
-use tanda_engine::FrameLimit;
+use tanda_model::FrameLimit;
 
 use crate::lifecycle;
 

@@ -59,7 +59,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 
 use crate::lifecycle::{Lifecycle, Limits};

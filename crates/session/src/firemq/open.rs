@@ -1,6 +1,6 @@
 //! Frame validation and dispatch for an open connection.
 
-use tanda_engine::SettleItem;
+use tanda_model::SettleItem;
 use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::message::ToServer;

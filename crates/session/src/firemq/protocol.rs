@@ -1,7 +1,7 @@
 //! Connects FireMQ to the shared [lifecycle](crate::lifecycle).
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::Event;
+use tanda_model::Event;
 use tanda_wire::firemq::frame::{
     Frame, FrameError, LENGTH_BYTES, PREAMBLE, Split, check_preamble, split_frame,
 };

@@ -2,7 +2,7 @@
 //!
 //! The envelope is appended to the current read's batch, with one copy of the body.
 
-use tanda_engine::{Form, PublishItem, PublishTarget, QueueRequest, Request, Span};
+use tanda_model::{Form, PublishItem, PublishTarget, QueueRequest, Request, Span};
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::{Properties, RawMap, ReplyCode, Value, peek_uint};

@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_engine::{PublishError, PublishResult, Reasons};
+use tanda_model::{PublishError, PublishResult, Reasons};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::frame::{Framing, write_head};
 use tanda_wire::firemq::publish::Returned;

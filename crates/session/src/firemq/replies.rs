@@ -1,6 +1,6 @@
 //! Converts the engine's topology replies to frames.
 
-use tanda_engine::{AdminReply, TopologyCode, TopologyError};
+use tanda_model::{AdminReply, TopologyCode, TopologyError};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::reply::OkReply;
 

@@ -1,6 +1,6 @@
 //! `ack` and `nack`.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, PoolChange, QueueRequest, Request, SettleBatch, SettleItem, Settlement,
 };
 use tanda_wire::firemq::consume::{Ack, Nack};

@@ -1,7 +1,7 @@
 //! Validates exchange, queue and binding requests and converts them to engine requests.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeKind, ExchangeSpec,
 };
 use tanda_wire::amqp::Table;

@@ -1,6 +1,6 @@
 //! Requests that the cluster could not answer. Each fails alone, and the connection stays open.
 
-use tanda_engine::{Held, Outcome, Request, SubRequest};
+use tanda_model::{Held, Outcome, Request, SubRequest};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::reply::OkReply;
 

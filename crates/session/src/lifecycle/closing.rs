@@ -1,6 +1,6 @@
 //! The close handshake.
 
-use tanda_engine::{AdminRequest, Event, Held, Millis, QueueEvent, Request, SubRequest};
+use tanda_model::{AdminRequest, Event, Held, Millis, QueueEvent, Request, SubRequest};
 
 use super::{Link, Protocol};
 use crate::pending::Awaited;

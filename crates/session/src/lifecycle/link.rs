@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnId, ConnLimits, ConnRequest, Millis, ReplyTo, Request, SubId, Subject,
     VhostId,
 };

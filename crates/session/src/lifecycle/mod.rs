@@ -21,7 +21,7 @@ mod state;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{Event, Millis, Request, VhostId};
+use tanda_model::{Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};

@@ -5,7 +5,7 @@ use std::ops::DerefMut;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{Event, Millis};
+use tanda_model::{Event, Millis};
 
 use super::Link;
 use crate::Buffers;

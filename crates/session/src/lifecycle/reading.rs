@@ -1,6 +1,6 @@
 //! Whether a connection reads, and the heartbeats, which count silence only while it does.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::state::State;
 use super::{HandshakeState, Link, OpenState, Protocol, Stall};

@@ -1,6 +1,6 @@
 //! The phase of a connection.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::Protocol;
 use super::closing::Closing;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     Limit, Millis, PublishError, PublishItem, PublishTarget, QuotaExceeded, Subject,
 };
 

@@ -3,7 +3,7 @@
 //! A publisher that can be paused reserves its messages in advance and waits until the bucket has
 //! paid for them. Paused publishers therefore take turns in the order in which they arrived.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// A turn is this fraction of a second's messages.
 const TURNS_PER_SECOND: u64 = 50;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tanda_engine::{
+use tanda_model::{
     LimitReached, Millis, QuotaExceeded, QuotaTable, Resource, SharedLimit, Subject, Usage,
     UsageByVhost,
 };

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     ApiKeyId, Millis, PublishError, PublishItem, PublishTarget, Quota, QuotaTable, Resource,
     Subject, Usage,
 };
@@ -81,7 +81,7 @@ fn channels_move_with_their_connection_to_another_principal() {
     limit(&ledger, &limits);
     admission.open_channel().unwrap();
     admission.open_channel().unwrap();
-    let full = tanda_engine::QuotaExceeded {
+    let full = tanda_model::QuotaExceeded {
         subject: vhost(),
         resource: Resource::Channels,
         limit: 2,

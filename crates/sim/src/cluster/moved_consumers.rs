@@ -46,7 +46,7 @@ impl MovedConsumers {
         {
             for it in all
                 .iter()
-                .filter(|it| !it.is_elsewhere(engine) && !it.held.is_empty())
+                .filter(|it| !engine.would_redirect(it) && !it.held.is_empty())
             {
                 let known = self
                     .following
@@ -66,7 +66,7 @@ impl MovedConsumers {
         };
         for it in consumers {
             let key = (it.number, conn.0 & CONN_BITS);
-            if !it.is_elsewhere(engine) {
+            if !engine.would_redirect(it) {
                 self.following.remove(&key);
             } else if let Some(since) = detached_since {
                 self.following.entry(key).or_insert(since);

@@ -3,8 +3,6 @@
 use super::catalog::Decision;
 use super::declare::locked_error;
 use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
-use crate::api::args;
-use crate::api::binding::{Binding, Target};
 use crate::leader::Space;
 use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
@@ -19,6 +17,8 @@ use crate::{
     BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
     TopologyError, VhostId,
 };
+use tanda_model::args;
+use tanda_model::binding::{Binding, Target};
 
 pub(super) struct BindingAdmin<'a> {
     pub(super) topology: &'a Topology,

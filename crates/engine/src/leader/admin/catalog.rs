@@ -12,7 +12,6 @@ use super::parameters::ParameterAdmin;
 use super::runtime_config::ConfigAdmin;
 use super::users::UserAdmin;
 use super::vhosts::VhostAdmin;
-use crate::api::ids::ExchangeId;
 use crate::leader::Cx;
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
@@ -22,6 +21,7 @@ use crate::{
     ApiKeyTable, Engine, Event, ExchangeKind, Millis, PublishError, QuotaTable, Rebalancing, SubId,
     TopologyCode, TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
 };
+use tanda_model::ids::ExchangeId;
 
 /// The records that an accepted request commits, in order, and its reply.
 #[must_use]

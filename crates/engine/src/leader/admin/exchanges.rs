@@ -3,8 +3,6 @@
 use bytes::Bytes;
 
 use super::catalog::Decision;
-use crate::api::args;
-use crate::api::ids::ExchangeId;
 use crate::leader::Space;
 use crate::leader::pressure::Pressure;
 use crate::leader::watch::Watches;
@@ -16,6 +14,8 @@ use crate::state::topology::{ALTERNATE, Topology};
 use crate::{
     ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId,
 };
+use tanda_model::args;
+use tanda_model::ids::ExchangeId;
 
 /// The reserved name prefix.
 const RESERVED: &str = "amq.";

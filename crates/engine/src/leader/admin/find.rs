@@ -1,7 +1,6 @@
 //! Searches a queue for a message id, in slices.
 
 use super::jobs::SLICE_SLOTS;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
 use crate::leader::paging::READS_MAX;
@@ -9,6 +8,7 @@ use crate::leader::queue::found::PageReader;
 use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::keys::PageCursor;
 use crate::{AdminReply, DeadLetterCause, Engine, HeldGroup, MessageId, MessageStatus};
+use tanda_model::ids::QueueIndex;
 
 /// Progress of a search.
 #[derive(Debug)]

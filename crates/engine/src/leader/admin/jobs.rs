@@ -43,7 +43,7 @@ pub(crate) enum SliceResult {
     /// The job resumes after a script has classified these messages.
     Ask(Candidates),
     /// The job resumes after other groups have answered for these messages.
-    Relay(Vec<crate::api::call::Letter>),
+    Relay(Vec<tanda_model::call::Letter>),
 }
 
 impl SliceResult {

@@ -22,7 +22,6 @@ use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
 use super::Cx;
 use super::script::redrive::Redrive;
-use crate::api::ids::QueueIndex;
 use crate::leader::throttle::namespace;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
@@ -32,6 +31,7 @@ use crate::{
     DeliveryDurability, Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError,
     ReplyTo, UpdateQueueError, VhostCounts, VhostId,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Maximum script size accepted while disk or memory is full.
 const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::catalog::Decision;
-use crate::api::policy::arguments::refused;
 use crate::leader::Space;
 use crate::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy, encode_quota};
 use crate::state::parameters::Parameters;
 use crate::state::topology::Topology;
 use crate::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
+use tanda_model::policy::arguments::refused;
 
 const NAME_BYTES_MAX: usize = 255;
 const VALUE_BYTES_MAX: usize = 64 << 10;

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::attach::RemainingGrace;
 use crate::leader::delivery::holders::Holder;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::record::clients::SoleConsumer;
 use crate::state::queue::entries::Slot;
 use crate::{AttachedConsumer, ConnId, ConsumerState, HeldLease, Millis, Origin, QueueId};
+use tanda_model::attach::RemainingGrace;
 
 /// How long a detached connection keeps its leases, its exclusive queues and its subscriptions'
 /// places.

@@ -14,7 +14,6 @@ use super::Cx;
 use super::delivery::budget::outbound::Body;
 use super::delivery::holders::Holder;
 use super::queue::leases::Lease;
-use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::{QueueClients, SoleConsumer};
 use crate::record::queue::QueueRecord;
@@ -23,6 +22,7 @@ use crate::{
     ExchangeKind, Held, HeldLease, LeaseMode, Millis, Origin, QueueEvent, SubId, SubscriptionEnd,
     WatchEvent,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Graces that end per pass. Each may delete a queue.
 const TIMERS_MAX: usize = 64;
@@ -74,7 +74,7 @@ impl Engine {
         it: &AttachedConsumer,
     ) {
         let token = it.token;
-        let event = if it.is_elsewhere(self) {
+        let event = if self.would_redirect(&it) {
             QueueEvent::Left(it.number)
         } else if self
             .attach_consumer(cx, SubId { conn, token }, it)

@@ -1,30 +1,33 @@
 //! Compares messages with a filter.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::dead_letter::origin::Origins;
 use crate::leader::queue::Queue;
 use crate::manage::browse::{DeadLetter, Filter, MessageState};
 use crate::state::queue::entries::Location;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterCause};
+use tanda_model::ids::QueueIndex;
 
-impl Filter {
+/// Applies a filter.
+pub(super) struct Matcher<'a>(pub(super) &'a Filter);
+
+impl Matcher<'_> {
     pub(super) fn matches_metadata(&self, queue: &Queue, lane: u32, state: MessageState) -> bool {
-        let key = self.fairness_key.as_deref();
-        self.state.is_none_or(|it| it == state)
+        let key = self.0.fairness_key.as_deref();
+        self.0.state.is_none_or(|it| it == state)
             && key.is_none_or(|key| *key == *queue.keys.at(lane).name)
     }
 
     /// Whether a message that is ready, delayed or behind can have the wanted state.
     pub(super) fn may_match(&self, location: Location) -> bool {
-        self.state.is_none_or(|state| {
+        self.0.state.is_none_or(|state| {
             (state == MessageState::Delayed) == (location == Location::Delayed)
                 && (state == MessageState::Behind) == (location == Location::Behind)
         })
     }
 
     pub(super) const fn needs_content(&self) -> bool {
-        !self.headers.is_empty() || self.contains.is_some() || self.reason.is_some()
+        !self.0.headers.is_empty() || self.0.contains.is_some() || self.0.reason.is_some()
     }
 
     pub(super) fn matches_content(
@@ -43,9 +46,9 @@ impl Filter {
         let has_reason = |reason: &str| {
             dead_letter_of(queues, index, content).is_some_and(|it| it.reason == reason)
         };
-        self.headers.iter().all(has_header)
-            && self.contains.as_deref().is_none_or(has_text)
-            && self.reason.as_deref().is_none_or(has_reason)
+        self.0.headers.iter().all(has_header)
+            && self.0.contains.as_deref().is_none_or(has_text)
+            && self.0.reason.as_deref().is_none_or(has_reason)
     }
 }
 

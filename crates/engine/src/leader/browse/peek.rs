@@ -1,8 +1,7 @@
 //! Copies one page of messages.
 
-use super::filter::{dead_letter_of, state_of};
+use super::filter::{Matcher, dead_letter_of, state_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
@@ -12,6 +11,7 @@ use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;
 use crate::storage::Storage;
 use crate::{AdminReply, Content, Millis, ReplyTo};
+use tanda_model::ids::QueueIndex;
 
 /// A page ends with the message that reaches this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -28,7 +28,7 @@ pub(crate) struct Peeking {
 
 impl Peeking {
     pub(crate) fn start(queue: &mut Queue, owner: ReplyTo, request: Peek) -> Self {
-        let capacity = match request.filter.needs_content() {
+        let capacity = match Matcher(&request.filter).needs_content() {
             true => WINDOW_MESSAGES,
             false => request.limit.min(WINDOW_MESSAGES),
         };
@@ -96,14 +96,14 @@ impl Peeking {
     ) -> Option<Peeked> {
         let (queue, filter) = (queues.at(index), &self.request.filter);
         let state = state_of(queue, found.lane, found.location);
-        if !filter.matches_metadata(queue, found.lane, state) {
+        if !Matcher(filter).matches_metadata(queue, found.lane, state) {
             return None;
         }
         let flags = Flags::from_bits(found.message.flags);
         let bytes = self.scan.read(cx, queue, found);
         let content = bytes.as_ref().map(|it| Content::new(flags.form(), it));
-        let matches = |it| filter.matches_content(queues, index, it);
-        if !content.map_or_else(|| !filter.needs_content(), matches) {
+        let matches = |it| Matcher(filter).matches_content(queues, index, it);
+        if !content.map_or_else(|| !Matcher(filter).needs_content(), matches) {
             return None;
         }
         let (key, message) = (queue.keys.at(found.lane), &found.message);

@@ -4,12 +4,10 @@
 //! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`]. Only pages
 //! with a message to move are loaded, and the step pages their other messages out again.
 
-use super::filter::state_of;
+use super::filter::{Matcher, state_of};
 use super::relayed::Relayed;
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::transfer::Transfer;
-use crate::api::call::Fate;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SliceResult;
 use crate::leader::dead_letter::origin::Origins;
@@ -23,6 +21,8 @@ use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveS
 use crate::state::queue::entries::{Flags, Location};
 use crate::state::queues::Queues;
 use crate::{AdminReply, Content, Engine, Reclassify, ReplyTo};
+use tanda_model::call::Fate;
+use tanda_model::ids::QueueIndex;
 
 /// A step ends once it has loaded this many pages.
 const LOADED_PAGES_MAX: usize = 256;
@@ -162,7 +162,7 @@ impl Redriving {
     fn visit(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<(), Stay> {
         let (queues, filter) = (&engine.state.queues, &self.request.filter);
         let queue = queues.at(self.from);
-        if !filter.matches_metadata(
+        if !Matcher(filter).matches_metadata(
             queue,
             found.lane,
             state_of(queue, found.lane, found.location),
@@ -172,12 +172,12 @@ impl Redriving {
         let to = self.request.to.as_ref();
         let parent = (self.parent.clone()).filter(|(_, name)| to.is_none_or(|to| to == name));
         let mut bytes = Vec::new();
-        if parent.is_none() || filter.needs_content() {
+        if parent.is_none() || Matcher(filter).needs_content() {
             let read = self.scan.read(cx, queue, found);
             bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
         }
         let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
-        if !filter.matches_content(queues, self.from, content) {
+        if !Matcher(filter).matches_content(queues, self.from, content) {
             return Err(Stay::Filtered);
         }
         let waits = [Location::Ready, Location::Delayed, Location::Behind];

@@ -2,13 +2,13 @@
 //! every list, until its destination has answered.
 
 use super::transfer::Transfer;
-use crate::api::call::{Address, Fate, Letter, Message};
-use crate::api::ids::QueueIndex;
 use crate::leader::groups::departures::{BATCH_BYTES, BATCH_LETTERS};
 use crate::leader::{Cx, Engine, queue::Queue};
 use crate::manage::browse::{Load, Skip};
 use crate::state::queue::entries::Slot;
 use crate::{DeadLetterProblem, MessageId};
+use tanda_model::call::{Address, Fate, Letter, Message};
+use tanda_model::ids::QueueIndex;
 
 #[derive(Debug, Default)]
 pub(super) struct Relayed {

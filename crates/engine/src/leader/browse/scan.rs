@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::filter::state_of;
+use super::filter::{Matcher, state_of};
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SLICE_SLOTS;
 use crate::leader::paging::READS_MAX;
@@ -91,7 +91,7 @@ impl Scan {
         let wanted = slots.filter_map(|slot| {
             let entry = queue.entries.at(slot);
             let state = state_of(queue, entry.lane, entry.location);
-            let is_wanted = filter.matches_metadata(queue, entry.lane, state);
+            let is_wanted = Matcher(filter).matches_metadata(queue, entry.lane, state);
             is_wanted.then_some((entry.position, slot))
         });
         let wanted: Vec<_> = wanted.collect();
@@ -127,10 +127,10 @@ impl Scan {
             let (lane, location) = (cursor.lane, location_in(page));
             let is_wanted = match page.kind {
                 PageKind::Lane => {
-                    filter.matches_metadata(queue, lane, state_of(queue, lane, location))
+                    Matcher(filter).matches_metadata(queue, lane, state_of(queue, lane, location))
                 }
                 PageKind::Ready | PageKind::Delayed | PageKind::Behind => {
-                    filter.may_match(location)
+                    Matcher(filter).may_match(location)
                 }
             };
             let window = queue.windows.of(self.owner);
@@ -142,7 +142,11 @@ impl Scan {
             let found = PageReader { storage, journal }.read(queue, lane, page);
             let mut found = found.ok_or(BrowseError::Unreadable)?;
             found.retain(|it| {
-                filter.matches_metadata(queue, it.lane, state_of(queue, it.lane, it.location))
+                Matcher(filter).matches_metadata(
+                    queue,
+                    it.lane,
+                    state_of(queue, it.lane, it.location),
+                )
             });
             if let Some(window) = queue.windows.of(self.owner) {
                 found.into_iter().for_each(|it| window.offer_paged(it));

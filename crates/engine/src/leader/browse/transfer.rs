@@ -1,7 +1,5 @@
 //! Moves a message to any other queue, by storing a copy and removing the original in one record.
 
-use crate::api::call::Message;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::origin::Origins;
 use crate::leader::publish::incoming::{Incoming, MessageKeys};
@@ -12,6 +10,8 @@ use crate::manage::browse::Skip;
 use crate::state::queue::entries::Slot;
 use crate::{Content, Engine, Form, Millis};
 use crate::{MessageId, QueueId};
+use tanda_model::call::Message;
+use tanda_model::ids::QueueIndex;
 
 /// A message as its destination will store it.
 #[derive(Debug)]

@@ -6,8 +6,6 @@ use super::copies::{Copies, Hop};
 use super::death::Reason;
 use super::pending::WORK_STEPS;
 use super::{DeadLetter, Death};
-use crate::api::call::{Address, Letter, Message};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::groups::arrivals::arrival_key;
@@ -17,6 +15,8 @@ use crate::leader::queue::Queue;
 use crate::leader::routing::Router;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError, idempotency_hash};
+use tanda_model::call::{Address, Letter, Message};
+use tanda_model::ids::QueueIndex;
 
 /// A message to be dead-lettered.
 pub(super) struct Source<'a> {

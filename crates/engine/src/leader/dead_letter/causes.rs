@@ -1,6 +1,5 @@
 //! Stores the cause of a dead letter in its content, before the message leaves its queue.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::script::classify::ClassifiedRecord;
@@ -9,6 +8,7 @@ use crate::record::put_short;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::{Content, ContentRead, DeadLetterCause, DeadLetterReason, Engine};
+use tanda_model::ids::QueueIndex;
 
 /// Content bytes that one step may copy; its other dead letters move without a cause.
 const STEP_BYTES: usize = 16 << 20;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::address::{Addressed, Source};
 use super::death::Reason;
 use super::waiting::Waiter;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::delivery::records::Timed;
@@ -20,6 +19,7 @@ use crate::{
     Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports, Engine, Form,
     Millis, PublishError, QueueId,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
 /// [`WORK_STEPS`] routing steps.

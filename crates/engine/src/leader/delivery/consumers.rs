@@ -12,12 +12,12 @@ use super::budget::{Budgets, Shortage};
 pub(crate) use super::consumer_options::ConsumerOptions;
 use super::holders::{Holder, Holders};
 use super::unacked::Unacked;
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 use crate::{
     ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, QueueId, SubId,
 };
+use tanda_model::ids::QueueIndex;
 
 /// An attached consumer's number is below this, so that the next numbers cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;

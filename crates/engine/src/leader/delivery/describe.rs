@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use super::budget::Shortage;
 use super::consumers::{Conn, Consumer, Consumers};
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::manage::consumers::{ConsumerInfo, ConsumerStatus, OldestUnacked};
 use crate::state::queues::Queues;
 use crate::{ConsumerState, LeaseMode};
+use tanda_model::ids::QueueIndex;
 
 /// Leases and unacknowledged entries that one [`Describer`] visits; takes about a millisecond.
 const VISITS_MAX: usize = 64 << 10;

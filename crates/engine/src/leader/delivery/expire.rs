@@ -1,6 +1,5 @@
 //! Message expiry.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::paging::READS_MAX;
@@ -8,6 +7,7 @@ use crate::leader::queue::expiry::Expired;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::{Engine, Millis};
+use tanda_model::ids::QueueIndex;
 
 /// Maximum delivery turns for a queue with messages whose TTL is zero.
 const INSTANT_TURNS: usize = 64;

@@ -8,7 +8,6 @@ use super::budget::outbound::Body;
 use super::consumers::ConsumerOptions;
 use super::pop::Pop;
 use super::{Delivery, PassScratch, Picked, Recipient};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::holders::Holder;
 use crate::manage::monitor::Counter;
@@ -17,6 +16,7 @@ use crate::{
     ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got,
     LeaseMode, Lsn, PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
 };
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how

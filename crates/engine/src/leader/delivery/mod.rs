@@ -33,11 +33,11 @@ use super::queue::picks::Taken;
 use super::queue::turns::Turn;
 use super::throttle::admit::{Admission, CONTENT_READS_MAX};
 use super::throttle::wanted::Scratch;
-use crate::api::ids::QueueIndex;
 use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{DeliveryBatch, Engine, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, SubId};
+use tanda_model::ids::QueueIndex;
 
 /// Buffers reused across passes.
 #[derive(Debug, Default)]

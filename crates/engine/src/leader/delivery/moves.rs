@@ -1,13 +1,13 @@
 //! Removes messages or moves them to another queue.
 
 use super::retry::RetryRules;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{Engine, Millis};
+use tanda_model::ids::QueueIndex;
 
 /// A move from one queue to another.
 #[derive(Clone, Copy, Debug)]

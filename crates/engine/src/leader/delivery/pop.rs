@@ -7,7 +7,6 @@ use super::batch::{add_item, new_batch};
 use super::budget::Shortage;
 use super::consumers::{ConsumerOptions, Once};
 use super::settle::LEASE_MS_MAX;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::peek::PeekResult;
@@ -17,6 +16,7 @@ use crate::{
     ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held,
     LeaseMode, Millis, QueueEvent, ReplyTo, SubId,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Maximum expired messages removed before serving a request.
 const EXPIRED_MAX: usize = 1024;

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use super::PassScratch;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{Engine, Lsn, Millis, Ordering, QueueId};
+use tanda_model::ids::QueueIndex;
 
 /// Positions with a time each.
 #[derive(Debug, Default)]

@@ -1,14 +1,14 @@
 //! Decides how long a failed or requeued message waits, and logs requeues.
 
 use super::records::Timed;
-use crate::api::ids::QueueIndex;
-use crate::api::policy::delayed_retry::{DelayedRetry, RequeueCause};
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::{Backoff, Engine, Millis, RetryPolicy, SettleItem, Settlement, Span};
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::{DelayedRetry, RequeueCause};
 
 /// A declared queue without retry settings retries a message this often without a delay.
 const UNPACED_FAILURES: u32 = 3;

@@ -7,11 +7,11 @@
 
 use tanda_base::collections::ChunkedDeque;
 
-use crate::api::ids::QueueIndex;
-use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, Millis, QueueId};
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::RequeueCause;
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;

@@ -4,8 +4,6 @@ use super::holders::Holder;
 use super::moves::{Move, Retry};
 use super::records::Timed;
 use super::retry::{Requeues, RetryRules};
-use crate::api::ids::QueueIndex;
-use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::leader::dead_letter::causes::Causes;
 use crate::leader::dead_letter::death::Reason;
@@ -21,6 +19,8 @@ use crate::{
     DeadLetterReason, Engine, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch,
     SettleError, SettleItem, SettleResult, Settlement,
 };
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::RequeueCause;
 
 /// Settlements of one queue, written as one record of each kind.
 #[derive(Debug, Default)]

@@ -1,8 +1,6 @@
 //! Handles subscribe requests, credit and outbound budget.
 
 use super::consumers::{Conn, ConsumerOptions};
-use crate::api::ids::QueueIndex;
-use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
 use crate::leader::throttle::namespace;
 use crate::state::messages::LeaseChange;
@@ -11,6 +9,8 @@ use crate::{
     ConnId, ConsumerState, DeliveryBatch, Engine, Event, Millis, QueueEvent, SubId, SubscribeError,
     SubscribeSpec, TopologyError,
 };
+use tanda_model::check_declarations;
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     pub(crate) fn on_subscribe(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &SubscribeSpec) {

@@ -6,8 +6,6 @@
 use super::consumers::Consumer;
 use super::pop::queue_deleted_event;
 use super::retry::Requeues;
-use crate::api::ids::QueueIndex;
-use crate::api::policy::delayed_retry::RequeueCause;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::Queue;
@@ -17,6 +15,8 @@ use crate::{
     ConnId, ConsumerState, Engine, Event, Held, LeaseMode, Millis, QueueEvent, SettleItem, SubId,
     SubscriptionEnd,
 };
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::RequeueCause;
 
 /// Acknowledgement timeouts checked per pass.
 const ACK_TIMERS_MAX: usize = 64;

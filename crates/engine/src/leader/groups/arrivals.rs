@@ -3,13 +3,13 @@
 //! The source repeats a message until it hears that the targets have it. Each target therefore
 //! remembers the message like a deduplication key.
 
-use crate::api::call::{Arrival, Fate};
-use crate::api::ids::QueueIndex;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::{Planned, Target};
 use crate::leader::{Cx, Engine};
 use crate::manage::browse::Load;
 use crate::{Content, DeadLetterProblem, MessageId, PublishError, QueueId, idempotency_hash};
+use tanda_model::call::{Arrival, Fate};
+use tanda_model::ids::QueueIndex;
 
 /// The key by which a target remembers a message. It is not UTF-8, so no client can choose it.
 pub(crate) fn arrival_key(id: MessageId, source: QueueId) -> Vec<u8> {

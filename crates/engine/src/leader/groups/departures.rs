@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Purpose;
-use crate::api::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
-use crate::api::ids::QueueIndex;
 use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::{Cx, Engine, queue::Queue};
 use crate::record::Kind;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::{Content, DeadLetterFate, DeadLetterProblem, Form, GroupId, MessageId, QueueId};
+use tanda_model::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
+use tanda_model::ids::QueueIndex;
 
 pub(crate) const BATCH_LETTERS: usize = 512;
 pub(crate) const BATCH_BYTES: usize = 1 << 20;

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::{Purpose, give_up};
-use crate::api::call::{Order, ReturnKind};
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine};
 use crate::record::catalog::CatalogRecord;
 use crate::{
     AdminReply, Census, GroupHint, GroupId, GroupReply, Located, Millis, NodeId, Outcome, Place,
     QueueId, QueueKey, ReplyTo, VhostId,
 };
+use tanda_model::call::{Order, ReturnKind};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 /// How long a request waits for a queue to be created or moved.
 const WAIT_MS: u64 = 5_000;

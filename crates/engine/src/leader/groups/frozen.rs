@@ -3,9 +3,6 @@
 
 use bytes::Bytes;
 
-use crate::api::call::{ExportCursor, Part, ReturnKind};
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine, queue::Queue};
 use crate::record::image::{Image, ImageContent, KeyImage, begin_counted, finish_counted};
 use crate::record::queue::QueueRecord;
@@ -15,6 +12,9 @@ use crate::state::{messages::MessageChange, queue::entries::Slot, queues::QueueR
 use crate::{
     ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, RemainingGraces, ReplayError,
 };
+use tanda_model::call::{ExportCursor, Part, ReturnKind};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;
@@ -101,7 +101,7 @@ impl Engine {
             self.abandon_scripts(cx, index);
             self.drop_schedule(cx.now, index);
         }
-        graces.resume(self, cx.now);
+        self.resume_graces(graces, cx.now);
     }
 
     /// Tells the connections that their consumers must follow the queue.
@@ -267,7 +267,7 @@ impl Engine {
             // leader serves its messages.
             drop(self.schedule_queue(cx, index, 0));
         }
-        graces.resume(self, cx.now);
+        self.resume_graces(graces, cx.now);
     }
 
     /// Removes the messages of a queue that has left the meta group.
@@ -298,7 +298,7 @@ impl Engine {
 
 fn graces(engine: &Engine, index: QueueIndex, now: Millis) -> RemainingGraces {
     let both = engine.with_dead_letters(index);
-    RemainingGraces::of_queues(both.map(|it| engine.state.queues.at(it)), now)
+    Engine::of_queues(both.map(|it| engine.state.queues.at(it)), now)
 }
 
 /// A record of a part, if there is anything to put in one, and the slot at which more follow.

@@ -33,15 +33,15 @@ use self::{
     relay::Relays,
     sharing::Sharing,
 };
-use crate::api::call::{Call, CallKind, Order, Return, ReturnKind};
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine, admin::jobs::Job};
 use crate::record::orphan::Orphan;
 use crate::{
     AdminReply, CALLS, Event, GroupHint, GroupId, GroupReply, GroupRequest, Millis, Outcome,
     QueueId, QueueKey, ReplyTo, Request,
 };
+use tanda_model::call::{Call, CallKind, Order, Return, ReturnKind};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 /// How long a [`GroupRequest::Hold`] lasts.
 const HOLD_MS: u64 = 60_000;
@@ -198,11 +198,11 @@ impl Engine {
             GroupRequest::RenewGraces(consumers) => {
                 let served = consumers
                     .iter()
-                    .filter_map(|it| it.renew_grace(self, cx.now));
+                    .filter_map(|it| self.renew_grace(it, cx.now));
                 GroupReply::Served(served.collect())
             }
             GroupRequest::ResumeGraces(graces) => {
-                return graces.resume(self, cx.now.after_ms(self.config.start_ms));
+                return self.resume_graces(graces, cx.now.after_ms(self.config.start_ms));
             }
         };
         self.answer(cx, to, reply.into());

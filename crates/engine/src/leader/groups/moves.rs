@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Purpose;
-use crate::api::call::{ExportCursor, Order, ReturnKind};
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine};
 use crate::{
     AdminReply, ClusterChangeError, GroupId, GroupReply, Millis, NodeId, QueueId, QueueMove,
     ReplyTo, VhostId,
 };
+use tanda_model::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 /// The most messages of a queue that an operator moves. The queue is paused while they are copied.
 const MESSAGES_MAX: u64 = 100_000;

@@ -4,9 +4,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::api::call::{Order, Return, ReturnKind, Shared, Survey};
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine};
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
@@ -14,6 +11,9 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::topology::TopologyRecord;
 use crate::{GroupReply, ParameterKey, ReplyTo, VhostId};
+use tanda_model::call::{Order, Return, ReturnKind, Shared, Survey};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// `None` if the answer follows later.
@@ -50,7 +50,7 @@ impl Engine {
             } => self.export(cx, queue, from, (messages_max, Home::Frozen)),
             Order::Import(part) => self.import(cx, &part),
             Order::KeepGraces(graces) => {
-                graces.resume(self, cx.now);
+                self.resume_graces(graces, cx.now);
                 ReturnKind::Done
             }
             Order::Activate { queue, since } => match index_of(queue) {

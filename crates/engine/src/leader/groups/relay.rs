@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{Purpose, departures::fates};
-use crate::api::call::{Address, Arrival, CallKind, Fate, Letter, Return, ReturnKind};
-use crate::api::ids::QueueIndex;
 use crate::leader::{Cx, Engine};
 use crate::{DeadLetterProblem, GroupId, GroupReply, ReplyTo};
+use tanda_model::call::{Address, Arrival, CallKind, Fate, Letter, Return, ReturnKind};
+use tanda_model::ids::QueueIndex;
 
 #[derive(Debug, Default)]
 pub(super) struct Relays {

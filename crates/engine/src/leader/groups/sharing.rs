@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Purpose;
-use crate::api::call::{ByteLimit, Order, ReturnKind, Shared};
-use crate::api::group::Home;
 use crate::leader::{Cx, Engine};
 use crate::manage::{self, policy, quotas};
 use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject};
+use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared};
+use tanda_model::group::Home;
 
 /// How long the reply to a change waits for a group that has a leader.
 const WAIT_MS: u64 = 2_000;

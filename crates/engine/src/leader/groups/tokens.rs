@@ -1,9 +1,9 @@
 //! A data group's calls to the grantor of throttle tokens.
 
 use super::Purpose;
-use crate::api::call::{CallKind, ReturnKind};
 use crate::leader::{Cx, Engine};
 use crate::{GroupId, Millis};
+use tanda_model::call::{CallKind, ReturnKind};
 
 impl Engine {
     pub(super) fn run_tokens(&mut self, cx: &mut Cx<'_>) {

@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 
 use super::Inspector;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::describe::Describer;
 use crate::leader::queue::Queue;
@@ -16,6 +15,7 @@ use crate::{
     BucketStats, Content, DeadLetterCause, ExplanationDetails, HeldGroup, KeyKind, KeyPart,
     MessageId, MessageStatus, OldestLease, Ordering,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Entries that one search visits.
 pub(super) const VISITS_MAX: u32 = 16 << 10;

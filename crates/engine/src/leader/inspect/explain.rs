@@ -2,7 +2,6 @@
 
 use super::Inspector;
 use super::details::VISITS_MAX;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::budget::Shortage;
 use crate::leader::delivery::consumers::Conn;
@@ -12,6 +11,7 @@ use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
+use tanda_model::ids::QueueIndex;
 
 /// Upper bound when counting the messages ahead of another.
 const AHEAD_MAX: u64 = 10_000;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::Inspector;
-use crate::api::ids::QueueIndex;
 use crate::leader::attach::grace::DETACHED;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{ConsumerState, LeaseMode};
+use tanda_model::ids::QueueIndex;
 
 impl Inspector<'_> {
     /// Panics if buckets and queues disagree about waiters.

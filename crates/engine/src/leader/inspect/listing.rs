@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::Inspector;
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::{AdminReply, QueueInfo, QueueKind, QueueOrigin, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;

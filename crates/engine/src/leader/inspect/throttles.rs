@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::Inspector;
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
@@ -12,6 +11,7 @@ use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
 use crate::{AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary};
+use tanda_model::ids::QueueIndex;
 
 /// Progress of collecting a throttle's statistics.
 #[derive(Debug, Default)]

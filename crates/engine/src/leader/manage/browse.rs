@@ -1,12 +1,12 @@
 //! Starts the jobs for peeking and redrive.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::browse::peek::Peeking;
 use crate::leader::browse::redrive::Redriving;
 use crate::manage::browse::{BrowseError, RedriveSource, Reply, Request};
 use crate::{Engine, ReplyTo, VhostId};
+use tanda_model::ids::QueueIndex;
 
 pub(super) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
     let (index, work) = match request {

@@ -10,10 +10,10 @@ use ahash::RandomState;
 use self::activity::{Activity, Meters};
 use super::queue::Queue;
 use super::script::replies::UNDECIDED;
-use crate::api::ids::QueueIndex;
 use crate::leader::publish::diverted::DIVERTED;
 use crate::manage::monitor::{BrokerReadings, Counter};
 use crate::{DeadLetterReason, DeliveryBatch, Engine, Meter, Millis, PublishBatch, PublishResult};
+use tanda_model::ids::QueueIndex;
 
 /// The counters of the broker. Each event of a queue is also counted here, so that the totals
 /// outlive the queue.

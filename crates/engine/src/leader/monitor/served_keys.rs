@@ -5,8 +5,8 @@
 use ahash::RandomState;
 use hashbrown::HashMap;
 
-use crate::api::meter::WINDOW_MS;
 use crate::{Meter, Millis, Reading};
+use tanda_model::meter::WINDOW_MS;
 
 const KEYS_MAX: usize = 200;
 /// Longer keys are not counted individually.

@@ -3,8 +3,8 @@
 //! The windows are those of [`crate::Meter`].
 
 use crate::Millis;
-use crate::api::meter::WINDOW_MS;
 use crate::leader::queue::Queue;
+use tanda_model::meter::WINDOW_MS;
 
 /// The state of a queue between two changes.
 #[derive(Clone, Copy, Debug)]

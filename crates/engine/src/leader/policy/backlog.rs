@@ -1,7 +1,6 @@
 //! Brings the messages that a queue already holds under a new TTL or length limit, in slices.
 
 use super::Policies;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::SLICE_SLOTS;
 use crate::leader::queue::Queue;
@@ -11,6 +10,7 @@ use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::storage::Storage;
 use crate::storage::page::PagedMessage;
 use crate::{Engine, Journal, Overflow};
+use tanda_model::ids::QueueIndex;
 
 /// Bytes of content read per slice. Each read counts as at least [`READ_BYTES_MIN`].
 const SLICE_BYTES: usize = 1 << 20;

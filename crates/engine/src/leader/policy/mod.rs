@@ -16,12 +16,12 @@ use tanda_wire::amqp::Table;
 
 use self::set::{Compiled, Object, PolicySet};
 use super::Cx;
-use crate::api::ids::{ExchangeId, QueueIndex};
-use crate::api::parameter::definition::Effect;
 use crate::manage::policy::{PolicyEntry, Reply};
 use crate::state::parameters::Parameters;
 use crate::state::topology::ALTERNATE;
 use crate::{Engine, PolicyKind, QueueId, ReplyTo, TopologyError, VhostId};
+use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::parameter::definition::Effect;
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use tanda_wire::amqp::{Table, Value};
 
 use super::set::Matched;
-use crate::api::parameter::definition::{Definition, Effect, lower_limit};
 use crate::{
     AmqpOverflow, AmqpPolicy, Backoff, Defaults, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
     Ordering, Overflow, QueueConfig, QueueKind, RetryPolicy,
 };
+use tanda_model::parameter::definition::{Definition, Effect, lower_limit};
 
 /// Keys that the argument of the same name overrides. `overflow` depends on the queue type.
 const ARGUMENT_WINS: [&str; 6] = [

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::backlog::BacklogScan;
 use super::overlay::{Overlay, sets_retry, wanted_ordering};
 use super::set::Matched;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::throttle::namespace;
@@ -13,6 +12,7 @@ use crate::record::queue::QueueRecord;
 use crate::{
     AppliedPolicy, Engine, Millis, QueueChanges, QueueConfig, ThrottleSpec, UpdateQueueError,
 };
+use tanda_model::ids::QueueIndex;
 
 /// What the leader keeps about a queue's policies.
 #[derive(Debug, Default)]

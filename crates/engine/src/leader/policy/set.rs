@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::api::parameter::definition::Definition;
-use crate::api::parameter::pattern::Pattern;
-use crate::api::policy::arguments::refused;
 use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
 use crate::{AppliedPolicy, PolicyKind, QueueKind, TopologyError};
+use tanda_model::parameter::definition::Definition;
+use tanda_model::parameter::pattern::Pattern;
+use tanda_model::policy::arguments::refused;
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
 const BACKTRACKING_MAX: usize = 16;

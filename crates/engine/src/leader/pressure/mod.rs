@@ -10,11 +10,11 @@ use self::share::{Share, User};
 use self::usage::Usage;
 use super::Cx;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
 use crate::state::State;
 use crate::state::queues::Queues;
 use crate::state::topology::Topology;
 use crate::{Engine, Journal, Limit, MemoryUser, Millis, Output, Restriction, Size, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// The restrictions are updated whenever queues have changed by this fraction of the limit.
 const STEP_FRACTION: usize = 256;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::VhostId;
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
+use tanda_model::ids::QueueIndex;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Usage {

@@ -2,11 +2,11 @@
 //! publisher's node then sends it to the groups of its queues.
 
 use super::BatchItem;
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
 use crate::leader::script::replies::ReplyBuilder;
 use crate::leader::{Cx, Engine};
 use crate::{Event, PublishBatch, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
 
 /// The result of a message that only other groups store.
 pub(crate) const DIVERTED: PublishResult = PublishResult::Sent { receivers: 0 };

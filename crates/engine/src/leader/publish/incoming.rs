@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use super::key_hash::{Properties, WHOLE_QUEUE, key_hash};
 use crate::leader::dead_letter::copies::marks_dead_letter;
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
@@ -11,6 +10,7 @@ use crate::{
     Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
     PublishItem, idempotency_hash,
 };
+use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
 
 /// A new message's properties, from the publish request or a script result.
 #[derive(Clone, Debug)]

@@ -2,9 +2,9 @@
 
 use super::incoming::Incoming;
 use super::key_limits::KeyLimits;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::{ConnId, Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Whether a limit blocks the connection's publishes.

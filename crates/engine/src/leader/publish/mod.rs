@@ -3,7 +3,6 @@
 pub(crate) mod blocked;
 pub(crate) mod diverted;
 pub(crate) mod incoming;
-pub(crate) mod key_hash;
 pub(crate) mod key_limits;
 mod last_target;
 pub(crate) mod limits;
@@ -23,7 +22,6 @@ use super::Cx;
 use super::queue::Queue;
 use super::routing::LastRoute;
 use super::script::replies::{ReplyBuilder, UNDECIDED};
-use crate::api::ids::QueueIndex;
 use crate::manage::monitor::Counter;
 use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
@@ -31,6 +29,7 @@ use crate::{
     Content, Engine, Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget, QueueEvent, QueueId, QueueKind, ReplyTo, Span,
 };
+use tanda_model::ids::QueueIndex;
 
 /// The limit of the record format.
 const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;

@@ -4,7 +4,6 @@ use super::BatchItem;
 use super::diverted::DIVERTED;
 use super::incoming::Incoming;
 use super::store::SharedBody;
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::routing::LastRoute;
 use crate::leader::script::replies::{ReplyBuilder, UNDECIDED};
@@ -13,6 +12,7 @@ use crate::{
     Content, Engine, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget,
 };
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 impl Engine {
     pub(crate) fn publish_routed(

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 
 use super::incoming::{Incoming, MessageKeys};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::paging::{Next, READS_MAX, TakeResult};
@@ -11,6 +10,7 @@ use crate::record::atomic::is_relative;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
+use tanda_model::ids::QueueIndex;
 
 /// The `Stored` record under construction: consecutive messages of one queue.
 #[derive(Debug)]

@@ -7,10 +7,10 @@
 use super::incoming::{Incoming, MessageKeys, NewParked};
 use super::key_limits::PlannedKeys;
 use super::store::SharedBody;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::quota::PlannedBytes;
 use crate::{Engine, MessageId, PublishError};
+use tanda_model::ids::QueueIndex;
 
 /// A queue that accepts a message.
 #[derive(Debug)]

@@ -10,7 +10,6 @@ use super::incoming::Incoming;
 use super::routed::watched;
 use super::targets::{Planned, Target};
 use super::{BatchItem, LastTarget, routes_of};
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::delivery::retry::RetryRules;
@@ -24,6 +23,7 @@ use crate::{
     PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
     SettleItem, SettleQueue, SettleResult, Settlement,
 };
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 /// The result of valid messages in a transaction that failed for another reason.
 const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::traffic::Traffic;
-use crate::api::binding::{Binding, Target};
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::admin::exchanges::{default_info, info};
 use crate::leader::queue::Queue;
 use crate::leader::watch::Watches;
@@ -17,6 +15,8 @@ use crate::state::queues::Queues;
 use crate::state::topology::Topology;
 use crate::state::topology::exchange::Exchange;
 use crate::{Destination, ExchangeInfo, Millis, VhostId};
+use tanda_model::binding::{Binding, Target};
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 /// The work of one slice, counted in bindings; about a millisecond.
 const SLICE_WORK: usize = 8192;

@@ -11,8 +11,6 @@ use self::traffic::Traffic;
 use self::visited::Visited;
 use super::queue::Queue;
 use super::watch::Watches;
-use crate::api::binding::Target;
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::watch::index::{WatchId, WatchMatch};
 use crate::state::State;
 use crate::state::queues::Queues;
@@ -23,6 +21,8 @@ use crate::state::topology::headers::MessageHeaders;
 use crate::{
     Content, Engine, ExchangeKind, PublishBatch, PublishError, PublishItem, PublishTarget, VhostId,
 };
+use tanda_model::binding::Target;
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 /// Steps charged for entering an exchange.
 const EXCHANGE_STEPS: usize = 4;

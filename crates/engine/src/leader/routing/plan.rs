@@ -5,9 +5,9 @@
 use core::ops::Range;
 
 use super::LastRoute;
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::watch::index::WatchMatch;
 use crate::{PublishBatch, PublishItem, Span, VhostId};
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 /// A plan keeps buffers of up to this many entries for the next one.
 const KEPT_MAX: usize = 1 << 14;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{LastRoute, Router};
-use crate::api::ids::ExchangeId;
 use crate::manage::routing::RouteTrace;
 use crate::state::topology::budget::MESSAGE_STEPS_MAX;
 use crate::{PublishBatch, PublishError};
+use tanda_model::ids::ExchangeId;
 
 impl Router<'_> {
     /// Routes the first message of `batch`.

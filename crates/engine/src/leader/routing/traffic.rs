@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::binding::Target;
-use crate::api::ids::ExchangeId;
 use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
 use crate::state::topology::Topology;
 use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
 use crate::{Engine, Meter, Millis, QueueId, Reading, VhostId};
+use tanda_model::binding::Target;
+use tanda_model::ids::ExchangeId;
 
 /// Distinct unroutable routing keys kept per exchange.
 const RECENT_KEYS_MAX: usize = 5;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::ids::ExchangeId;
+use tanda_model::ids::ExchangeId;
 
 /// The exchanges that a message has reached, in order.
 #[derive(Debug, Default)]

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::api::content::fila::Pairs;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::publish::store::RECORD_BYTES;
 use crate::leader::queue::Queue;
@@ -14,6 +12,8 @@ use crate::record::image::{begin_counted, finish_counted};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{Classification, Content, Engine, Lsn, Millis, QueueScripts, ScriptFault};
+use tanda_model::content::fila::Pairs;
+use tanda_model::ids::QueueIndex;
 
 /// Error texts are truncated to this.
 const ERROR_BYTES: usize = 512;

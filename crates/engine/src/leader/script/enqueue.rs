@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::claims::attributes_of;
 use super::classify::Faulted;
 use super::hooks::Waiting;
 use super::replies::ReplyBuilder;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::causes::Causes;
 use crate::leader::delivery::moves::Move;
@@ -20,6 +18,8 @@ use crate::{
     PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueId, Reasons,
     ScriptFailure, ScriptFault, ScriptJob, ScriptTask, Span,
 };
+use tanda_model::claims::attributes_of;
+use tanda_model::ids::QueueIndex;
 
 /// Memory overhead per waiting message.
 const WAITING_BYTES: usize = 256;

@@ -3,7 +3,6 @@
 use super::classify::Faulted;
 use super::hooks::Failing;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, no_result};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::moves::Retry;
 use crate::leader::delivery::settle::SettleScratch;
@@ -13,6 +12,7 @@ use crate::{
     DeadLetterReason, Decision, Engine, FailureCall, FailureReason, Millis, QueueId, ScriptFault,
     ScriptOutcome, ScriptTask, SettleError,
 };
+use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Sends the next failures to the host, or applies the retry policy if there is no script.

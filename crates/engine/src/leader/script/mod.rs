@@ -14,7 +14,6 @@
 //! of each kind in flight, so a slow script delays only its own queue.
 
 pub(crate) mod check;
-pub(crate) mod claims;
 pub(crate) mod classify;
 pub(crate) mod enqueue;
 pub(crate) mod failure;
@@ -33,12 +32,12 @@ use self::replies::DeferredReplies;
 use super::Cx;
 use super::admin::jobs::Job;
 use super::queue::Queue;
-use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::Slot;
 use crate::{
     Classification, Engine, MessageId, PublishError, PublishResult, QueueId, QueueScripts, ReplyTo,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError,
 };
+use tanda_model::ids::QueueIndex;
 
 /// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
 const JOB_CALLS: usize = 256;

@@ -1,9 +1,7 @@
 //! Retries unclassified messages after a script change or a timeout.
 
-use super::claims::reclassified;
 use super::classify::{ClassifiedRecord, Faulted, MessageRef, NewValues};
 use super::{JOB_BYTES, JOB_CALLS, Purpose, STEP_MESSAGES, classify, no_result};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::publish::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::Queue;
@@ -14,6 +12,8 @@ use crate::{
     CallContent, Classification, Content, Engine, EnqueueCall, Form, MessageId, PublishError,
     QueueId, ScriptFault, ScriptJob, ScriptTask,
 };
+use tanda_model::claims::reclassified;
+use tanda_model::ids::QueueIndex;
 
 /// The accumulated results of one job.
 #[derive(Debug, Default)]

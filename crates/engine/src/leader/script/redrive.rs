@@ -2,11 +2,9 @@
 
 use tanda_base::collections::ChunkedDeque;
 
-use super::claims::reclassified;
 use super::classify::{ClassifiedRecord, Faulted, MessageRef, NewValues};
 use super::reclassify::with_content;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, SliceResult, Work};
 use crate::leader::delivery::moves::Move;
@@ -19,6 +17,8 @@ use crate::{
     AdminReply, Classification, Content, Engine, EnqueueCall, MessageId, Millis, Reclassify,
     Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
 };
+use tanda_model::claims::reclassified;
+use tanda_model::ids::QueueIndex;
 
 /// A dead letter held by a redrive.
 #[derive(Debug)]

@@ -5,7 +5,6 @@
 
 use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Wanted};
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
@@ -15,6 +14,7 @@ use crate::state::queues::Queues;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::{ContentRead, Engine, EngineConfig, FrameLimit, Millis, ThrottleSpec};
+use tanda_model::ids::QueueIndex;
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

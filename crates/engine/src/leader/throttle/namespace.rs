@@ -1,9 +1,9 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
 use crate::throttle::registry::Throttles;
 use crate::{Engine, EngineConfig, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// Queues that one pass of [`migrate`] visits.
 const MIGRATE_QUEUES: u32 = 64;

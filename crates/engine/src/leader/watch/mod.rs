@@ -14,7 +14,6 @@ use self::index::{WatchId, WatchIndex, WatchMatch};
 use super::Cx;
 use super::delivery::budget::outbound::Body;
 use super::delivery::consumers::{Conn, Consumers};
-use crate::api::ids::ExchangeId;
 use crate::state::topology::Topology;
 use crate::state::topology::exchange::NAME_BYTES_MAX;
 use crate::state::topology::topic::check_pattern;
@@ -22,6 +21,7 @@ use crate::{
     ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
     WatchedMessage,
 };
+use tanda_model::ids::ExchangeId;
 
 #[derive(Debug)]
 struct Watch {

@@ -27,11 +27,11 @@ use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
-use crate::api::group::Home;
-use crate::api::ids::NIL;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, Role};
 use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, QueueConfig, ReplayError};
+use tanda_model::group::Home;
+use tanda_model::ids::NIL;
 
 /// A queue's average share of the tables by index, id and name, and the header of its name.
 const CATALOG_BYTES: usize = 104;

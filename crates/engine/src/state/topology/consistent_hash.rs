@@ -13,9 +13,9 @@ use super::budget::{Budget, Exhausted};
 use super::exchange::Message;
 use super::headers::HashedProperty;
 use super::multiset::Multiset;
-use crate::api::args;
-use crate::api::binding::{Binding, Target};
 use crate::{TopologyCode, TopologyError};
+use tanda_model::args;
+use tanda_model::binding::{Binding, Target};
 
 const HEADER: &str = "hash-header";
 const PROPERTY: &str = "hash-property";

@@ -14,10 +14,10 @@ use super::consistent_hash::{HashIndex, mix};
 use super::header_index::{HeaderIndex, HeaderScratch};
 use super::headers::{MessageHeaders, Rule};
 use super::topic::{TopicScratch, TopicTree};
-use crate::api::binding::{Binding, Target};
-use crate::api::ids::ExchangeId;
 use crate::record::topology::Declaration;
 use crate::{ExchangeKind, TopologyError};
+use tanda_model::binding::{Binding, Target};
+use tanda_model::ids::ExchangeId;
 
 /// AMQP's limit for exchange names, virtual host names and binding keys.
 pub(crate) const NAME_BYTES_MAX: usize = 255;

@@ -11,8 +11,8 @@ use tanda_wire::amqp::{Table, Value};
 use super::budget::{Budget, Exhausted};
 use super::headers::{MessageHeaders, Mode, Rule};
 use super::multiset::Multiset;
-use crate::api::args;
-use crate::api::binding::Target;
+use tanda_model::args;
+use tanda_model::binding::Target;
 
 /// The routing index of a headers exchange.
 #[derive(Debug)]

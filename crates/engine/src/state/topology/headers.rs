@@ -7,8 +7,8 @@ use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
 use tanda_wire::mapping::write_amqp_table;
 
 use super::budget::{Budget, Exhausted};
-use crate::api::args;
 use crate::{Content, Form, TopologyCode, TopologyError};
+use tanda_model::args;
 
 /// Headers larger than this in AMQP encoding match nothing.
 const HEADERS_BYTES_MAX: usize = 1 << 20;

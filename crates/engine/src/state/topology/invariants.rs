@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Topology, memory_of, name_of};
-use crate::api::binding::Target;
-use crate::api::ids::ExchangeId;
 use crate::{QueueId, UsageByVhost, VhostId};
+use tanda_model::binding::Target;
+use tanda_model::ids::ExchangeId;
 
 impl Topology {
     /// Panics if the catalog is inconsistent. `is_live` reports whether a queue exists.

@@ -22,10 +22,10 @@ use hashbrown::HashMap;
 
 use self::exchange::Exchange;
 use super::queues::{Name, Named};
-use crate::api::binding::{Binding, Target};
-use crate::api::ids::ExchangeId;
 use crate::record::topology::{Declaration, TopologyRecord};
 use crate::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
+use tanda_model::binding::{Binding, Target};
+use tanda_model::ids::ExchangeId;
 
 pub(crate) const ALTERNATE: &str = "alternate-exchange";
 

@@ -1,11 +1,11 @@
 //! Snapshots of the topology, in slices.
 
 use crate::VhostId;
-use crate::api::binding::Binding;
-use crate::api::ids::ExchangeId;
 use crate::record::topology::TopologyRecord;
 use crate::state::State;
 use crate::state::queues::QueueRole;
+use tanda_model::binding::Binding;
+use tanda_model::ids::ExchangeId;
 
 /// The part of the topology that comes next.
 #[derive(Clone, Debug)]

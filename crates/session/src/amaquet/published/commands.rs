@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use tanda_engine::admin_call::CountVhost;
-use tanda_engine::typed::text::excerpt;
-use tanda_engine::typed::{
+use tanda_model::admin_call::CountVhost;
+use tanda_model::typed::text::excerpt;
+use tanda_model::typed::{
     Action, Argument, Arguments, Claim, Content, DataType, Document, Expiry, Inspection,
     Precondition, Right, is_read,
 };
-use tanda_engine::{Datum, Grant, KeyScan, KvReply, Millis, Permission, object};
+use tanda_model::{Datum, Grant, KeyScan, KvReply, Millis, Permission, object};
 use tanda_wire::amaquet::{Json, PROTOCOL_VERSION};
 
 use super::flow::{Command, Flow, Run, ask_admin, ask_keys, done, finish, unexpected};

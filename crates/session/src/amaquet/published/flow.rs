@@ -1,7 +1,7 @@
 //! The steps of a command: a request to the engine, and what to do with its reply.
 
-use tanda_engine::typed::{self, Document, Right, Rights};
-use tanda_engine::{
+use tanda_model::typed::{self, Document, Right, Rights};
+use tanda_model::{
     AdminCall, AdminRequest, Caller, Event, KvError, KvReply, Millis, Permission, QueueEvent,
     QueueRequest, VhostId,
 };

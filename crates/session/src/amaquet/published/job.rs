@@ -3,8 +3,8 @@
 use core::fmt;
 use std::collections::VecDeque;
 
-use tanda_engine::typed::Document;
-use tanda_engine::{
+use tanda_model::typed::Document;
+use tanda_model::{
     Event, KvError, KvInput, KvOp, KvReply, KvRequest, Millis, Permission, Request, VhostId, object,
 };
 use tanda_wire::amaquet::envelope::Failure;

@@ -4,8 +4,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use tanda_engine::typed::DataType;
-use tanda_engine::{
+use tanda_model::typed::DataType;
+use tanda_model::{
     Content, Datum, DatumForm, Limit, MessageId, PublishBatch, PublishError, PublishItem,
     PublishResult, PublishTarget, QueueEvent, QueueRequest, Reasons, WatchedMessage,
 };

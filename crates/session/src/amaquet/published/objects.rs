@@ -1,12 +1,12 @@
 //! CREATE and DEL of the broker's queues and exchanges.
 
-use tanda_engine::admin_call::{
+use tanda_model::admin_call::{
     CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
 };
-use tanda_engine::typed::{
+use tanda_model::typed::{
     Action, Arguments, Content, DataType, Detail, Expiry, Inspection, Object, Precondition, Rights,
 };
-use tanda_engine::{
+use tanda_model::{
     Backoff, CreateQueueError, DeleteQueueError, ExchangeKind, ExchangeSpec, KvError, KvReply,
     QueueChanges, QueueSpec, TopologyCode, UpdateQueueError,
 };

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use sha2::{Digest, Sha256};
-use tanda_engine::typed::Claim;
-use tanda_engine::{Millis, WallOffset};
+use tanda_model::typed::Claim;
+use tanda_model::{Millis, WallOffset};
 
 const CLAIMS_MAX: usize = 256;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::admin_call::InspectQueue;
-use tanda_engine::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
-use tanda_engine::typed::text::{format_nanos, format_time};
-use tanda_engine::typed::{DataType, Document, Object};
-use tanda_engine::{Content, MessageId, Millis, QueueDetails, WallOffset, object};
+use tanda_model::admin_call::InspectQueue;
+use tanda_model::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
+use tanda_model::typed::text::{format_nanos, format_time};
+use tanda_model::typed::{DataType, Document, Object};
+use tanda_model::{Content, MessageId, Millis, QueueDetails, WallOffset, object};
 
 use super::flow::{Flow, Run, ask_admin, done};
 use super::messages::{self, AVAILABLE_AT, SEQUENCE};

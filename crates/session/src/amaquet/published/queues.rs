@@ -2,8 +2,8 @@
 //! the name.
 
 use bytes::Bytes;
-use tanda_engine::typed::{Action, Arguments, Claim, DataType, Detail, Document, Object};
-use tanda_engine::{
+use tanda_model::typed::{Action, Arguments, Claim, DataType, Detail, Document, Object};
+use tanda_model::{
     Content, DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, KvReply, MessageId,
     Millis, QueueEvent, QueueRequest, SettleBatch, SettleError, SettleItem, SettleQueue,
     SettleResult, Settlement, Take,

@@ -1,6 +1,6 @@
 //! The errors of the published dialect.
 
-use tanda_engine::KvError;
+use tanda_model::KvError;
 use tanda_wire::amaquet::envelope::{Failure, MESSAGE_BYTES_MAX};
 use tanda_wire::amaquet::frame::write_frame;
 use tanda_wire::amaquet::json::Writer;

@@ -3,8 +3,8 @@
 use core::slice::Iter;
 
 use data_encoding::BASE64;
-use tanda_engine::typed::{DataType, Document, Token, text};
-use tanda_engine::{Datum, DatumForm};
+use tanda_model::typed::{DataType, Document, Token, text};
+use tanda_model::{Datum, DatumForm};
 use tanda_wire::amaquet::Json;
 use tanda_wire::amaquet::json::Writer;
 

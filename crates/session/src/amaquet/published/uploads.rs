@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::typed::{DataType, Right, UploadStep};
-use tanda_engine::{Caller, KvInput, KvOp, KvRequest, Request};
+use tanda_model::typed::{DataType, Right, UploadStep};
+use tanda_model::{Caller, KvInput, KvOp, KvRequest, Request};
 
 use super::commands::{Parsed, bad_argument};
 use super::flow::{Command, Flow, Run, ask_keys, finish};

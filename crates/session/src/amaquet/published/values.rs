@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
-use tanda_engine::Datum;
-use tanda_engine::typed::text::{self, DIGITS_MAX, Decimal, excerpt};
-use tanda_engine::typed::{Argument, Arguments, DataType, TEXT_BYTES_MAX};
+use tanda_model::Datum;
+use tanda_model::typed::text::{self, DIGITS_MAX, Decimal, excerpt};
+use tanda_model::typed::{Argument, Arguments, DataType, TEXT_BYTES_MAX};
 use tanda_wire::amaquet::Json;
 use tanda_wire::amaquet::json::{JsonKind, Writer};
 use tanda_wire::base64;

@@ -1,6 +1,6 @@
 //! Concurrent commands: ordering, ids, limits, cancellation, and returning unwritten results.
 
-use tanda_engine::{Datum, DatumForm, KvError, KvInput, KvReply, Request, VhostId};
+use tanda_model::{Datum, DatumForm, KvError, KvInput, KvReply, Request, VhostId};
 use tanda_wire::amaquet::Opcode;
 
 use super::*;

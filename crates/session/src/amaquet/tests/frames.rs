@@ -1,6 +1,6 @@
 //! Framing errors and timeouts, HELLO, CANCEL and limits.
 
-use tanda_engine::{AdminReply, Redriven, Request};
+use tanda_model::{AdminReply, Redriven, Request};
 use tanda_wire::amaquet::Opcode;
 use tanda_wire::base64;
 
@@ -329,13 +329,13 @@ fn the_virtual_host_is_found_by_its_name_first() {
     assert_eq!(peer.read(), [PONG]);
     peer.event(Event::Admin {
         token: 1 << 31,
-        reply: Box::new(AdminReply::Vhost(Ok(tanda_engine::VhostId(3)))),
+        reply: Box::new(AdminReply::Vhost(Ok(tanda_model::VhostId(3)))),
     });
     peer.session.on_bytes(START, &mut peer.input);
     assert_eq!(peer.read(), [PONG]);
     assert_eq!(
         Session::vhost(&peer.session),
-        Some((tanda_engine::VhostId(3), "other"))
+        Some((tanda_model::VhostId(3), "other"))
     );
 }
 
@@ -346,7 +346,7 @@ fn queue_commands_use_the_listeners_virtual_host() {
         ..config()
     });
     peer.send(&frame(Opcode::Command, 7, PING.as_bytes()));
-    let vhost = tanda_engine::VhostId(3);
+    let vhost = tanda_model::VhostId(3);
     peer.event(Event::Admin {
         token: 1 << 31,
         reply: Box::new(AdminReply::Vhost(Ok(vhost))),
@@ -375,7 +375,7 @@ fn the_follow_up_of_a_redrive_uses_the_same_virtual_host() {
     peer.send(&frame(Opcode::Command, 7, PING.as_bytes()));
     peer.event(Event::Admin {
         token: 1 << 31,
-        reply: Box::new(AdminReply::Vhost(Ok(tanda_engine::VhostId(3)))),
+        reply: Box::new(AdminReply::Vhost(Ok(tanda_model::VhostId(3)))),
     });
     peer.requests();
     let redrive = r#"{"command":"queue.redrive","queue":"q.dlq"}"#;

@@ -1,6 +1,6 @@
 //! Key-value commands: the engine requests and the encoding of their replies.
 
-use tanda_engine::{
+use tanda_model::{
     Datum, DatumForm, KeyType, KvError, KvInput, KvOp, KvReply, Request, VersionedDatum, VhostId,
 };
 

@@ -1,6 +1,6 @@
 //! The calls that the driver moves off its I/O thread.
 
-use tanda_engine::{KvReply, Outcome};
+use tanda_model::{KvReply, Outcome};
 
 use super::unavailable::{kv_event, start, token};
 use super::*;

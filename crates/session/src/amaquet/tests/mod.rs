@@ -14,7 +14,7 @@ mod unavailable;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ConnId, ConnLimits, ConnRequest, Event, Millis, Request};
+use tanda_model::{ConnId, ConnLimits, ConnRequest, Event, Millis, Request};
 use tanda_wire::amaquet::{Header, Opcode, Sender, Split, split_frame};
 
 use super::{AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     ApiKeyTable, KvError, KvInput, Permission, Request, VhostId, WatchEvent, WatchRequest,
 };
 use tanda_wire::amaquet::Opcode;

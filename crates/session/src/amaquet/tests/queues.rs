@@ -1,7 +1,7 @@
 //! `queue.*` and `server.info`: the engine requests and the encoding of their replies.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, CreateQueueError, DeleteQueueError, DeliveryBatch, DeliveryItem,
     Form, GetError, Got, KeyKind, MessageId, PublishError, PublishResult, PublishTarget,
     QueueCounts, QueueDetails, QueueEvent, QueueId, QueueNotFound, QueueRequest, QueueSpec,
@@ -117,7 +117,7 @@ fn queues_are_created() {
             ..QueueSpec::default()
         },
     );
-    let part = |kind, name: &str| tanda_engine::KeyPart {
+    let part = |kind, name: &str| tanda_model::KeyPart {
         kind,
         name: name.to_owned(),
     };
@@ -131,16 +131,16 @@ fn queues_are_created() {
             name: name(),
             lease_ms: 1,
             max_attempts: u32::MAX,
-            backoff: Some(tanda_engine::Backoff::Fixed),
+            backoff: Some(tanda_model::Backoff::Fixed),
             backoff_initial_ms: 2,
             backoff_max_ms: 3,
-            ordering: tanda_engine::Ordering::Key {
+            ordering: tanda_model::Ordering::Key {
                 key: vec![
                     part(KeyKind::Header, "t:x"),
                     part(KeyKind::FairnessKey, ""),
                     part(KeyKind::Attribute, "u"),
                 ],
-                missing: tanda_engine::MissingOrderingKey::Reject,
+                missing: tanda_model::MissingOrderingKey::Reject,
             },
             dedup_key: Some(vec![
                 part(KeyKind::IdempotencyKey, ""),
@@ -148,7 +148,7 @@ fn queues_are_created() {
                 part(KeyKind::AllHeaders, ""),
             ]),
             dedup_window_ms: 4,
-            durability: tanda_engine::DeliveryDurability::Fast,
+            durability: tanda_model::DeliveryDurability::Fast,
             ..QueueSpec::default()
         },
     );
@@ -523,7 +523,7 @@ fn inspected(counts: QueueCounts) -> AdminReply {
         name: "q".to_owned(),
         dead_letter_queue: None,
         parent: None,
-        config: QueueSpec::default().resolve(&tanda_engine::EngineConfig::default().defaults),
+        config: QueueSpec::default().resolve(&tanda_model::EngineConfig::default().defaults),
         own_config: None,
         counts,
     }))
@@ -601,7 +601,7 @@ fn dead_letters_are_redriven() {
         vhost: VhostId::DEFAULT,
         name: name(),
         count: 2,
-        reclassify: tanda_engine::Reclassify::All,
+        reclassify: tanda_model::Reclassify::All,
     };
     let command = r#"{"command":"queue.redrive","queue":"q","count":2}"#;
     let token = peer.ask_admin(command, &redrive);

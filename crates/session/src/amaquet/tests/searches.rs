@@ -1,7 +1,7 @@
 //! Published commands whose number of steps depends on the stored data.
 
-use tanda_engine::KvReply;
-use tanda_engine::typed::{DataType, Detail};
+use tanda_model::KvReply;
+use tanda_model::typed::{DataType, Detail};
 
 use super::unavailable::{kv_event, object, operate, start};
 use super::*;

@@ -1,7 +1,7 @@
 //! SUBSCRIBE, UNSUBSCRIBE, events and `pubsub.*`.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Form, PublishError, PublishResult, PublishTarget, QueueEvent, QueueRequest,
     Request, TopologyCode, TopologyError, WatchEvent, WatchRequest, WatchedMessage,
 };

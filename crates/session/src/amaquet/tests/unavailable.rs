@@ -1,7 +1,7 @@
 //! Requests that the cluster could not answer.
 
-use tanda_engine::typed::{Claim, DataType, Detail, Object};
-use tanda_engine::{
+use tanda_model::typed::{Claim, DataType, Detail, Object};
+use tanda_model::{
     AdminReply, Form, Got, KvReply, MessageId, Outcome, OwnState, PublishResult, QueueEvent,
     Redriven, VhostId,
 };

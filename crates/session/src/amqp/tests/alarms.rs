@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Event, PublishError, PublishResult, QueueEvent};
+use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{basic, connection};
 
 use super::{AmqpConfig, Peer, frame, line, plain, raw_frame, short};
@@ -134,12 +134,12 @@ fn an_alarm_from_before_the_connection_counts() {
     };
     peer.send(&[frame(0, super::TUNE_OK), frame(0, open)].concat());
     let requests = peer.requests();
-    let [_, tanda_engine::Request::Admin { reply, .. }] = &requests[..] else {
+    let [_, tanda_model::Request::Admin { reply, .. }] = &requests[..] else {
         panic!("{requests:?}")
     };
     peer.admin(
         reply.token,
-        tanda_engine::AdminReply::Vhost(Ok(super::VHOST)),
+        tanda_model::AdminReply::Vhost(Ok(super::VHOST)),
     );
     peer.bytes();
     peer.open_channel(1);

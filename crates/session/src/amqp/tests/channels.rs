@@ -1,6 +1,6 @@
 //! Channel open and close, and unexpected frames.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, Held, QueueEvent, QueueRequest, Request, Settlement,
     SubRequest, TopologyCode,
 };
@@ -258,7 +258,7 @@ fn closing_a_channel_requeues_its_unacked_messages() {
     let Request::Queue(reply, QueueRequest::Get(_)) = peer.request() else {
         panic!("no get")
     };
-    let got = tanda_engine::Got {
+    let got = tanda_model::Got {
         batch: Some(super::deliveries(9, 1)),
         remaining: 0,
     };

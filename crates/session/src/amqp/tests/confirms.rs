@@ -1,6 +1,6 @@
 //! Publisher confirms and returns.
 
-use tanda_engine::{Event, PublishError, PublishResult, QueueEvent};
+use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{PropertyValues, basic, confirm};
 
 use super::{Peer, channel_close, frame, id, line, message, plain, short, stored};

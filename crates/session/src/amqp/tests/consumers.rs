@@ -1,6 +1,6 @@
 //! Consumer options, replies and cancellation.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, FrameLimit, Held, LeaseMode, MissingThrottleKey, QueueEvent,
     QueueId, QueueRequest, Request, Settlement, SubRequest, SubscribeError, SubscribeSpec,
     SubscriptionEnd, TopologyCode,

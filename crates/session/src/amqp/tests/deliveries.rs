@@ -1,6 +1,6 @@
 //! Deliveries and `basic.get`.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, Form, FrameLimit, GetError, Got, MessageId, QueueEvent, QueueRequest,
     Request, SettleBatch, SettleItem, Settlement, SubRequest, Take,
 };
@@ -15,7 +15,7 @@ use super::{
     topology_error,
 };
 use crate::Session;
-use tanda_engine::TopologyCode;
+use tanda_model::TopologyCode;
 
 fn deliver(
     delivery_tag: u64,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, Request, TopologyCode};
+use tanda_model::{AdminReply, Request, TopologyCode};
 use tanda_wire::amqp::{LongStr, Method, Table, Value, connection};
 
 use super::{

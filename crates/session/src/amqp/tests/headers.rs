@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{PublishBatch, PublishItem, Span};
+use tanda_model::{PublishBatch, PublishItem, Span};
 use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value, basic};
 
 use super::{AmqpConfig, Peer, client_properties, message, short, table};
@@ -160,10 +160,10 @@ fn cc_and_bcc_add_routing_keys_and_bcc_is_stripped() {
     peer.send(&one.repeat(2));
     let (token, batch) = peer.published();
     assert_eq!(keys(&batch, &batch.items[1]), ["c"]);
-    let results = vec![tanda_engine::PublishResult::Unroutable; 2];
-    peer.event(tanda_engine::Event::Queue(
+    let results = vec![tanda_model::PublishResult::Unroutable; 2];
+    peer.event(tanda_model::Event::Queue(
         token,
-        tanda_engine::QueueEvent::Published(results),
+        tanda_model::QueueEvent::Published(results),
     ));
     let lines = peer.lines();
     assert_eq!(

@@ -1,6 +1,6 @@
 //! A connection whose cluster node has no lease.
 
-use tanda_engine::{ConnId, Millis, Request, SubId, SubRequest, SubscribeSpec};
+use tanda_model::{ConnId, Millis, Request, SubId, SubRequest, SubscribeSpec};
 
 use super::Peer;
 use crate::{LeaseGuard, Session};

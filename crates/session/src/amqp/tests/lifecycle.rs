@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, Request};
+use tanda_model::{AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, Request};
 use tanda_wire::amqp::{LongStr, basic, channel, connection, queue};
 
 use super::{Peer, connection_close, declared, frame, line, plain, raw_frame, short};

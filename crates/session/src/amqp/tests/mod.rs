@@ -24,7 +24,7 @@ mod unavailable;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
     PublishBatch, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
 };

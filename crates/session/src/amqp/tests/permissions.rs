@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use tanda_engine::{AdminReply, Request};
+use tanda_model::{AdminReply, Request};
 use tanda_wire::amqp::{Method, PropertyValues, Table, Value, basic, connection, exchange, queue};
 
 use super::{

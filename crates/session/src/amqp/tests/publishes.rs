@@ -1,6 +1,6 @@
 //! Assembly of publish frames into batches.
 
-use tanda_engine::{Form, PublishTarget, QueueRequest, Request};
+use tanda_model::{Form, PublishTarget, QueueRequest, Request};
 use tanda_wire::amqp::{PropertyValues, basic, channel, encode};
 
 use super::{AmqpConfig, Peer, envelope, frame, message, plain, raw_frame, short};
@@ -8,7 +8,7 @@ use crate::Session;
 use crate::envelope::Envelope;
 
 /// Bodies of the batch, in order.
-fn bodies(batch: &tanda_engine::PublishBatch) -> Vec<Vec<u8>> {
+fn bodies(batch: &tanda_model::PublishBatch) -> Vec<Vec<u8>> {
     let envelopes = batch.items.iter().map(|item| {
         let bytes = item.content.of(&batch.data);
         let envelope = Envelope::read(bytes).unwrap();

@@ -1,7 +1,7 @@
 //! The fast path for repeated publishes must match the regular path, which feeding one frame at a
 //! time forces.
 
-use tanda_engine::{PublishItem, QueueRequest, Request, Span};
+use tanda_model::{PublishItem, QueueRequest, Request, Span};
 use tanda_wire::amqp::{
     LongStr, PropertyValues, Split, Table, TableWriter, Value, basic, split_frame,
 };

@@ -1,6 +1,6 @@
 //! Direct reply-to.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, LeaseMode, QueueEvent, QueueId, Request, SubRequest,
     TopologyCode,
 };
@@ -77,7 +77,7 @@ fn direct_replies_use_a_per_channel_queue() {
     let sent = Properties::decode(envelope.properties).unwrap();
     assert_eq!(sent.reply_to().unwrap().to_str().unwrap(), address);
     let reply = super::envelope("", &address, &[0, 0], b"answer");
-    let batch = super::deliveries_of(1, tanda_engine::Form::Amqp, &[reply]);
+    let batch = super::deliveries_of(1, tanda_model::Form::Amqp, &[reply]);
     peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let deliver = basic::Deliver {
         consumer_tag: short("r"),

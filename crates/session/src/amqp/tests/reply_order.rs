@@ -1,6 +1,6 @@
 //! No reply overtakes the result of an earlier publish.
 
-use tanda_engine::{
+use tanda_model::{
     Event, Outcome, PublishError, PublishResult, QueueEvent, QueueRequest, Request, SubRequest,
 };
 use tanda_wire::amqp::{basic, channel, confirm, connection, queue, tx};

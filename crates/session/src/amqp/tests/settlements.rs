@@ -1,6 +1,6 @@
 //! Acknowledgements: tag ranges and the resulting engine requests.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, Got, PoolChange, QueueEvent, QueueId, QueueRequest, Request, SettleQueue,
     Settlement, SubRequest,
 };
@@ -23,7 +23,7 @@ fn holding(count: u64) -> Peer {
     peer
 }
 
-fn numbers(batch: &tanda_engine::SettleBatch) -> Vec<u64> {
+fn numbers(batch: &tanda_model::SettleBatch) -> Vec<u64> {
     let mut numbers = Vec::new();
     for item in &batch.items {
         let (queue, holder) = (QueueId(7), 5);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Event, Held, QueueEvent, Request, SubRequest};
+use tanda_model::{Event, Held, QueueEvent, Request, SubRequest};
 use tanda_wire::amqp::{TableWriter, Value, basic, channel};
 
 use super::{AmqpConfig, Peer, connection_close, deliveries, plain, short, table};

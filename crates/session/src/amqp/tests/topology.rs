@@ -1,7 +1,7 @@
 //! Exchanges, queues and bindings.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, Event, ExchangeSpec, Got,
     QueueEvent, QueueId, QueueRequest, Request, SubRequest, TopologyCode,
 };

@@ -1,6 +1,6 @@
 //! AMQP transactions.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, Millis, PublishError, PublishResult, QueueEvent, QueueRequest,
     Request, Settlement, SubRequest, TopologyCode,
 };

@@ -1,6 +1,6 @@
 //! Requests that the cluster could not answer.
 
-use tanda_engine::{Event, Outcome, QueueEvent};
+use tanda_model::{Event, Outcome, QueueEvent};
 use tanda_wire::amqp::{basic, queue, tx};
 
 use super::confirms::nack;

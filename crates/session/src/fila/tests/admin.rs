@@ -1,6 +1,6 @@
 //! Queues and runtime configuration.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, DeliveryDurability,
     Event, KeyKind, KeyPart, KeyStats, Millis, MissingOrderingKey, Ordering, QueueChanges,
     QueueCounts, QueueNotFound, QueueSpec, QueueStats, QueueSummary, Reclassify, RedriveError,
@@ -427,7 +427,7 @@ fn update_and_delete_answers() {
 #[test]
 fn statistics_fill_the_whole_layout() {
     let stats = QueueStats {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         counts: QueueCounts {
             depth: 1,
             in_flight: 2,
@@ -490,7 +490,7 @@ fn queues_are_listed() {
         ..QueueCounts::default()
     };
     let queues = vec![QueueSummary {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         name: "a".to_owned(),
         counts,
     }];

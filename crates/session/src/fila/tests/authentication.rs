@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, ApiKeyId, ApiKeyTable, ConnRequest, CredentialError, Event, Permission, QueueEvent,
     QueueId, Request, SubRequest,
 };

@@ -1,6 +1,6 @@
 //! `Enqueue`, `Ack`, `Nack`, `ExtendLease` and their results.
 
-use tanda_engine::{
+use tanda_model::{
     Event, MessageId, Millis, PublishError, PublishResult, PublishTarget, QueueEvent, QueueRequest,
     Request, SettleError, SettleQueue, Settlement,
 };
@@ -77,7 +77,7 @@ fn an_enqueue_becomes_one_publish_with_spans_into_the_frame() {
         panic!("{second:?}")
     };
     assert_eq!(queue.text(&batch.data), "other");
-    let view = tanda_engine::Content::new(tanda_engine::Form::Fila, second.content.of(&batch.data));
+    let view = tanda_model::Content::new(tanda_model::Form::Fila, second.content.of(&batch.data));
     assert_eq!(view.header(b"a").as_deref(), Some(b"1".as_slice()));
     assert_eq!(view.payload(), Ok(b"".as_slice()));
     assert_eq!(second.fairness_key.text(&batch.data), "tenant");

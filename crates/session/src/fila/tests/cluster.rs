@@ -1,6 +1,6 @@
 //! Cluster requests on a single node.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ClusterStatus, Millis, QueueCounts, QueueNotFound, QueueSummary,
     Rebalancing, VhostId,
 };
@@ -16,7 +16,7 @@ use super::admin::{answer, asked, at_once};
 
 pub(super) fn queues(names: &[&str]) -> AdminReply {
     let summary = |name: &&str| QueueSummary {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         name: (*name).to_owned(),
         counts: QueueCounts::default(),
     };
@@ -24,8 +24,8 @@ pub(super) fn queues(names: &[&str]) -> AdminReply {
 }
 
 pub(super) fn homes(names: &[&str]) -> AdminReply {
-    let home = |name: &&str| ((*name).into(), tanda_engine::GroupId::META);
-    tanda_engine::GroupReply::Homes(names.iter().map(home).collect()).into()
+    let home = |name: &&str| ((*name).into(), tanda_model::GroupId::META);
+    tanda_model::GroupReply::Homes(names.iter().map(home).collect()).into()
 }
 
 #[test]
@@ -99,12 +99,12 @@ fn no_node_can_be_drained_or_moved_to() {
 }
 
 pub(super) fn inspected() -> AdminReply {
-    AdminReply::Inspected(Ok(tanda_engine::QueueDetails {
+    AdminReply::Inspected(Ok(tanda_model::QueueDetails {
         id: "q1".to_owned(),
         name: "q".to_owned(),
         dead_letter_queue: None,
         parent: None,
-        config: tanda_engine::QueueSpec::default().resolve(&tanda_engine::Defaults::default()),
+        config: tanda_model::QueueSpec::default().resolve(&tanda_model::Defaults::default()),
         own_config: None,
         counts: QueueCounts::default(),
     }))

@@ -1,6 +1,6 @@
 //! Frame-level errors and continuation frames.
 
-use tanda_engine::{QueueRequest, Request, SubRequest};
+use tanda_model::{QueueRequest, Request, SubRequest};
 use tanda_wire::fila::consume::{CancelConsume, Credit};
 use tanda_wire::fila::control::Ping;
 use tanda_wire::fila::frame::FrameHeader;

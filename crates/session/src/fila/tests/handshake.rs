@@ -1,4 +1,4 @@
-use tanda_engine::{ConnRequest, LeaseMode, Request, SubRequest, SubscribeSpec};
+use tanda_model::{ConnRequest, LeaseMode, Request, SubRequest, SubscribeSpec};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::META_MAX_VERSION;

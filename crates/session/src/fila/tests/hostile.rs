@@ -1,7 +1,7 @@
 //! No input panics a session, and fragmentation has no effect.
 
 use bytes::BytesMut;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, ConnRequest, Event, PublishResult, QueueEvent, QueueId, QueueNotFound,
     QueueRequest, Request, SubRequest, SubscribeError,
 };
@@ -104,7 +104,7 @@ fn plain_answer(request: &Request) -> Option<Event> {
         Request::Queue(reply, QueueRequest::Settle(batch)) => Event::Queue(
             reply.token,
             QueueEvent::Settled(vec![
-                Err(tanda_engine::SettleError::MessageNotFound);
+                Err(tanda_model::SettleError::MessageNotFound);
                 batch.items.len()
             ]),
         ),
@@ -199,7 +199,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
         4 => Event::Queue(token, QueueEvent::Delivery(deliveries(&[b"x", b"y"]))),
         5 => Event::Queue(
             token,
-            QueueEvent::SubscriptionEnded(tanda_engine::SubscriptionEnd::QueueDeleted),
+            QueueEvent::SubscriptionEnded(tanda_model::SubscriptionEnd::QueueDeleted),
         ),
         6 => Event::Admin {
             token,

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AclOf, AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError,
     Event, Grant, Millis, Permission, Request, SetAclError,
 };

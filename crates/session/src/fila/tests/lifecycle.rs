@@ -1,6 +1,6 @@
 //! Keepalive, backpressure and connection shutdown.
 
-use tanda_engine::{ConnRequest, Event, QueueEvent, QueueId, QueueRequest, Request, SubRequest};
+use tanda_model::{ConnRequest, Event, QueueEvent, QueueId, QueueRequest, Request, SubRequest};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::FrameHeader;
@@ -214,8 +214,8 @@ fn disconnect_finishes_in_flight_requests() {
     let [
         Request::Queue(reply, QueueRequest::Publish(_)),
         Request::Sub(wanted, SubRequest::Subscribe(_)),
-        Request::Sub(first, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
-        Request::Sub(second, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
+        Request::Sub(first, SubRequest::Unsubscribe(tanda_model::Held::Requeue)),
+        Request::Sub(second, SubRequest::Unsubscribe(tanda_model::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

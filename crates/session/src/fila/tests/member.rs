@@ -1,7 +1,7 @@
 //! A connection to a member of a cluster.
 
-use tanda_engine::OwnState::{CatchingUp, Current, Stale};
-use tanda_engine::{
+use tanda_model::OwnState::{CatchingUp, Current, Stale};
+use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, Event, Millis,
     NodeId, Outcome, OwnState, PublishResult, QueueEvent, QueueId, QueueStats, Rebalancing,
     Request, SubRequest,
@@ -281,7 +281,7 @@ fn drains_and_moves_reach_the_leader() {
         panic!("no change");
     };
     assert!(matches!(request, AdminRequest::Group(it)
-            if matches!(*it, tanda_engine::GroupRequest::Move { to: NodeId(9), .. })));
+            if matches!(*it, tanda_model::GroupRequest::Move { to: NodeId(9), .. })));
     let missing = AdminReply::ClusterChanged(Err(ClusterChangeError::NodeNotFound));
     let result: MoveQueueLeaderResult = peer.replied(reply.token, missing).decode();
     assert_eq!(result.error_code, ErrorCode::NodeNotFound);
@@ -310,8 +310,8 @@ fn the_handshake_statistics_and_lists_name_the_nodes() {
     );
     let (token, _) = asked(&mut peer, &GetStats { queue: "a" });
     let stats = QueueStats {
-        group: tanda_engine::GroupId::META,
-        counts: tanda_engine::QueueCounts::default(),
+        group: tanda_model::GroupId::META,
+        counts: tanda_model::QueueCounts::default(),
         keys: Vec::new(),
         quantum: 1,
         throttles: Vec::new(),

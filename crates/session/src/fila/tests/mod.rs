@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, DeliveryItem, Event, MessageId, Millis, QueueEvent,
     QueueId, Request, Span, SubRequest,
 };
@@ -291,7 +291,7 @@ fn deliveries(payloads: &[&[u8]]) -> DeliveryBatch {
             id: id(1_500, index as u128 + 1),
             at: DeliveryItem::RESOLVED,
             len: u32::try_from(content.len()).unwrap(),
-            form: tanda_engine::Form::Fila,
+            form: tanda_model::Form::Fila,
             has_attributes: false,
             is_leased: true,
             chunk: 0,

@@ -1,6 +1,6 @@
 //! Reporting written deliveries to the engine.
 
-use tanda_engine::{ConnRequest, Event, Form, QueueEvent, Request};
+use tanda_model::{ConnRequest, Event, Form, QueueEvent, Request};
 use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, Opcode};

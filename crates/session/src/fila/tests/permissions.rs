@@ -1,6 +1,6 @@
 //! The permission that each request needs.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Event, MessageId, Millis, Permission, PublishError, PublishResult, PublishTarget,
     QueueCounts, QueueEvent, QueueRequest, QueueSummary, Request, SettleError, Settlement,
     SubRequest,
@@ -319,7 +319,7 @@ fn settlements_are_refused_item_by_item() {
 #[test]
 fn lists_show_only_permitted_queues() {
     let summary = |name: &str| QueueSummary {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         name: name.to_owned(),
         counts: QueueCounts::default(),
     };
@@ -332,12 +332,12 @@ fn lists_show_only_permitted_queues() {
         let token = super::token(&request);
         let reply = Box::new(
             if let Request::Admin {
-                request: tanda_engine::AdminRequest::Group(_),
+                request: tanda_model::AdminRequest::Group(_),
                 ..
             } = request
             {
                 let homes = all.iter().map(|it| (it.name.as_str().into(), it.group));
-                tanda_engine::GroupReply::Homes(homes.collect()).into()
+                tanda_model::GroupReply::Homes(homes.collect()).into()
             } else {
                 AdminReply::Queues(all.clone())
             },

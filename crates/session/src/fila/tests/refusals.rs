@@ -1,8 +1,6 @@
 //! Behaviour when the engine's inbox is full.
 
-use tanda_engine::{
-    ConnRequest, Event, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
-};
+use tanda_model::{ConnRequest, Event, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
@@ -72,7 +70,7 @@ fn requests_without_a_reply_are_merged_and_retried() {
     let [
         Request::Sub(a, SubRequest::Grant(7)),
         Request::Sub(b, SubRequest::Grant(3)),
-        Request::Sub(c, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
+        Request::Sub(c, SubRequest::Unsubscribe(tanda_model::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

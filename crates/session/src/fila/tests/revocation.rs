@@ -5,7 +5,7 @@
     reason = "a test stops at what it does not expect"
 )]
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, DeliveryBatch, Event, MessageId, Permission, QueueEvent, QueueId, QueueRequest,
     Request, Settlement, SubRequest,
 };

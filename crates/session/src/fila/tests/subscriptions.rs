@@ -1,6 +1,6 @@
 //! `Consume`, deliveries, and how subscriptions end.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, KeyKind, MissingThrottleKey, QueueEvent, QueueId, QueueRequest, Request,
     SettleQueue, Settlement, SubRequest, SubscribeError, SubscriptionEnd, ThrottleSpec,
 };
@@ -103,13 +103,13 @@ fn throttles_are_declared_with_a_consume() {
     let Request::Sub(_, SubRequest::Subscribe(spec)) = peer.request() else {
         panic!("not a subscription");
     };
-    let part = |kind, name: &str| tanda_engine::KeyPart {
+    let part = |kind, name: &str| tanda_model::KeyPart {
         kind,
         name: name.to_owned(),
     };
     let expected = ThrottleSpec {
         name: "api".to_owned(),
-        limits: vec![tanda_engine::ThrottleLimit {
+        limits: vec![tanda_model::ThrottleLimit {
             max_deliveries: 5,
             window_ms: 1000,
         }],
@@ -225,7 +225,7 @@ fn properties_of_other_protocols_are_delivered_as_headers() {
     // Delivery mode 2, and a header "h" that is true.
     let of_amqp = b"\x02ex\x01k\0\0\0\x0b\x30\0\0\0\0\x04\x01ht\x01\x02\0\0\0\x04body";
     let item = batch.items.last_mut().unwrap();
-    item.form = tanda_engine::Form::Amqp;
+    item.form = tanda_model::Form::Amqp;
     item.chunk = 1;
     item.start = 0;
     item.len = u32::try_from(of_amqp.len()).unwrap();
@@ -322,7 +322,7 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     assert_eq!(batch.items[0].id, id(1_500, 1));
     peer.event(Event::Queue(
         reply.token,
-        QueueEvent::Settled(vec![Ok(tanda_engine::Millis(0))]),
+        QueueEvent::Settled(vec![Ok(tanda_model::Millis(0))]),
     ));
     assert!(peer.frames().is_empty());
     peer.event(Event::Queue(
@@ -368,7 +368,7 @@ fn a_consume_cancelled_before_its_answer_still_gets_it() {
     let requests = peer.requests();
     let [
         Request::Sub(sub, SubRequest::Subscribe(_)),
-        Request::Sub(ended, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
+        Request::Sub(ended, SubRequest::Unsubscribe(tanda_model::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

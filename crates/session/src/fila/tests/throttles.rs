@@ -1,6 +1,6 @@
 //! `GetThrottleStats` and `GetThrottleBucket`.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BucketStats, KeyKind, KeyPart, Millis, MissingThrottleKey,
     ThrottleNotFound, ThrottleStats, ThrottleSummary,
 };
@@ -24,7 +24,7 @@ pub(super) fn of_engine() -> ThrottleSummary {
     };
     ThrottleSummary {
         name: "api".to_owned(),
-        limits: vec![tanda_engine::ThrottleLimit {
+        limits: vec![tanda_model::ThrottleLimit {
             window_ms: 1_000,
             max_deliveries: 5,
         }],

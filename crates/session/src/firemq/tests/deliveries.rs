@@ -1,6 +1,6 @@
 //! `deliver`, `get` and `get_ok`.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, Form, FrameLimit, GetError, Got, QueueEvent, QueueRequest, Request,
     SettleItem, Settlement, SubRequest, Take, TopologyCode,
 };
@@ -45,7 +45,7 @@ fn got(token: u32, result: Result<Got, GetError>) -> Event {
 }
 
 /// A delivery batch whose body exceeds the frame size.
-fn large(form: Form) -> tanda_engine::DeliveryBatch {
+fn large(form: Form) -> tanda_model::DeliveryBatch {
     let properties = match form {
         Form::Fire => kept(false, b"", b""),
         Form::Amqp | Form::Fila => vec![0, 0],

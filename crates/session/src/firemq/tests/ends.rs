@@ -1,6 +1,6 @@
 //! `close`, shutdown, overload and broken connections.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueId, QueueRequest, Request,
     SubRequest,
 };

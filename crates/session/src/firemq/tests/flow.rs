@@ -1,7 +1,7 @@
 //! `flow` during resource alarms.
 
 use std::sync::Arc;
-use tanda_engine::{Event, PublishError, PublishResult, QueueEvent};
+use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::session::Close;
 

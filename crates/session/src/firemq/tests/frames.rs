@@ -1,6 +1,6 @@
 //! Framing, limits, header rules, unknown ops.
 
-use tanda_engine::{ConnRequest, QueueRequest, Request, Take};
+use tanda_model::{ConnRequest, QueueRequest, Request, Take};
 use tanda_wire::firemq::consume::{Ack, Get, Nack};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tanda_wire::firemq::session::{Hello, Ping, Pong};
@@ -270,7 +270,7 @@ fn frames_wait_while_the_engine_has_much_to_answer() {
         panic!("{requests:?}")
     };
     let token = reply.token;
-    peer.admin(token, tanda_engine::AdminReply::QueuePurged(Ok(1)));
+    peer.admin(token, tanda_model::AdminReply::QueuePurged(Ok(1)));
     assert_eq!(peer.lines(), ["ok rid=1 messages=1"]);
     assert_eq!(peer.requests().len(), 1);
     peer.say(&to_q(1));

@@ -1,6 +1,6 @@
 //! `hello`, `welcome`, and rejected handshakes.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnRequest, Event, Request, SubRequest, TopologyCode,
 };
 use tanda_wire::firemq::session::{Auth, Hello};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueId, QueueRequest, Request,
     SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
 };
@@ -290,7 +290,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
         _ if random.below(4) == 0 => Event::StorageFailed { token },
         _ if random.below(2) == 0 => Event::Unavailable {
             token,
-            outcome: tanda_engine::Outcome::Unknown,
+            outcome: tanda_model::Outcome::Unknown,
         },
         _ => reply(AdminReply::QueuePurged(Ok(1))),
     }

@@ -1,6 +1,6 @@
 //! `publish`, `confirm`, `return`.
 
-use tanda_engine::{
+use tanda_model::{
     Event, Form, PublishError, PublishItem, PublishResult, PublishTarget, QueueEvent, Span,
 };
 use tanda_wire::firemq::consume::GetOk;

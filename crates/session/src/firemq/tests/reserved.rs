@@ -1,6 +1,6 @@
 //! Features reserved for later protocol versions are rejected cleanly.
 
-use tanda_engine::{AdminReply, AdminRequest, TopologyCode};
+use tanda_model::{AdminReply, AdminRequest, TopologyCode};
 use tanda_wire::firemq::consume::Subscribe;
 use tanda_wire::firemq::topology::DeclareQueue;
 use tanda_wire::firemq::{RawMap, Value};

@@ -1,6 +1,6 @@
 //! `ack` and `nack`.
 
-use tanda_engine::{Event, QueueEvent, QueueId, SettleQueue, Settlement};
+use tanda_model::{Event, QueueEvent, QueueId, SettleQueue, Settlement};
 use tanda_wire::firemq::consume::{Ack, Nack, Subscribe};
 
 use super::{Peer, deliveries, id, to_q};
@@ -51,8 +51,7 @@ fn with_multiple_all_up_to_the_tag_are_settled() {
     peer.say(&ack(4, true));
     let mut settled = Vec::new();
     for request in peer.requests() {
-        if let tanda_engine::Request::Queue(_, tanda_engine::QueueRequest::Settle(batch)) = request
-        {
+        if let tanda_model::Request::Queue(_, tanda_model::QueueRequest::Settle(batch)) = request {
             settled.push(batch.items.len());
         }
     }
@@ -139,9 +138,9 @@ fn settlements_come_behind_the_messages_of_the_same_read() {
     ];
     peer.send(&both.concat());
     let requests = peer.requests();
-    use tanda_engine::ConnRequest::Pool;
-    use tanda_engine::QueueRequest::{Publish, Settle};
-    use tanda_engine::Request::{Conn, Queue};
+    use tanda_model::ConnRequest::Pool;
+    use tanda_model::QueueRequest::{Publish, Settle};
+    use tanda_model::Request::{Conn, Queue};
     assert!(
         matches!(
             &requests[..],

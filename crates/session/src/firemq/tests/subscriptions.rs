@@ -1,6 +1,6 @@
 //! `subscribe`, `unsubscribe`, `credit`, `cancelled`.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent, QueueId,
     QueueRequest, Request, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
@@ -331,7 +331,7 @@ fn a_delivery_after_unsubscribe_is_requeued() {
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items.len(), 2);
-    let unsent = tanda_engine::Settlement::Unsent {
+    let unsent = tanda_model::Settlement::Unsent {
         consumer: 5,
         deliveries: 1,
         redrives: 0,

@@ -1,6 +1,6 @@
 //! Topology requests and their replies.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue as Declare, Destination, ExchangeSpec,
     TopologyCode,
 };
@@ -16,7 +16,7 @@ use crate::Session;
 /// Asserts the reply to a request that the engine rejects.
 fn expect_refused<'a>(
     request: &impl Header<'a>,
-    reply: fn(tanda_engine::TopologyError) -> AdminReply,
+    reply: fn(tanda_model::TopologyError) -> AdminReply,
     code: TopologyCode,
     line: &str,
 ) {
@@ -414,7 +414,7 @@ fn requests_get_exactly_one_reply_in_whatever_order_the_engine_answers() {
     }
     let mut tokens = Vec::new();
     for request in peer.requests() {
-        let tanda_engine::Request::Admin { reply, .. } = request else {
+        let tanda_model::Request::Admin { reply, .. } = request else {
             panic!("{request:?}")
         };
         tokens.push(reply.token);
@@ -436,8 +436,8 @@ fn a_request_comes_behind_the_messages_before_it() {
     let purge = super::frame(&PurgeQueue { rid: 1, name: "q" });
     peer.send(&[message(1, "q", b"x"), purge, message(2, "q", b"y")].concat());
     let requests = peer.requests();
-    use tanda_engine::QueueRequest::Publish;
-    use tanda_engine::Request::{Admin, Queue};
+    use tanda_model::QueueRequest::Publish;
+    use tanda_model::Request::{Admin, Queue};
     assert!(
         matches!(
             &requests[..],

@@ -1,6 +1,6 @@
 //! Requests that the cluster could not answer.
 
-use tanda_engine::{Event, Outcome};
+use tanda_model::{Event, Outcome};
 use tanda_wire::firemq::consume::Unsubscribe;
 use tanda_wire::firemq::topology::PurgeQueue;
 

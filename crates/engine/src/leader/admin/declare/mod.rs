@@ -11,10 +11,6 @@ use std::sync::Arc;
 use data_encoding::BASE64URL_NOPAD;
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
-use crate::api::group::Home;
-use crate::api::ids::QueueIndex;
-use crate::api::policy::arguments::{Declared, QueueText, queue_text, refused};
-use crate::api::policy::equivalence::check_same;
 use crate::leader::Cx;
 use crate::record::clients::QueueClients;
 use crate::record::queue::QueueRecord;
@@ -23,6 +19,10 @@ use crate::{
     AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Engine, Event, Lsn, Millis,
     QueueId, QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
+use tanda_model::group::Home;
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::arguments::{Declared, QueueText, queue_text, refused};
+use tanda_model::policy::equivalence::check_same;
 
 const NAME_BYTES_MAX: usize = 255;
 

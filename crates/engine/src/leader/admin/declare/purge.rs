@@ -1,7 +1,6 @@
 //! Purges a queue's pending messages in slices.
 
 use super::reply_after;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::paging::{Next, READS_MAX, TakeResult};
@@ -11,6 +10,7 @@ use crate::leader::queue::groups::PurgeCursor;
 use crate::leader::queue::picks::LaneWalk;
 use crate::state::queue::entries::Slot;
 use crate::{AdminReply, Engine, PurgeQueueError, ReplyTo, VhostId};
+use tanda_model::ids::QueueIndex;
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
 const VISITS_MAX: u32 = 16 * 1024;

@@ -1,7 +1,6 @@
 //! Explicit and automatic queue deletion.
 
 use super::reply_after;
-use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::record::POSITIONS_MAX;
@@ -11,6 +10,7 @@ use crate::typed::DataType;
 use crate::{
     AdminReply, ConnId, Engine, Lsn, Millis, QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
+use tanda_model::ids::{ExchangeId, QueueIndex};
 
 /// Preconditions for deleting a queue.
 #[derive(Clone, Copy, Debug)]

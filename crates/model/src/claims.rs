@@ -1,0 +1,84 @@
+//! Preserves a producer's fairness key and weight when a script overrides them.
+//!
+//! A redrive reruns the script, which must see the producer's values rather than its own earlier
+//! result. They are stored as attributes with non-UTF-8 names, which no script can set and no key
+//! can reference.
+
+use tanda_base::encode::put_short;
+
+use crate::{Classification, Content, EnqueueCall};
+
+const KEY: &[u8] = &[0xff];
+const WEIGHT: &[u8] = &[0xfe];
+
+/// A producer's fairness key and weight.
+pub type Claims<'a> = (&'a str, u32);
+
+impl EnqueueCall {
+    /// The producer's fairness key (empty = none) and weight (at least 1), as the script must see
+    /// them.
+    #[must_use]
+    pub fn claims(&self) -> (&str, u32) {
+        let content = Content::new(self.form, self.content.bytes());
+        claims_of(content, (&self.fairness_key, self.weight))
+    }
+}
+
+/// The producer's claims, given the message's current key and weight.
+pub fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a> {
+    let (mut key, mut weight) = now;
+    for (name, value) in content.attributes() {
+        match name {
+            KEY => key = core::str::from_utf8(value).unwrap_or_default(),
+            WEIGHT => weight = value.try_into().map_or(1, u32::from_be_bytes),
+            _ => {}
+        }
+    }
+    (key, weight)
+}
+
+/// Encodes the script's attributes, the claims it overrides, and the dead-letter marker `history`.
+/// Empty if there are none.
+pub fn attributes_of(
+    it: &Classification,
+    (key, weight): Claims<'_>,
+    history: Option<&[u8]>,
+) -> Vec<u8> {
+    let key = key
+        .get(..key.floor_char_boundary(u16::MAX.into()))
+        .unwrap_or_default();
+    let weight_bytes = weight.max(1).to_be_bytes();
+    let other_key = it.fairness_key.as_ref().filter(|new| *new != key);
+    let other_weight = it.weight.filter(|new| (*new).max(1) != weight.max(1));
+    let own = [
+        history.map(|mark| (&b""[..], mark)),
+        other_key.map(|_| (KEY, key.as_bytes())),
+        other_weight.map(|_| (WEIGHT, &weight_bytes[..])),
+    ];
+    let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
+    let named = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
+    let pairs = own.into_iter().flatten().chain(named);
+    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
+    let Ok(count @ 1..) = u16::try_from(pairs.clone().count()) else {
+        return Vec::new();
+    };
+    let mut out = Vec::with_capacity(64);
+    out.extend_from_slice(&count.to_be_bytes());
+    for (name, value) in pairs {
+        put_short(&mut out, name);
+        put_short(&mut out, value);
+    }
+    out
+}
+
+/// The fairness key, weight and attributes of a stored message after classification.
+pub fn reclassified(
+    it: Classification,
+    content: Content<'_>,
+    now: Claims<'_>,
+) -> (String, u32, Vec<u8>) {
+    let (key, weight) = claims_of(content, now);
+    let attributes = attributes_of(&it, (key, weight), content.attribute(b""));
+    let key = it.fairness_key.unwrap_or_else(|| key.to_owned());
+    (key, it.weight.unwrap_or(weight), attributes)
+}

@@ -1,0 +1,109 @@
+//! Policies and other parameters.
+
+pub use crate::parameter::name_set::NameSet;
+pub use crate::parameter::policy::{PolicyEntry, QueueTypes};
+use crate::{ParameterKey, Policy, PolicyKind, TopologyError, VhostId, VhostInfo, VhostMetadata};
+
+/// The most policies and parameters of one virtual host, and the most global parameters.
+pub const SCOPE_PARAMETERS_MAX: usize = 1_000;
+
+family! { Policy:
+    /// Creates or replaces a policy. The reply says whether it is new, and is sent once the policy
+    /// applies to all queues and exchanges that it matches.
+    SetPolicy {
+        /// The virtual host.
+        vhost: VhostId,
+        /// Policy or operator policy.
+        kind: PolicyKind,
+        /// The policy.
+        policy: Policy,
+    } -> Result<bool, TopologyError>;
+
+    /// Deletes a policy. The reply says whether it existed.
+    ClearPolicy {
+        /// The virtual host.
+        vhost: VhostId,
+        /// Policy or operator policy.
+        kind: PolicyKind,
+        /// The policy's name.
+        name: String,
+    } -> bool;
+
+    /// Lists policies by virtual host and name.
+    ListPolicies {
+        /// `None` selects all virtual hosts.
+        vhost: Option<VhostId>,
+        /// Policies or operator policies.
+        kind: PolicyKind,
+    } -> Vec<(VhostId, Policy)>;
+
+    /// Replaces a virtual host's metadata.
+    SetVhostMetadata {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The metadata.
+        metadata: VhostMetadata,
+    } -> Result<(), TopologyError>;
+
+    /// Lists all virtual hosts by name, with their metadata.
+    ListVhostMetadata {} -> Vec<(VhostInfo, VhostMetadata)>;
+
+    /// Creates or replaces a parameter that the engine does not interpret. The reply says whether
+    /// it is new.
+    SetParameter {
+        /// The key.
+        key: ParameterKey,
+        /// The value, by convention JSON.
+        value: String,
+    } -> Result<bool, TopologyError>;
+
+    /// Deletes such a parameter. The reply says whether it existed.
+    ClearParameter {
+        /// The key.
+        key: ParameterKey,
+    } -> bool;
+
+    /// Lists such parameters by component and name.
+    ListParameters {
+        /// `None` selects the global parameters.
+        vhost: Option<VhostId>,
+    } -> Vec<(ParameterKey, String)>;
+
+    /// Creates or replaces policies of one virtual host: all or none, also across a crash. The
+    /// reply says whether one is new, and is sent once they apply. Needs cluster version 2.
+    SetPolicies {
+        /// The virtual host.
+        vhost: VhostId,
+        /// Of two entries with one kind and name, the later applies.
+        entries: Vec<PolicyEntry>,
+    } -> Result<bool, TopologyError>;
+
+    /// Lists the policies of both kinds, each kind by name. Needs cluster version 2.
+    ListPolicyEntries {
+        /// The virtual host.
+        vhost: VhostId,
+    } -> Vec<PolicyEntry>;
+}
+
+impl Reply {
+    pub(super) fn weight_bytes(&self) -> usize {
+        let weight = |it: &Policy| it.name.len() + it.pattern.len() + it.definition.len();
+        match self {
+            Self::ListPolicies(all) => all.iter().map(|(_, it)| weight(it)).sum(),
+            Self::ListPolicyEntries(all) => all.iter().map(|it| weight(&it.policy)).sum(),
+            Self::ListVhostMetadata(all) => all
+                .iter()
+                .map(|(vhost, it)| vhost.name.len() + it.description.len())
+                .sum(),
+            Self::ListParameters(all) => {
+                all.iter().map(|(key, it)| key.name.len() + it.len()).sum()
+            }
+            Self::SetPolicy(_)
+            | Self::SetPolicies(_)
+            | Self::ClearPolicy(_)
+            | Self::SetVhostMetadata(_)
+            | Self::SetParameter(_)
+            | Self::ClearParameter(_) => 0,
+        }
+    }
+}

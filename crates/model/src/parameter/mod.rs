@@ -1,0 +1,88 @@
+//! Parameters: policies, quotas, virtual host metadata and values that the engine only stores.
+
+pub mod definition;
+pub mod name_set;
+pub mod pattern;
+pub mod policy;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ApiKeyId, QueueKind, VhostId};
+
+/// The component that holds a virtual host's metadata, under the empty name.
+pub const VHOST_COMPONENT: &str = "vhost";
+/// The component that holds a virtual host's quota, under the empty name.
+pub const VHOST_QUOTA_COMPONENT: &str = "vhost-limits";
+/// The global components that hold the quotas of users by name, and of API keys by id.
+pub const USER_QUOTA_COMPONENT: &str = "user-limits";
+pub const KEY_QUOTA_COMPONENT: &str = "key-limits";
+
+/// Identifies a parameter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ParameterKey {
+    /// The virtual host, with which the parameter is deleted; `None` for a global parameter.
+    pub vhost: Option<VhostId>,
+    /// The feature that the parameter belongs to; empty for a global parameter.
+    pub component: String,
+    /// The name.
+    pub name: String,
+}
+
+impl ParameterKey {
+    pub fn of_metadata(vhost: VhostId) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: VHOST_COMPONENT.to_owned(),
+            name: String::new(),
+        }
+    }
+
+    pub fn of_vhost_quota(vhost: VhostId) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: VHOST_QUOTA_COMPONENT.to_owned(),
+            name: String::new(),
+        }
+    }
+
+    pub fn of_user_quota(name: &str) -> Self {
+        Self {
+            vhost: None,
+            component: USER_QUOTA_COMPONENT.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    pub fn of_key_quota(id: ApiKeyId) -> Self {
+        Self {
+            vhost: None,
+            component: KEY_QUOTA_COMPONENT.to_owned(),
+            name: id.to_string(),
+        }
+    }
+
+    pub fn is_quota(&self) -> bool {
+        matches!(
+            self.component.as_str(),
+            VHOST_QUOTA_COMPONENT | USER_QUOTA_COMPONENT | KEY_QUOTA_COMPONENT
+        )
+    }
+
+    /// Whether the engine interprets the value, which then has typed requests.
+    pub fn is_reserved(&self) -> bool {
+        self.component == VHOST_COMPONENT
+            || self.is_quota()
+            || policy::PolicyKind::of(self).is_some()
+    }
+}
+
+/// A virtual host's description and defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VhostMetadata {
+    /// Free text.
+    pub description: String,
+    /// Free labels.
+    pub tags: Vec<String>,
+    /// The type of queues that are declared without `x-queue-type`; `None` = classic.
+    pub default_queue_type: Option<QueueKind>,
+}

@@ -1,0 +1,172 @@
+//! Parses throttles from the consumer argument `x-throttles` or the policy key `throttles`.
+//!
+//! The value is an array of tables, one per throttle:
+//!
+//! ```text
+//! { "name": text, "key": [header name, ...], "max_deliveries": n, "window_ms": n,
+//!   "when_key_missing": "shared" | "unthrottled" }
+//! ```
+//!
+//! For several limits, use `limits`: an array of tables with `max_deliveries` and `window_ms`.
+
+use core::fmt;
+
+use tanda_wire::amqp::{Table, Value};
+use tanda_wire::cursor::DecodeError;
+
+use self::ThrottleArgumentError::Invalid;
+use crate::{KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
+
+/// Bounds parsing; validation rejects more anyway.
+const THROTTLES_MAX: usize = 64;
+
+const FIELDS: [&str; 6] = [
+    "name",
+    "key",
+    "max_deliveries",
+    "window_ms",
+    "limits",
+    "when_key_missing",
+];
+
+/// Why a value does not describe throttles.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ThrottleArgumentError {
+    /// A table is malformed.
+    Layout(DecodeError),
+    /// A field has the wrong type or value.
+    Invalid(&'static str),
+}
+
+impl From<DecodeError> for ThrottleArgumentError {
+    fn from(error: DecodeError) -> Self {
+        Self::Layout(error)
+    }
+}
+
+impl fmt::Display for ThrottleArgumentError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Layout(error) => error.fmt(f),
+            Self::Invalid(reason) => f.write_str(reason),
+        }
+    }
+}
+
+/// Parses throttles without checking that their values are consistent.
+///
+/// # Errors
+/// The value does not have the documented form.
+pub fn parse_throttles(value: Value<'_>) -> Result<Vec<ThrottleSpec>, ThrottleArgumentError> {
+    let Value::Array(items) = value else {
+        return Err(Invalid("it must be an array of tables"));
+    };
+    let mut specs = Vec::new();
+    for item in items {
+        let Value::Table(table) = item?.value else {
+            return Err(Invalid("it must be an array of tables"));
+        };
+        if specs.len() == THROTTLES_MAX {
+            return Err(Invalid("too many throttles"));
+        }
+        specs.push(spec(table)?);
+    }
+    Ok(specs)
+}
+
+/// Rejects unknown fields, which [`parse_throttles`] skips.
+pub fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
+    let tables = tables(*value).unwrap_or_default();
+    let entries = tables.iter().flat_map(|it| it.iter().map_while(Result::ok));
+    for entry in entries {
+        let name = String::from_utf8_lossy(entry.key.as_bytes());
+        if !FIELDS.contains(&&*name) {
+            let known = FIELDS.join(", ");
+            return Err(format!("a throttle has no field '{name}'; use {known}"));
+        }
+    }
+    Ok(())
+}
+
+fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
+    let name = text(table.find(b"name")?).ok_or(Invalid("each throttle needs a name"))?;
+    let missing = match text(table.find(b"when_key_missing")?).as_deref() {
+        None | Some("shared") => MissingThrottleKey::SharedBucket,
+        Some("unthrottled") => MissingThrottleKey::Unthrottled,
+        Some(_) => {
+            return Err(Invalid(
+                "when_key_missing must be \"shared\" or \"unthrottled\"",
+            ));
+        }
+    };
+    let mut limits = Vec::new();
+    if let Some(value) = table.find(b"limits")? {
+        for table in tables(value)? {
+            limits.push(limit(table)?);
+        }
+    } else {
+        limits.push(limit(table)?);
+    }
+    let mut key = Vec::new();
+    match table.find(b"key")? {
+        None => {}
+        Some(Value::Array(names)) => {
+            for item in names {
+                let item = item?;
+                key.push(part(Some(item.value))?);
+            }
+        }
+        Some(value) => key.push(part(Some(value))?),
+    }
+    Ok(ThrottleSpec {
+        name,
+        limits,
+        key,
+        missing,
+    })
+}
+
+fn part(value: Option<Value<'_>>) -> Result<KeyPart, ThrottleArgumentError> {
+    let name = text(value).ok_or(Invalid("key must be an array of header names"))?;
+    Ok(KeyPart {
+        kind: KeyKind::Header,
+        name,
+    })
+}
+
+fn tables(value: Value<'_>) -> Result<Vec<Table<'_>>, ThrottleArgumentError> {
+    let Value::Array(items) = value else {
+        return Err(Invalid("limits must be an array of tables"));
+    };
+    let mut tables = Vec::new();
+    for item in items {
+        let item = item?;
+        let Value::Table(table) = item.value else {
+            return Err(Invalid("limits must be an array of tables"));
+        };
+        if tables.len() == THROTTLES_MAX {
+            return Err(Invalid("too many limits"));
+        }
+        tables.push(table);
+    }
+    Ok(tables)
+}
+
+fn limit(table: Table<'_>) -> Result<ThrottleLimit, ThrottleArgumentError> {
+    let number = |key: &[u8]| -> Result<Option<u64>, ThrottleArgumentError> {
+        let value = table.find(key)?.and_then(|value| value.as_i64());
+        Ok(value.and_then(|number| u64::try_from(number).ok()))
+    };
+    match (number(b"max_deliveries")?, number(b"window_ms")?) {
+        (Some(max_deliveries), Some(window_ms)) => Ok(ThrottleLimit {
+            window_ms,
+            max_deliveries,
+        }),
+        _ => Err(Invalid("a limit needs max_deliveries and window_ms")),
+    }
+}
+
+fn text(value: Option<Value<'_>>) -> Option<String> {
+    let bytes = value?.as_long_string()?;
+    core::str::from_utf8(bytes).ok().map(str::to_owned)
+}

@@ -1,0 +1,37 @@
+//! The namespaces of throttle names.
+
+use core::fmt;
+
+use crate::VhostId;
+
+/// A throttle's name with its namespace. `Display` writes the *qualified name*, which identifies
+/// the throttle in records and between nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ThrottleName<'a> {
+    /// The name as it was declared.
+    pub name: &'a str,
+    /// `None` if the throttle is broker-wide.
+    pub vhost: Option<VhostId>,
+}
+
+impl<'a> ThrottleName<'a> {
+    pub const SEPARATOR: char = '\x1f';
+
+    /// Splits a qualified name.
+    #[must_use]
+    pub fn parse(qualified: &'a str) -> Self {
+        let parts = qualified.rsplit_once(Self::SEPARATOR);
+        let parts = parts.and_then(|(name, id)| Some((name, Some(VhostId(id.parse().ok()?)))));
+        let (name, vhost) = parts.unwrap_or((qualified, None));
+        Self { name, vhost }
+    }
+}
+
+impl fmt::Display for ThrottleName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.vhost {
+            Some(id) => write!(f, "{}{}{}", self.name, Self::SEPARATOR, id.0),
+            None => f.write_str(self.name),
+        }
+    }
+}
