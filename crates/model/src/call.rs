@@ -52,7 +52,7 @@ pub enum Order {
         messages_max: u64,
     },
     /// Adds a part to a frozen queue. The first part replaces any earlier copy.
-    Import(Part),
+    Import(MoveChunk),
     /// Serves a frozen queue.
     Activate {
         queue: QueueId,
@@ -75,13 +75,13 @@ pub enum ReturnKind {
     /// The group has seen this later epoch.
     Fenced(u64),
     Surveyed(Survey),
-    Exported(Part),
+    Exported(MoveChunk),
     /// One for each letter or arrival.
     Relayed(Vec<Fate>),
     /// One for each ask. The flag says that the grantor lacks the group's declarations.
     Granted(Vec<Grant>, bool),
     /// The last part of a queue that waits for detached consumers.
-    ExportedWithGraces(Part, RemainingGraces),
+    ExportedWithGraces(MoveChunk, RemainingGraces),
 }
 
 /// The part of the catalog that data groups need.
@@ -123,7 +123,7 @@ pub struct ExportCursor {
 
 /// Some records of a frozen queue. The first part begins with the queue's own record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Part {
+pub struct MoveChunk {
     pub queue: QueueId,
     pub records: Vec<Bytes>,
     /// The time of the engine that read the part.
@@ -285,7 +285,7 @@ impl Shared {
     }
 }
 
-impl Part {
+impl MoveChunk {
     pub fn bytes(&self) -> usize {
         self.records.iter().map(Bytes::len).sum()
     }

@@ -36,7 +36,7 @@ impl fmt::Display for GroupId {
 
 /// Where the messages of a queue are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum QueuePlacement {
     /// This engine serves the queue. `since` is the [stamp](Located::as_of) of its last move.
     Here { since: u64 },
     /// A data group holds the queue during a move, and neither serves nor changes it.
@@ -51,13 +51,13 @@ pub enum Home {
     Activating(GroupId),
 }
 
-impl Default for Home {
+impl Default for QueuePlacement {
     fn default() -> Self {
         Self::Here { since: 0 }
     }
 }
 
-impl Home {
+impl QueuePlacement {
     pub const fn is_here(self) -> bool {
         matches!(self, Self::Here { .. })
     }
@@ -108,7 +108,7 @@ pub enum GroupRequest {
     /// Asks the meta group for the queues of a virtual host.
     ListHomes(VhostId),
     /// Asks the meta group for the number of queues in each group, and the moves in progress.
-    Census,
+    QueuesByGroup,
     /// Asks the meta group to have this node lead a queue. Reply:
     /// [`crate::AdminReply::ClusterChanged`].
     Move {
@@ -140,8 +140,8 @@ pub enum GroupReply {
     Located(Located),
     /// The answer to `ListHomes`, by name.
     Homes(Vec<(Arc<str>, GroupId)>),
-    /// The answer to `Census`.
-    Census(Census),
+    /// The answer to `QueuesByGroup`.
+    QueuesByGroup(QueuesByGroup),
     /// The queue of a `Move` cannot move alone, so the leadership of its group must.
     MoveGroup(GroupId, NodeId),
     /// The answer to `Hold`: a number that changes with each move, each new leader and each hold
@@ -180,7 +180,7 @@ pub struct Place {
 
 /// The queues of all groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Census {
+pub struct QueuesByGroup {
     /// The number of queues by group, without dead-letter queues.
     pub queues: Vec<u32>,
     /// The moves in progress.
@@ -219,7 +219,7 @@ impl GroupRequest {
             Self::ResumeGraces(it) => it.weight_bytes(),
             Self::Call(call) => call.weight_bytes(),
             Self::Return(result) => result.as_ref().map_or(0, Return::weight_bytes),
-            Self::ListHomes(_) | Self::Census | Self::Move { .. } | Self::Hold(_) => 0,
+            Self::ListHomes(_) | Self::QueuesByGroup | Self::Move { .. } | Self::Hold(_) => 0,
         }
     }
 }
@@ -233,7 +233,7 @@ impl GroupReply {
             Self::Served(queues) => size_of_val(queues.as_slice()),
             Self::Call(_, call) => call.weight_bytes(),
             Self::Return(result) => result.weight_bytes(),
-            Self::Census(_) | Self::MoveGroup(..) | Self::Held(_) => 0,
+            Self::QueuesByGroup(_) | Self::MoveGroup(..) | Self::Held(_) => 0,
         }
     }
 }

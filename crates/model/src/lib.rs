@@ -94,8 +94,8 @@ pub use explanation::{
     ReachedLimit,
 };
 pub use group::{
-    CALLS, Census, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey,
-    QueueMove,
+    CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey, QueueMove,
+    QueuesByGroup,
 };
 pub use ids::{ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId};
 pub use key_hash::idempotency_hash;

@@ -21,9 +21,9 @@ pub(super) fn check(engine: &Engine) {
         .sum::<u64>();
     for (index, queue) in engine.state.queues.iter() {
         needed += queue.segment_refs();
-        if !queue.home().is_here() {
+        if !queue.placement().is_here() {
             assert!(
-                queue.home().is_frozen() || queue.messages() == 0,
+                queue.placement().is_frozen() || queue.messages() == 0,
                 "messages of another group"
             );
             continue;

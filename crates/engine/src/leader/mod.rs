@@ -385,7 +385,7 @@ impl Engine {
             self.choose_active(index);
         }
         let queue = self.state.queues.at_mut(index);
-        if !queue.home().is_here() {
+        if !queue.placement().is_here() {
             return self.count_queue(index);
         }
         queue.sweep();

@@ -135,11 +135,11 @@ impl Engine {
     fn start_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Result<(), ReplayError> {
         (self.quotas).add_queue(self.state.queues.at_mut(index), &self.state.topology);
         self.on_queue_added(index);
-        if self.home(index).is_here() {
+        if self.placement(index).is_here() {
             return self.schedule_queue(cx, index, self.config.start_ms);
         }
         self.match_queue(cx, index);
-        if !self.home(index).is_frozen() {
+        if !self.placement(index).is_frozen() {
             self.discard_messages(cx, index);
         }
         self.touch(index);
@@ -195,7 +195,7 @@ impl Engine {
     fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
         let limited = self.state.queues.iter().filter(|(_, queue)| {
             let policy = queue.config().amqp.as_ref();
-            queue.home().is_here() && policy.is_some_and(|policy| policy.is_limited())
+            queue.placement().is_here() && policy.is_some_and(|policy| policy.is_limited())
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {

@@ -3,7 +3,7 @@
 
 use super::reader::Reader;
 use crate::{ConnId, NodeId, Origin, ReplayError};
-use tanda_model::group::{GroupId, Home};
+use tanda_model::group::{GroupId, QueuePlacement};
 
 const HAS_OWNER: u8 = 1;
 const HAS_SOLE: u8 = 2;
@@ -18,7 +18,7 @@ pub(crate) struct QueueClients {
     /// The subscriptions of a declared queue.
     pub(crate) subscriptions: u32,
     pub(crate) sole: Option<SoleConsumer>,
-    pub(crate) home: Home,
+    pub(crate) home: QueuePlacement,
 }
 
 /// An exclusive consumer, or a single active consumer.
@@ -41,7 +41,7 @@ impl QueueClients {
             (u8::from(self.owner.is_some()) * HAS_OWNER)
                 | (u8::from(self.sole.is_some()) * HAS_SOLE)
                 | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE)
-                | (u8::from(self.home != Home::default()) * HAS_HOME),
+                | (u8::from(self.home != QueuePlacement::default()) * HAS_HOME),
         );
         out.extend_from_slice(&self.subscriptions.to_be_bytes());
         if let Some(owner) = self.owner {
@@ -51,7 +51,7 @@ impl QueueClients {
             put_origin(out, sole.origin);
             out.extend_from_slice(&sole.number.to_be_bytes());
         }
-        if self.home != Home::default() {
+        if self.home != QueuePlacement::default() {
             put_home(out, self.home);
         }
     }
@@ -96,33 +96,33 @@ fn read_origin(reader: &mut Reader<'_>) -> Result<Origin, ReplayError> {
     })
 }
 
-fn put_home(out: &mut Vec<u8>, home: Home) {
+fn put_home(out: &mut Vec<u8>, home: QueuePlacement) {
     match home {
-        Home::Here { since } => {
+        QueuePlacement::Here { since } => {
             out.push(0);
             out.extend_from_slice(&since.to_be_bytes());
         }
-        Home::Frozen => out.push(1),
-        Home::Creating(group) => out.extend([2, group.0]),
-        Home::In(group) => out.extend([3, group.0]),
-        Home::Moving { from, to } => out.extend([4, from.0, to.0]),
-        Home::Activating(group) => out.extend([5, group.0]),
+        QueuePlacement::Frozen => out.push(1),
+        QueuePlacement::Creating(group) => out.extend([2, group.0]),
+        QueuePlacement::In(group) => out.extend([3, group.0]),
+        QueuePlacement::Moving { from, to } => out.extend([4, from.0, to.0]),
+        QueuePlacement::Activating(group) => out.extend([5, group.0]),
     }
 }
 
-fn read_home(reader: &mut Reader<'_>) -> Result<Home, ReplayError> {
+fn read_home(reader: &mut Reader<'_>) -> Result<QueuePlacement, ReplayError> {
     Ok(match reader.u8()? {
-        0 => Home::Here {
+        0 => QueuePlacement::Here {
             since: reader.u64()?,
         },
-        1 => Home::Frozen,
-        2 => Home::Creating(GroupId(reader.u8()?)),
-        3 => Home::In(GroupId(reader.u8()?)),
-        4 => Home::Moving {
+        1 => QueuePlacement::Frozen,
+        2 => QueuePlacement::Creating(GroupId(reader.u8()?)),
+        3 => QueuePlacement::In(GroupId(reader.u8()?)),
+        4 => QueuePlacement::Moving {
             from: GroupId(reader.u8()?),
             to: GroupId(reader.u8()?),
         },
-        5 => Home::Activating(GroupId(reader.u8()?)),
+        5 => QueuePlacement::Activating(GroupId(reader.u8()?)),
         n => return Err(reader.problem(&format!("a queue's home {n} is unknown"))),
     })
 }

@@ -17,7 +17,7 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::topology::TopologyRecord;
 use crate::{GroupId, Millis, QueueId, Rebalancing, ReplayError, Replica, VhostId};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 
 /// The position of the queue's ID in a record's header.
 const QUEUE_ID: core::ops::Range<usize> = 2..6;
@@ -104,7 +104,9 @@ impl Merge {
                     true => self.on_meta_queue(*queue),
                     false => self.on_group_queue(group, *queue),
                 };
-                return Ok(kept.map(|it| with_home(it, Home::default()).to_bytes(header.time)));
+                return Ok(
+                    kept.map(|it| with_home(it, QueuePlacement::default()).to_bytes(header.time))
+                );
             }
             self.note(group, decoded);
         }
@@ -130,14 +132,14 @@ impl Merge {
             if is_deleted && !is_filled {
                 continue;
             }
-            if !is_deleted && !matches!(home, Home::Creating(_)) {
+            if !is_deleted && !matches!(home, QueuePlacement::Creating(_)) {
                 merged.absent.push(AbsentQueue {
                     vhost: vhost_text(self.vhosts.get(&queue.vhost).map(String::as_str)),
                     name: queue.name.clone(),
                     group,
                 });
             }
-            let record = with_home(queue, Home::default());
+            let record = with_home(queue, QueuePlacement::default());
             merged.records.push(record.to_bytes(self.newest));
         }
         // Message IDs continue after the newest time in the log.
@@ -246,7 +248,7 @@ impl Replica {
                 name: queue.name.clone(),
                 group,
             };
-            let record = with_home(queue, Home::Creating(group));
+            let record = with_home(queue, QueuePlacement::Creating(group));
             Some((absent, record.to_bytes(self.newest_time())))
         };
         sources.filter_map(recreate).collect()
@@ -258,11 +260,11 @@ fn vhost_text(name: Option<&str>) -> String {
     name.unwrap_or("/").to_owned()
 }
 
-fn home_of(queue: &QueueRecord) -> Home {
+fn home_of(queue: &QueueRecord) -> QueuePlacement {
     queue.clients.as_ref().map(|it| it.home).unwrap_or_default()
 }
 
-fn with_home(mut queue: QueueRecord, home: Home) -> CatalogRecord {
+fn with_home(mut queue: QueueRecord, home: QueuePlacement) -> CatalogRecord {
     let mut clients = queue.clients.as_deref().copied().unwrap_or_default();
     clients.home = home;
     queue.clients = clients.boxed();

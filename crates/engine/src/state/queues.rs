@@ -286,7 +286,7 @@ impl<Q: QueueRole> Queues<Q> {
         if let Some(index) = self.index_of(record.id) {
             (self.at_mut(index).state_mut()).set_clients(record.clients.clone());
             if let Some(partner) = self.dead_letters_of(index) {
-                let (home, none) = (self.at(index).state().home(), QueueClients::default());
+                let (home, none) = (self.at(index).state().placement(), QueueClients::default());
                 (self.at_mut(partner).state_mut())
                     .set_clients(QueueClients { home, ..none }.boxed());
             }

@@ -172,7 +172,7 @@ impl Queue {
         };
         left.leases.sort_unstable();
         match &self.awaited {
-            Some(it) if self.home().is_frozen() => left.clone_from(&it.suspended),
+            Some(it) if self.placement().is_frozen() => left.clone_from(&it.suspended),
             Some(it) => {
                 let awaits_all = it.subscriptions > 0 && self.consumers.is_empty();
                 left.subscriptions_ms = awaits_all.then(|| now.until(it.subscriptions_until));

@@ -247,7 +247,7 @@ impl Engine {
                 }
                 Some(Timer::Consumers(id)) => {
                     if let Some(index) = self.state.queues.index_of(id)
-                        && self.home(index).is_here()
+                        && self.placement(index).is_here()
                     {
                         self.end_grace(cx, index);
                     }
@@ -284,7 +284,7 @@ impl Engine {
             let index = self.state.queues.index_of(id);
             // A dead-letter queue has no record of its own.
             if let Some(index) = index.filter(|it| !self.state.queues.at(*it).is_dead_letter())
-                && self.home(index).is_here()
+                && self.placement(index).is_here()
                 && let clients = self.current_clients(index)
                 && clients != self.state.queues.at(index).clients()
             {
@@ -309,7 +309,7 @@ impl Engine {
         }
         QueueClients {
             owner: queue.clients().owner,
-            home: queue.home(),
+            home: queue.placement(),
             subscriptions,
             sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
         }

@@ -35,7 +35,7 @@ impl Engine {
                 continue;
             };
             let queue = self.state.queues.at_mut(index);
-            if queue.home().is_frozen() {
+            if queue.placement().is_frozen() {
                 queue.awaited.get_or_insert_default().suspended = left;
             } else {
                 self.grace.resume(now, &left, queue);
@@ -51,7 +51,9 @@ impl Engine {
 
     /// Renews the consumer's grace and returns its queue, if the engine serves that.
     pub(crate) fn renew_grace(&mut self, it: &AttachedConsumer, now: Millis) -> Option<QueueId> {
-        let index = self.index_in(it).filter(|it| self.home(*it).is_here())?;
+        let index = self
+            .index_in(it)
+            .filter(|it| self.placement(*it).is_here())?;
         self.grace.renew(now, it, self.state.queues.at_mut(index));
         self.touch(index);
         it.queue

@@ -82,7 +82,9 @@ impl Engine {
     ) -> Option<Vec<(QueueIndex, bool)>> {
         let queues = &self.state.queues;
         let find = |&(id, is_return): &(_, bool)| {
-            let index = queues.index_of(id).filter(|it| self.home(*it).is_here())?;
+            let index = queues
+                .index_of(id)
+                .filter(|it| self.placement(*it).is_here())?;
             (is_return || self.pressure.allows_move(queues, index)).then_some((index, is_return))
         };
         let found: Vec<_> = arrival.queues.iter().map(find).collect::<Option<_>>()?;

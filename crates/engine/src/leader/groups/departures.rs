@@ -113,7 +113,7 @@ impl Engine {
                 .state
                 .queues
                 .index_of(id)
-                .filter(|it| self.home(*it).is_here())
+                .filter(|it| self.placement(*it).is_here())
             {
                 Some(index) => self.send_batch(cx, index, id),
                 None => _ = self.groups.departures.queues.remove(&id),
@@ -175,7 +175,7 @@ impl Engine {
         let departures = &mut self.groups.departures;
         departures.in_flight_bytes -= sent.bytes;
         let index = self.state.queues.index_of(sent.queue);
-        let Some(index) = index.filter(|it| self.state.queues.at(*it).home().is_here()) else {
+        let Some(index) = index.filter(|it| self.state.queues.at(*it).placement().is_here()) else {
             departures.queues.remove(&sent.queue);
             return;
         };

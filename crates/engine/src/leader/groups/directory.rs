@@ -8,11 +8,11 @@ use super::{Purpose, give_up};
 use crate::leader::{Cx, Engine};
 use crate::record::catalog::CatalogRecord;
 use crate::{
-    AdminReply, Census, GroupHint, GroupId, GroupReply, Located, Millis, NodeId, Outcome, Place,
-    QueueId, QueueKey, ReplyTo, VhostId,
+    AdminReply, GroupHint, GroupId, GroupReply, Located, Millis, NodeId, Outcome, Place, QueueId,
+    QueueKey, QueuesByGroup, ReplyTo, VhostId,
 };
 use tanda_model::call::{Order, ReturnKind};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 /// How long a request waits for a queue to be created or moved.
@@ -43,23 +43,23 @@ enum Waiter {
 }
 
 impl Directory {
-    pub(super) fn on_added(&mut self, id: QueueId, home: Home) {
+    pub(super) fn on_added(&mut self, id: QueueId, home: QueuePlacement) {
         self.count(home);
-        if !matches!(home, Home::Here { .. } | Home::In(_)) {
+        if !matches!(home, QueuePlacement::Here { .. } | QueuePlacement::In(_)) {
             self.due.insert((Millis(0), id));
         }
     }
 
-    pub(super) fn on_removed(&mut self, id: QueueId, home: Home) {
+    pub(super) fn on_removed(&mut self, id: QueueId, home: QueuePlacement) {
         self.uncount(home);
         self.checking.remove(&id);
     }
 
-    pub(super) fn count(&mut self, home: Home) {
+    pub(super) fn count(&mut self, home: QueuePlacement) {
         *self.counts.entry(home.group(GroupId::META)).or_default() += 1;
     }
 
-    pub(super) fn uncount(&mut self, home: Home) {
+    pub(super) fn uncount(&mut self, home: QueuePlacement) {
         let count = self.counts.entry(home.group(GroupId::META)).or_default();
         *count = count.saturating_sub(1);
         self.has_changed = true;
@@ -107,9 +107,11 @@ impl Directory {
 
 impl Engine {
     /// The home of a new durable queue.
-    pub(crate) fn choose_home(&self) -> Home {
+    pub(crate) fn choose_home(&self) -> QueuePlacement {
         let group = self.groups.directory.emptiest(&self.groups.hints, None);
-        group.map_or_else(Home::default, |it| Home::Creating(it.group))
+        group.map_or_else(QueuePlacement::default, |it| {
+            QueuePlacement::Creating(it.group)
+        })
     }
 
     /// Holds the reply to a declaration until the queue's group has the queue. Returns the reply if
@@ -120,7 +122,7 @@ impl Engine {
         (to, reply): (ReplyTo, AdminReply),
         index: Option<QueueIndex>,
     ) -> Option<AdminReply> {
-        let Some(index) = index.filter(|it| !self.home(*it).is_here()) else {
+        let Some(index) = index.filter(|it| !self.placement(*it).is_here()) else {
             return Some(reply);
         };
         let waiter = Waiter::Reply(self.state.queues.at(index).identity().id, Box::new(reply));
@@ -138,7 +140,7 @@ impl Engine {
         // A group deletes a queue before the meta group learns of it.
         for (key, suspect) in &keys {
             if let Some(index) = self.find_by_key(key)
-                && let Home::In(group) = self.home(index)
+                && let QueuePlacement::In(group) = self.placement(index)
                 && *suspect == Some(group)
             {
                 self.check_queue(cx, self.source_id(index), group);
@@ -172,7 +174,7 @@ impl Engine {
                     id: identity.id,
                     vhost: identity.vhost,
                     name: Arc::clone(&identity.name),
-                    group: self.home(index).group(GroupId::META),
+                    group: self.placement(index).group(GroupId::META),
                 })
             })
         };
@@ -187,8 +189,10 @@ impl Engine {
     }
 
     pub(super) fn is_settled(&self, index: QueueIndex) -> bool {
-        matches!(self.home(index), Home::Here { .. } | Home::In(_))
-            && !(self.groups.directory.checking).contains(&self.source_id(index))
+        matches!(
+            self.placement(index),
+            QueuePlacement::Here { .. } | QueuePlacement::In(_)
+        ) && !(self.groups.directory.checking).contains(&self.source_id(index))
     }
 
     /// Asks a group whether it still has a queue.
@@ -213,7 +217,7 @@ impl Engine {
         directory.end_check(id);
         let index = self.state.queues.index_of(id);
         if result == Some(ReturnKind::Missing)
-            && index.is_some_and(|it| self.home(it) == Home::In(group))
+            && index.is_some_and(|it| self.placement(it) == QueuePlacement::In(group))
         {
             self.forget_queue(cx, id);
         }
@@ -222,8 +226,8 @@ impl Engine {
     /// Deletes the entry and the bindings of a queue that its group has deleted.
     pub(super) fn forget_queue(&mut self, cx: &mut Cx<'_>, id: QueueId) {
         if let Some(index) = self.state.queues.index_of(id)
-            && !self.home(index).is_here()
-            && !self.home(index).is_frozen()
+            && !self.placement(index).is_here()
+            && !self.placement(index).is_frozen()
             && !self.state.queues.at(index).is_dead_letter()
         {
             self.delete_queue(cx, index);
@@ -235,11 +239,14 @@ impl Engine {
         let Some(index) = self.state.queues.index_of(id) else {
             return;
         };
-        match (result, self.home(index)) {
-            (Some(ReturnKind::Done), Home::Creating(group) | Home::Activating(group)) => {
-                self.set_home(cx, index, Home::In(group));
+        match (result, self.placement(index)) {
+            (
+                Some(ReturnKind::Done),
+                QueuePlacement::Creating(group) | QueuePlacement::Activating(group),
+            ) => {
+                self.set_home(cx, index, QueuePlacement::In(group));
             }
-            (Some(ReturnKind::Missing), Home::Activating(_)) => self.forget_queue(cx, id),
+            (Some(ReturnKind::Missing), QueuePlacement::Activating(_)) => self.forget_queue(cx, id),
             _ => (self.groups.directory).schedule(cx.now.after_ms(RETRY_MS), id),
         }
     }
@@ -284,22 +291,24 @@ impl Engine {
 
     /// Sends the order that takes a queue toward its final home.
     fn place(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: QueueId) {
-        match self.home(index) {
-            Home::Creating(group) => {
+        match self.placement(index) {
+            QueuePlacement::Creating(group) => {
                 // The queue needs its virtual host and its policies.
                 self.share_with(cx, group);
                 let record = CatalogRecord::Queue(Box::new(self.state.queues.record(index)));
                 let order = Order::Create(record.to_bytes(cx.now).into());
                 self.order(cx, group, order, Purpose::Create(id));
             }
-            Home::Activating(group) => {
+            QueuePlacement::Activating(group) => {
                 let (queue, since) = (id, self.stamp(cx));
                 let order = Order::Activate { queue, since };
                 self.order(cx, group, order, Purpose::Activate(id));
             }
-            Home::Moving { from, to } => self.resolve_orphaned_move(cx, index, (from, to)),
-            Home::In(_) => self.groups.directory.end_check(id),
-            Home::Here { .. } | Home::Frozen => {}
+            QueuePlacement::Moving { from, to } => {
+                self.resolve_orphaned_move(cx, index, (from, to))
+            }
+            QueuePlacement::In(_) => self.groups.directory.end_check(id),
+            QueuePlacement::Here { .. } | QueuePlacement::Frozen => {}
         }
     }
 
@@ -310,7 +319,7 @@ impl Engine {
             .map(|it| {
                 (
                     Arc::clone(&it.identity().name),
-                    it.home().group(GroupId::META),
+                    it.placement().group(GroupId::META),
                 )
             })
             .collect();
@@ -318,16 +327,16 @@ impl Engine {
         homes
     }
 
-    pub(crate) fn census(&self) -> Census {
+    pub(crate) fn census(&self) -> QueuesByGroup {
         if !self.config.has_groups {
             let count = u32::try_from(self.state.queues.sources().total()).unwrap_or(u32::MAX);
             let (queues, moves) = (vec![count], Vec::new());
-            return Census { queues, moves };
+            return QueuesByGroup { queues, moves };
         }
         let counts = &self.groups.directory.counts;
         let last = counts.last_key_value().map_or(0, |(group, _)| group.0);
         let queues = (0..=last).map(|it| self.groups.directory.queues_in(GroupId(it)));
-        Census {
+        QueuesByGroup {
             queues: queues.collect(),
             moves: self.describe_moves(),
         }

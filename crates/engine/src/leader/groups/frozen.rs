@@ -12,8 +12,8 @@ use crate::state::{messages::MessageChange, queue::entries::Slot, queues::QueueR
 use crate::{
     ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, RemainingGraces, ReplayError,
 };
-use tanda_model::call::{ExportCursor, Part, ReturnKind};
-use tanda_model::group::Home;
+use tanda_model::call::{ExportCursor, MoveChunk, ReturnKind};
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 /// The most content of a queue that moves, for each message that it may have.
@@ -31,12 +31,12 @@ impl Engine {
         cx: &mut Cx<'_>,
         id: QueueId,
         from: ExportCursor,
-        (messages_max, frozen): (u64, Home),
+        (messages_max, frozen): (u64, QueuePlacement),
     ) -> ReturnKind {
         let Some(index) = self.state.queues.index_of(id) else {
             return ReturnKind::Missing;
         };
-        if self.home(index).is_here() {
+        if self.placement(index).is_here() {
             if let Some(refusal) = self.check_freeze(index, messages_max) {
                 return refusal;
             }
@@ -91,7 +91,7 @@ impl Engine {
         both().any(is_busy).then_some(ReturnKind::Busy)
     }
 
-    fn freeze(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: Home) {
+    fn freeze(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: QueuePlacement) {
         let graces = graces(self, index, cx.now);
         self.write_clients(cx);
         self.set_home(cx, index, home);
@@ -144,8 +144,8 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         from: ExportCursor,
-    ) -> Option<Part> {
-        let mut part = Part {
+    ) -> Option<MoveChunk> {
+        let mut part = MoveChunk {
             queue: self.state.queues.at(index).identity().id,
             records: Vec::new(),
             read_at: cx.now,
@@ -176,7 +176,7 @@ impl Engine {
         Some(part)
     }
 
-    pub(super) fn import(&mut self, cx: &mut Cx<'_>, part: &Part) -> ReturnKind {
+    pub(super) fn import(&mut self, cx: &mut Cx<'_>, part: &MoveChunk) -> ReturnKind {
         if self.space.is_full || !cx.journal.has_room_for(part.bytes()) {
             return ReturnKind::Busy;
         }
@@ -199,13 +199,13 @@ impl Engine {
         let header = Header::decode(reader)?;
         if header.kind == Kind::Queue {
             let record = QueueRecord::decode(header.queue, reader)?;
-            let added = self.add_queue(cx, record, Home::Frozen);
+            let added = self.add_queue(cx, record, QueuePlacement::Frozen);
             return added
                 .map(drop)
                 .ok_or_else(|| reader.problem("no virtual host"));
         }
         let index = self.state.queues.index_of(header.queue);
-        let index = index.filter(|it| self.home(*it) == Home::Frozen);
+        let index = index.filter(|it| self.placement(*it) == QueuePlacement::Frozen);
         let index = index.ok_or_else(|| reader.problem("the queue is not frozen"))?;
         let (count, mut own) = (reader.u32()?, Vec::new());
         begin_counted(&mut own, header.kind, header.queue, cx.now);
@@ -259,7 +259,7 @@ impl Engine {
     /// Serves a frozen queue.
     pub(super) fn activate(&mut self, cx: &mut Cx<'_>, index: QueueIndex, since: u64) {
         let graces = graces(self, index, cx.now);
-        self.set_home(cx, index, Home::Here { since });
+        self.set_home(cx, index, QueuePlacement::Here { since });
         for index in self.with_dead_letters(index) {
             self.state.queues.at_mut(index).awaited = None;
             self.state.queues.at_mut(index).state.reset_for_schedule();

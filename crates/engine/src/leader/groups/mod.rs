@@ -40,7 +40,7 @@ use crate::{
     QueueId, QueueKey, ReplyTo, Request,
 };
 use tanda_model::call::{Call, CallKind, Order, Return, ReturnKind};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 /// How long a [`GroupRequest::Hold`] lasts.
@@ -120,8 +120,9 @@ impl Engine {
     /// In the meta group, the group that serves a queue; `None` while it is created or moved.
     #[must_use]
     pub fn group_of(&self, key: &QueueKey) -> Option<GroupId> {
-        let home = self.home(self.find_by_key(key)?);
-        matches!(home, Home::Here { .. } | Home::In(_)).then(|| home.group(GroupId::META))
+        let home = self.placement(self.find_by_key(key)?);
+        matches!(home, QueuePlacement::Here { .. } | QueuePlacement::In(_))
+            .then(|| home.group(GroupId::META))
     }
 
     pub(crate) const fn is_data_group(&self) -> bool {
@@ -130,20 +131,20 @@ impl Engine {
 
     /// Whether another engine must answer for a queue; `None` is one that this engine lacks.
     pub(crate) fn is_elsewhere(&self, index: Option<QueueIndex>) -> bool {
-        index.map_or_else(|| self.is_data_group(), |it| !self.home(it).is_here())
+        index.map_or_else(|| self.is_data_group(), |it| !self.placement(it).is_here())
     }
 
-    pub(crate) fn home(&self, index: QueueIndex) -> Home {
-        self.state.queues.at(index).home()
+    pub(crate) fn placement(&self, index: QueueIndex) -> QueuePlacement {
+        self.state.queues.at(index).placement()
     }
 
     /// Logs a queue's new home.
-    fn set_home(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: Home) {
+    fn set_home(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: QueuePlacement) {
         let mut record = self.state.queues.record(index);
         let mut clients = record.clients.as_deref().copied().unwrap_or_default();
         clients.home = home;
         record.clients = clients.boxed();
-        self.groups.directory.uncount(self.home(index));
+        self.groups.directory.uncount(self.placement(index));
         self.groups.directory.count(home);
         self.write_queue(cx, record);
     }
@@ -181,7 +182,7 @@ impl Engine {
                 to: node,
             } => return self.on_move(cx, to, (vhost, &name), node),
             GroupRequest::ListHomes(vhost) => GroupReply::Homes(self.homes(vhost)),
-            GroupRequest::Census => GroupReply::Census(self.census()),
+            GroupRequest::QueuesByGroup => GroupReply::QueuesByGroup(self.census()),
             GroupRequest::Hold(is_held) => {
                 self.groups.holds += u64::from(self.groups.held_until <= cx.now);
                 self.groups.held_until = cx.now.after_ms(HOLD_MS * u64::from(is_held));
@@ -288,13 +289,16 @@ impl Engine {
     pub(crate) fn on_queue_added(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at(index);
         if self.config.has_groups && !self.is_data_group() && !queue.is_dead_letter() {
-            (self.groups.directory).on_added(queue.identity().id, queue.home());
+            (self.groups.directory).on_added(queue.identity().id, queue.placement());
         }
     }
 
     /// Call before a queue is deleted.
     pub(crate) fn on_queue_removed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let (id, home) = (self.state.queues.at(index).identity().id, self.home(index));
+        let (id, home) = (
+            self.state.queues.at(index).identity().id,
+            self.placement(index),
+        );
         if !self.is_data_group() {
             self.groups.directory.on_removed(id, home);
         } else if home.is_here() {

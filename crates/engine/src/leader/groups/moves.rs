@@ -13,7 +13,7 @@ use crate::{
     ReplyTo, VhostId,
 };
 use tanda_model::call::{ExportCursor, Order, ReturnKind};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 /// The most messages of a queue that an operator moves. The queue is paused while they are copied.
@@ -86,7 +86,10 @@ impl Engine {
             return self.answer(cx, reply, refused(format!("queue '{name}' does not exist")));
         };
         self.groups.moves.pinned_until = cx.now.after_ms(PINNED_MS);
-        let (hints, from) = (&self.groups.hints, self.home(index).group(GroupId::META));
+        let (hints, from) = (
+            &self.groups.hints,
+            self.placement(index).group(GroupId::META),
+        );
         let is_there = hints
             .iter()
             .any(|it| (it.group, it.leader) == (from, Some(node)));
@@ -114,7 +117,10 @@ impl Engine {
         to: GroupId,
         requester: Option<(ReplyTo, NodeId)>,
     ) {
-        let (id, from) = (self.source_id(index), self.home(index).group(GroupId::META));
+        let (id, from) = (
+            self.source_id(index),
+            self.placement(index).group(GroupId::META),
+        );
         let moves = &mut self.groups.moves;
         moves.started += 1;
         let it = Move {
@@ -129,7 +135,7 @@ impl Engine {
         moves.running.insert(id, it);
         // A queue of the meta group logs its home when it is frozen.
         if !from.is_meta() {
-            self.set_home(cx, index, Home::Moving { from, to });
+            self.set_home(cx, index, QueuePlacement::Moving { from, to });
         }
         self.share_with(cx, to);
         self.request_part(cx, id);
@@ -142,7 +148,7 @@ impl Engine {
         let (group, to, from) = (it.from, it.to, it.next.unwrap_or_default());
         let messages_max = it.requester.map_or(BALANCE_MESSAGES_MAX, |_| MESSAGES_MAX);
         if group.is_meta() {
-            let home = Home::Moving { from: group, to };
+            let home = QueuePlacement::Moving { from: group, to };
             let result = self.export(cx, queue, from, (messages_max, home));
             return self.on_exported(cx, queue, Some(result));
         }
@@ -209,7 +215,7 @@ impl Engine {
             .state
             .queues
             .index_of(id)
-            .filter(|it| !self.home(*it).is_here())
+            .filter(|it| !self.placement(*it).is_here())
         {
             self.decide_move(cx, index, (it.from, it.to));
         }
@@ -248,7 +254,7 @@ impl Engine {
         } else {
             // The home is logged first, so that no crash leaves the queue here without its
             // messages.
-            self.set_home(cx, index, Home::Activating(winner));
+            self.set_home(cx, index, QueuePlacement::Activating(winner));
             self.groups.directory.schedule(cx.now, id);
         }
         if loser.is_meta() {
@@ -321,13 +327,13 @@ impl Engine {
         let end = queues.end().min(start.saturating_add(SEARCH_QUEUES));
         let found = (start..end).find(|index| {
             let queue = queues.get(*index).filter(|it| !it.is_dead_letter());
-            queue.is_some_and(|it| match it.home() {
-                Home::In(group) => crowded.contains(&group) && self.is_settled(*index),
-                home @ (Home::Here { .. }
-                | Home::Frozen
-                | Home::Creating(_)
-                | Home::Moving { .. }
-                | Home::Activating(_)) => home.is_here() && !it.is_transient(),
+            queue.is_some_and(|it| match it.placement() {
+                QueuePlacement::In(group) => crowded.contains(&group) && self.is_settled(*index),
+                home @ (QueuePlacement::Here { .. }
+                | QueuePlacement::Frozen
+                | QueuePlacement::Creating(_)
+                | QueuePlacement::Moving { .. }
+                | QueuePlacement::Activating(_)) => home.is_here() && !it.is_transient(),
             })
         });
         let next = found.map_or(end, |index| index + 1);

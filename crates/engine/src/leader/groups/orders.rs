@@ -12,7 +12,7 @@ use crate::record::reader::{Header, Reader};
 use crate::record::topology::TopologyRecord;
 use crate::{GroupReply, ParameterKey, ReplyTo, VhostId};
 use tanda_model::call::{Order, Return, ReturnKind, Shared, Survey};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 impl Engine {
@@ -47,7 +47,7 @@ impl Engine {
                 queue,
                 from,
                 messages_max,
-            } => self.export(cx, queue, from, (messages_max, Home::Frozen)),
+            } => self.export(cx, queue, from, (messages_max, QueuePlacement::Frozen)),
             Order::Import(part) => self.import(cx, &part),
             Order::KeepGraces(graces) => {
                 self.resume_graces(graces, cx.now);
@@ -56,14 +56,16 @@ impl Engine {
             Order::Activate { queue, since } => match index_of(queue) {
                 None => ReturnKind::Missing,
                 Some(index) => {
-                    if self.home(index) == Home::Frozen {
+                    if self.placement(index) == QueuePlacement::Frozen {
                         self.activate(cx, index, since);
                     }
                     ReturnKind::Done
                 }
             },
             Order::Drop(id) => {
-                if let Some(index) = index_of(id).filter(|it| self.home(*it) == Home::Frozen) {
+                if let Some(index) =
+                    index_of(id).filter(|it| self.placement(*it) == QueuePlacement::Frozen)
+                {
                     self.delete_queue(cx, index);
                 }
                 ReturnKind::Done
@@ -94,7 +96,7 @@ impl Engine {
         let id = Header::decode(reader).ok()?.queue;
         if self.state.queues.index_of(id).is_none() {
             let record = QueueRecord::decode(id, reader).ok()?;
-            let index = self.add_queue(cx, record, Home::default())?;
+            let index = self.add_queue(cx, record, QueuePlacement::default())?;
             self.match_queue(cx, index);
             self.set_scripts(index);
             self.note_use(index, cx.now);
@@ -108,7 +110,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         mut record: QueueRecord,
-        home: Home,
+        home: QueuePlacement,
     ) -> Option<QueueIndex> {
         self.state.topology.vhost_name(record.vhost)?;
         for identity in [Some(record.identity()), record.partner()]
@@ -132,7 +134,8 @@ impl Engine {
     fn survey(&self, with_queues: bool) -> Survey {
         let queues = with_queues.then(|| {
             let sources = self.state.queues.iter().filter(|it| !it.1.is_dead_letter());
-            let entries = sources.map(|(_, it)| (it.identity().id, it.home() == Home::Frozen));
+            let entries =
+                sources.map(|(_, it)| (it.identity().id, it.placement() == QueuePlacement::Frozen));
             let mut all: Vec<_> = entries.collect();
             all.sort_unstable();
             all

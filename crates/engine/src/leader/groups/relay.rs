@@ -79,7 +79,7 @@ impl Engine {
             let (arrival, queues, mut fate) = self.address_letter(cx, letter);
             let mut arrivals = BTreeMap::<GroupId, Arrival>::new();
             for (index, is_return) in queues {
-                let group = self.home(index).group(GroupId::META);
+                let group = self.placement(index).group(GroupId::META);
                 let it = arrivals.entry(group).or_insert_with(|| arrival.clone());
                 it.queues
                     .push((self.state.queues.at(index).identity().id, is_return));

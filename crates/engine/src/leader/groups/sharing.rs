@@ -10,7 +10,7 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::topology::TopologyRecord;
 use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject};
 use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 
 /// How long the reply to a change waits for a group that has a leader.
 const WAIT_MS: u64 = 2_000;
@@ -273,7 +273,8 @@ impl Engine {
     /// Repairs what lost calls have left: entries of deleted queues, and copies of moved ones.
     fn compare(&mut self, cx: &mut Cx<'_>, group: GroupId, queues: &[(QueueId, bool)]) {
         let own = self.state.queues.iter().map(|(_, queue)| queue);
-        let expected = own.filter(|it| it.home() == Home::In(group) && !it.is_dead_letter());
+        let expected =
+            own.filter(|it| it.placement() == QueuePlacement::In(group) && !it.is_dead_letter());
         let ids = expected.map(|it| it.identity().id);
         let missing = ids.filter(|id| queues.binary_search_by_key(id, |it| it.0).is_err());
         for id in missing.collect::<Vec<_>>() {
@@ -281,7 +282,9 @@ impl Engine {
         }
         for (id, _) in queues.iter().filter(|(_, is_frozen)| *is_frozen) {
             let index = self.state.queues.index_of(*id);
-            if index.is_none_or(|it| self.is_settled(it) && self.home(it) != Home::In(group)) {
+            if index.is_none_or(|it| {
+                self.is_settled(it) && self.placement(it) != QueuePlacement::In(group)
+            }) {
                 self.order(cx, group, Order::Drop(*id), Purpose::Notice);
             }
         }

@@ -91,7 +91,7 @@ impl<'a> Sampler<'a> {
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
         QueueSample {
-            group: queue.home().group(self.group),
+            group: queue.placement().group(self.group),
             id: identity.id,
             vhost: identity.vhost,
             name: identity.name.clone(),

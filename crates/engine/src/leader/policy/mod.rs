@@ -196,7 +196,7 @@ impl Engine {
     /// Gives a queue the policies that match it, and returns the work. The caller touches it.
     pub(super) fn match_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
         let (queue, mut work) = (self.state.queues.at(index), OBJECT_WORK);
-        if queue.is_dead_letter() || queue.home().is_frozen() {
+        if queue.is_dead_letter() || queue.placement().is_frozen() {
             return 1;
         }
         let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());

@@ -171,7 +171,7 @@ impl Engine {
                 self.reset_ack_timeouts(cx.now, index);
             }
         }
-        if self.home(index).is_here() {
+        if self.placement(index).is_here() {
             self.set_throttles(cx.now, index);
         }
     }

@@ -5,7 +5,7 @@ use super::BatchItem;
 use crate::leader::script::replies::ReplyBuilder;
 use crate::leader::{Cx, Engine};
 use crate::{Event, PublishBatch, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 /// The result of a message that only other groups store.
@@ -16,9 +16,10 @@ impl Engine {
     pub(super) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
         // After a failed move, a publish that is stored at once could overtake a diverted one.
-        let has_returned = batch.as_of.is_none() && queue.home() != Home::default();
+        let has_returned = batch.as_of.is_none() && queue.placement() != QueuePlacement::default();
         // A publish to a dead-letter queue is refused here.
-        let is_elsewhere = (has_returned || !queue.home().is_here()) && !queue.is_dead_letter();
+        let is_elsewhere =
+            (has_returned || !queue.placement().is_here()) && !queue.is_dead_letter();
         if is_elsewhere {
             let item = u32::try_from(at).unwrap_or(u32::MAX);
             self.routes.diverted.push((item, queue.identity().id));
@@ -35,8 +36,7 @@ impl Engine {
 
     /// A target of a batch with [`crate::PublishBatch::as_of`].
     pub(super) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
-        let serves =
-            |it: &QueueIndex| matches!(self.home(*it), Home::Here { since } if since <= as_of);
+        let serves = |it: &QueueIndex| matches!(self.placement(*it), QueuePlacement::Here { since } if since <= as_of);
         let index = self.state.queues.index_of(id).filter(serves);
         let index = index.ok_or(PublishError::QueueNotFound)?;
         match self.state.queues.at(index).is_dead_letter() {

@@ -190,7 +190,7 @@ impl Engine {
         let needed = on_enqueue.is_some() || on_failure.is_some();
         let parked = queue.parking.unclassified() + queue.parking.stopped() > 0;
         if queue.is_dead_letter()
-            || !queue.home().is_here()
+            || !queue.placement().is_here()
             || (queue.hooks.is_none() && !needed && !parked)
         {
             return;

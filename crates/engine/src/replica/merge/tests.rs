@@ -5,10 +5,10 @@ use crate::{EngineConfig, Lsn, QueueSpec};
 const META: GroupId = GroupId::META;
 const ONE: GroupId = GroupId(1);
 const TWO: GroupId = GroupId(2);
-const SERVED: Home = Home::Here { since: 7 };
+const SERVED: QueuePlacement = QueuePlacement::Here { since: 7 };
 
 /// The next ID is that of its dead-letter queue.
-fn queue(id: u32, name: &str, home: Home) -> Vec<u8> {
+fn queue(id: u32, name: &str, home: QueuePlacement) -> Vec<u8> {
     let record = QueueRecord {
         id: QueueId(id),
         dead_letters: QueueId(id + 1),
@@ -24,7 +24,7 @@ fn queue(id: u32, name: &str, home: Home) -> Vec<u8> {
 }
 
 fn plain(id: u32, name: &str) -> Vec<u8> {
-    queue(id, name, Home::default())
+    queue(id, name, QueuePlacement::default())
 }
 
 fn images(id: u32) -> Vec<u8> {
@@ -69,10 +69,10 @@ fn the_records_of_a_single_node_are_unchanged() {
 #[test]
 fn a_queue_comes_from_its_home_and_the_catalog_from_the_meta_group() {
     let mut merge = Merge::for_backup();
-    let stub = queue(1, "a", Home::In(TWO));
+    let stub = queue(1, "a", QueuePlacement::In(TWO));
     let meta = [shard(3, 1), config("eu"), stub, images(1)];
     assert_eq!(push(&mut merge, META, &meta), meta[..2]);
-    let copy = [images(2), queue(1, "a", Home::Frozen), images(1)];
+    let copy = [images(2), queue(1, "a", QueuePlacement::Frozen), images(1)];
     assert!(push(&mut merge, ONE, &copy).is_empty());
     let home = [config("us"), images(2), queue(1, "a", SERVED), images(1)];
     let kept = [images(2), plain(1, "a"), images(1)];
@@ -93,9 +93,9 @@ fn the_last_record_has_the_highest_queue_id_and_time() {
 fn a_backup_omits_a_deleted_queue_and_reports_an_unread_group() {
     let mut merge = Merge::for_backup();
     let stubs = [
-        queue(1, "deleted", Home::In(ONE)),
-        queue(3, "unread", Home::In(TWO)),
-        queue(5, "new", Home::Creating(TWO)),
+        queue(1, "deleted", QueuePlacement::In(ONE)),
+        queue(3, "unread", QueuePlacement::In(TWO)),
+        queue(5, "new", QueuePlacement::Creating(TWO)),
     ];
     push(&mut merge, META, &stubs);
     assert!(push(&mut merge, ONE, &[queue(7, "newer", SERVED)]).is_empty());
@@ -110,7 +110,7 @@ fn a_salvage_keeps_unexpected_queues_under_new_ids() {
     push(
         &mut merge,
         META,
-        &[shard(5, 1), queue(1, "a", Home::In(TWO))],
+        &[shard(5, 1), queue(1, "a", QueuePlacement::In(TWO))],
     );
     let group = [
         images(2),
@@ -132,7 +132,7 @@ fn a_salvage_keeps_unexpected_queues_under_new_ids() {
 #[test]
 fn the_meta_group_replaces_a_queue_record_that_a_data_group_has_lost() {
     let mut merge = Merge::for_salvage();
-    push(&mut merge, META, &[queue(1, "a", Home::In(ONE))]);
+    push(&mut merge, META, &[queue(1, "a", QueuePlacement::In(ONE))]);
     let group = [
         plain(2, "lost-q2"),
         images(2),
@@ -148,9 +148,15 @@ fn the_meta_group_replaces_a_queue_record_that_a_data_group_has_lost() {
 #[test]
 fn only_the_queues_of_lost_groups_are_created_again() {
     let mut replica = Replica::new(EngineConfig::default());
-    for record in [queue(1, "a", Home::In(ONE)), queue(3, "b", Home::In(TWO))] {
+    for record in [
+        queue(1, "a", QueuePlacement::In(ONE)),
+        queue(3, "b", QueuePlacement::In(TWO)),
+    ] {
         replica.replay(Lsn::ZERO, &record).unwrap();
     }
-    let expected = (absent("b", TWO), queue(3, "b", Home::Creating(TWO)));
+    let expected = (
+        absent("b", TWO),
+        queue(3, "b", QueuePlacement::Creating(TWO)),
+    );
     assert_eq!(replica.recreate_queues(&[TWO]), [expected]);
 }

@@ -30,7 +30,7 @@ use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, Role};
 use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, QueueConfig, ReplayError};
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::NIL;
 
 /// A queue's average share of the tables by index, id and name, and the header of its name.
@@ -129,15 +129,15 @@ impl QueueState {
         self.clients.as_deref().copied().unwrap_or_default()
     }
 
-    pub(crate) fn home(&self) -> Home {
+    pub(crate) fn placement(&self) -> QueuePlacement {
         self.clients
             .as_ref()
-            .map_or_else(Home::default, |it| it.home)
+            .map_or_else(QueuePlacement::default, |it| it.home)
     }
 
     /// Whether lists show the queue. During a move, two groups may.
     pub(crate) fn is_listed(&self) -> bool {
-        self.home().is_here() || self.home().is_frozen()
+        self.placement().is_here() || self.placement().is_frozen()
     }
 
     /// Call before a frozen queue is scheduled: orders its keys, and clears the links of an earlier

@@ -101,7 +101,8 @@ impl<'a> Walk<'a> {
     /// The number of queues in each data group.
     async fn queues_by_group(&self) -> Result<Vec<u32>, AdminError> {
         if self.view.is_some()
-            && let GroupReply::Census(it) = self.admin.ask(GroupRequest::Census).await?
+            && let GroupReply::QueuesByGroup(it) =
+                self.admin.ask(GroupRequest::QueuesByGroup).await?
         {
             return Ok(it.queues.into_iter().skip(1).collect());
         }

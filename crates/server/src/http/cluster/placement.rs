@@ -38,7 +38,8 @@ pub(super) fn routes(routes: &mut Routes) {
 /// Only the meta group answers, so the list includes the queues that have no leader.
 async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, Problem> {
     auth.require_monitoring("GetClusterStatus")?;
-    let GroupReply::Census(census) = state.admin.ask(GroupRequest::Census).await? else {
+    let GroupReply::QueuesByGroup(census) = state.admin.ask(GroupRequest::QueuesByGroup).await?
+    else {
         return Err(Problem::stopped());
     };
     let (mut queues, principal) = (Vec::new(), &auth.principal);
@@ -104,7 +105,9 @@ async fn move_queue(
 /// Waits until a queue is not moving, and returns the node that leads it.
 async fn leader_after_move(state: &ApiState, vhost: &VhostInfo, name: &str) -> Option<NodeId> {
     for _ in 0..MOVE_POLLS_MAX {
-        let GroupReply::Census(census) = state.admin.ask(GroupRequest::Census).await.ok()? else {
+        let GroupReply::QueuesByGroup(census) =
+            state.admin.ask(GroupRequest::QueuesByGroup).await.ok()?
+        else {
             return None;
         };
         if !census

@@ -19,7 +19,7 @@ use crate::{
     AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Engine, Event, Lsn, Millis,
     QueueId, QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
-use tanda_model::group::Home;
+use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::arguments::{Declared, QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
@@ -207,7 +207,7 @@ impl Engine {
             home: if declared.policy.durable {
                 self.choose_home()
             } else {
-                Home::default()
+                QueuePlacement::default()
             },
             ..QueueClients::default()
         };
