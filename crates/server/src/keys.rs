@@ -9,8 +9,8 @@ use tanda_engine::{ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Mil
 use tanda_session::fila::Authentication;
 
 use crate::{
-    admin_handle::AdminHandle,
     audit,
+    client::LocalClient,
     config::{Authenticate, Config, ConfiguredSecret},
     secret_file,
 };
@@ -66,11 +66,11 @@ fn read_secret(path: &Path) -> Result<ConfiguredSecret, BootstrapError> {
 
 /// Creates the bootstrap key if it is new.
 pub(crate) async fn bootstrap(
-    admin: &AdminHandle,
+    client: &LocalClient,
     secret: &ConfiguredSecret,
 ) -> Result<(), BootstrapError> {
     let hash = ApiKeyHash::of(secret.reveal().as_bytes());
-    let reply = admin.ask(admin_call::Bootstrap { hash }).await;
+    let reply = client.ask(admin_call::Bootstrap { hash }).await;
     let reply = reply.map_err(|_unanswered| BootstrapError::Storage)?;
     match reply.map_err(BootstrapError::Refused)? {
         Bootstrapped::Made { key, replaced } => {

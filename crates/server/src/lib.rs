@@ -10,10 +10,10 @@
 //!                  └──────────── mailbox ◄──────────────┘
 //! ```
 
-mod admin_handle;
 mod alarms;
 mod audit;
 mod backup;
+mod client;
 mod clock;
 mod cluster;
 pub mod config;
@@ -49,6 +49,7 @@ mod secret_file;
 mod server;
 mod settings;
 mod shard;
+mod startup_gate;
 mod temp_dir;
 mod tls;
 mod users;

@@ -13,47 +13,47 @@ use tanda_engine::{
 };
 
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     definitions::arguments_json,
 };
 
 /// All virtual hosts, sorted by name.
-pub(crate) async fn vhosts(admin: &AdminHandle) -> Result<Vec<VhostInfo>, AdminError> {
-    admin.ask(admin_call::ListVhosts {}).await
+pub(crate) async fn vhosts(client: &LocalClient) -> Result<Vec<VhostInfo>, ClientError> {
+    client.ask(admin_call::ListVhosts {}).await
 }
 
 /// A virtual host's exchanges, sorted by name; empty if it has been deleted.
 pub(crate) async fn exchanges(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: VhostId,
-) -> Result<Vec<ExchangeInfo>, AdminError> {
-    let result = admin.ask(admin_call::ListExchanges { vhost }).await?;
+) -> Result<Vec<ExchangeInfo>, ClientError> {
+    let result = client.ask(admin_call::ListExchanges { vhost }).await?;
     Ok(result.unwrap_or_default())
 }
 
 /// A virtual host's bindings; empty if it has been deleted.
 pub(crate) async fn bindings(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: VhostId,
-) -> Result<Vec<BindingInfo>, AdminError> {
-    let result = admin.ask(admin_call::ListBindings { vhost }).await?;
+) -> Result<Vec<BindingInfo>, ClientError> {
+    let result = client.ask(admin_call::ListBindings { vhost }).await?;
     Ok(result.unwrap_or_default())
 }
 
 /// A virtual host's queues, sorted by name; empty if it has been deleted. It fails rather than
 /// omit a queue.
 pub(crate) async fn queues(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: VhostId,
-) -> Result<Vec<QueueInfo>, AdminError> {
+) -> Result<Vec<QueueInfo>, ClientError> {
     const ATTEMPTS: usize = 3;
-    let expected = if admin.has_groups() {
-        homes(admin, vhost).await?
+    let expected = if client.cluster().is_some() {
+        homes(client, vhost).await?
     } else {
         Vec::new()
     };
     'attempts: for _ in 0..ATTEMPTS {
-        let result = admin.ask(admin_call::ListQueuesOf { vhost }).await?;
+        let result = client.ask(admin_call::ListQueuesOf { vhost }).await?;
         let queues = result.unwrap_or_default();
         // A queue that no group has listed was deleted, or has moved between two of the answers.
         for (name, _) in &expected {
@@ -62,7 +62,7 @@ pub(crate) async fn queues(
                 .is_err()
             {
                 let name = name.to_string();
-                if admin
+                if client
                     .ask(admin_call::InspectQueue { vhost, name })
                     .await?
                     .is_ok()
@@ -73,16 +73,16 @@ pub(crate) async fn queues(
         }
         return Ok(queues);
     }
-    Err(AdminError::Unavailable(Outcome::NotExecuted))
+    Err(ClientError::Unavailable(Outcome::NotExecuted))
 }
 
 /// The name and the group of each queue of a virtual host. Only the meta group must answer.
 pub(crate) async fn homes(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: VhostId,
-) -> Result<Vec<(Arc<str>, GroupId)>, AdminError> {
-    let GroupReply::Homes(homes) = admin.ask(GroupRequest::ListHomes(vhost)).await? else {
-        return Err(AdminError::Stopped);
+) -> Result<Vec<(Arc<str>, GroupId)>, ClientError> {
+    let GroupReply::Homes(homes) = client.ask(GroupRequest::ListHomes(vhost)).await? else {
+        return Err(ClientError::Stopped);
     };
     Ok(homes)
 }

@@ -1,8 +1,8 @@
 //! Starts and stops a broker.
 
-mod gate;
+mod cluster_node;
 mod listeners;
-pub(crate) mod recovery;
+mod recovery;
 mod setup;
 pub(crate) mod sockets;
 mod start_error;
@@ -18,11 +18,10 @@ use tokio::{
 };
 
 use crate::{
-    RunError,
-    admin_handle::AdminHandle,
-    alarms,
+    RunError, alarms,
+    client::LocalClient,
     clock::{Clock, ClockWatcher, anchor_file},
-    cluster::{self, Belonging, Cluster, rebuild},
+    cluster::{self, Belonging, rebuild},
     config::{Config, ConfiguredSecret},
     data_dir::{DataDir, DataDirError},
     disk::RealDisk,
@@ -33,11 +32,12 @@ use crate::{
     notify::Notifier,
     open_files, platform, settings,
     shard::{Shard, Threads},
+    startup_gate::StartupGate,
     temp_dir::TempDir,
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator, Rules},
 };
-pub(crate) use gate::Gate;
+use cluster_node::ClusterNode;
 use listeners::{ListenerDeps, Listeners};
 use recovery::Recovery;
 use setup::Setup;
@@ -53,7 +53,7 @@ pub struct Server {
     shard: Shard,
     threads: Threads,
     /// `None` on a single node.
-    cluster: Option<Cluster>,
+    cluster: Option<ClusterNode>,
     stop: watch::Sender<bool>,
     accept_loops: JoinSet<()>,
     /// Background tasks that run until shutdown.
@@ -147,7 +147,7 @@ impl Server {
         let listener = sockets.cluster.take().zip(cluster_secrets);
         let (running, cluster) = if listener.is_some() || config.shards > 1 {
             let (running, cluster) =
-                Cluster::start(&recovery, clock, listener, &addresses, belonging.as_ref())?;
+                ClusterNode::start(&recovery, clock, listener, &addresses, belonging.as_ref())?;
             (running, Some(cluster))
         } else {
             (start_single_node(&recovery, &clock)?, None)
@@ -183,26 +183,25 @@ impl Server {
         let Startup { config, clock, .. } = startup;
         self.spawn_helpers(&config, startup.belonging);
         let disk = self.watch_disk(&config)?;
-        let (admin, mailbox) = AdminHandle::connect(&self.shard);
-        self.helpers
-            .spawn(admin.clone().serve(mailbox, clock.clone()));
+        let client = LocalClient::connect(&self.shard, clock.clone());
+        self.helpers.spawn(client.clone().serve());
         let (rehash, hashes) = mpsc::channel(users::REHASHES_MAX);
         self.helpers
-            .spawn(users::write_hashes(hashes, admin.clone()));
+            .spawn(users::write_hashes(hashes, client.clone()));
         let (principals, rules) = (self.shard.principals(), Rules::of(&config));
         let deps = ListenerDeps {
             config,
             clock: clock.clone(),
             clock_watcher: Arc::clone(&self.clock_watcher),
             shard: self.shard.clone(),
-            admin,
+            client,
             authenticator: Arc::new(Authenticator::new(principals, clock, rules, rehash)),
             node_key: Arc::new(startup.node_key),
             disk,
-            certificates: self.certificates.clone(),
+            tls: self.certificates.as_deref().map(Certificates::current),
             addresses: self.addresses.clone(),
             http_connections_max: startup.http_connections_max,
-            gate: Gate::default(),
+            gate: StartupGate::default(),
             stop: self.stop.subscribe(),
         };
         let mut listeners = Listeners {
@@ -318,10 +317,10 @@ impl Server {
 }
 
 /// A shard whose threads have started.
-pub(crate) struct RunningShard {
-    pub(crate) shard: Shard,
-    pub(crate) threads: Threads,
-    pub(crate) clock: Clock,
+struct RunningShard {
+    shard: Shard,
+    threads: Threads,
+    clock: Clock,
 }
 
 fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningShard, StartError> {
@@ -354,7 +353,7 @@ fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningSh
 fn open_data_dir(config: &Config) -> Result<(DataDir, Option<Belonging>), DataDirError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     if config.cluster_listen.is_none() {
-        cluster::check_alone(config)?;
+        cluster_node::check_alone(config)?;
         return Ok((data_dir, None));
     }
     Ok((
@@ -368,10 +367,4 @@ fn use_temp_dir(config: &mut Config) -> TempDir {
     directory.path().clone_into(&mut config.data_dir);
     tracing::info!(data_dir = %config.data_dir.display(), "ephemeral: all data is removed at exit");
     directory
-}
-
-/// Returns once the broker has been asked to stop.
-pub(crate) async fn is_set(stop: &mut watch::Receiver<bool>) {
-    // An error means that the server was dropped, which also means stop.
-    drop(stop.wait_for(|stop| *stop).await);
 }

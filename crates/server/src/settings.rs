@@ -8,11 +8,9 @@ use tanda_session::amaquet::{AmaquetLimits, Dialect};
 use tanda_session::amqp::AmqpConfig;
 use tanda_session::fila::{Authentication, SessionConfig};
 use tanda_session::firemq::FireConfig;
-use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 
 use crate::{
     config::{BackoffShape, ByteSize, Config},
-    listen::MessageLimits,
     random,
     shard::InboxLimits,
 };
@@ -208,14 +206,6 @@ pub(crate) fn amaquet_frame_timeout(config: &Config) -> Duration {
     config
         .limits_frame_timeout
         .max(session + Duration::from_secs(1))
-}
-
-/// Size limits for WebSocket messages, each of which is one FireMQ frame.
-pub(crate) fn web_messages(config: &Config) -> MessageLimits {
-    MessageLimits {
-        unauthenticated_bytes_max: count(MAX_FRAME_BEFORE_WELCOME),
-        bytes_max: usize_of(config.limits_firemq_max_frame),
-    }
 }
 
 pub(crate) fn inbox(config: &Config) -> InboxLimits {

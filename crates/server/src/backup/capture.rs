@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{Backup, RemoteBackup, Source, in_group};
-use crate::{admin_handle::AdminHandle, shard::Shard};
+use crate::{client::LocalClient, shard::Shard};
 
 /// How long a backup waits for a move to end, or for a group to have a free and current replica.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -19,31 +19,31 @@ const RENEW_EVERY: Duration = Duration::from_secs(15);
 
 /// A backup of everything confirmed so far, or the reason why there is none. Run it to its end,
 /// or dead letters wait for a minute.
-pub(crate) async fn capture(shard: Shard, admin: AdminHandle) -> Result<Backup, String> {
+pub(crate) async fn capture(shard: Shard, client: LocalClient) -> Result<Backup, String> {
     let Some(view) = shard.cluster() else {
         let source = Source::Local(Box::new(shard.backup(GroupId::META).await?));
         return Ok(Backup::new([(GroupId::META, source)].into()));
     };
     let held = async {
-        let stamp = hold(&admin).await?;
+        let stamp = hold(&client).await?;
         let groups = view.borrow().groups.iter().map(|it| it.id).collect();
         let sources = tokio::select! {
             sources = capture_all(&shard, groups) => sources?,
-            problem = keep_holding(&admin, stamp) => return Err(problem),
+            problem = keep_holding(&client, stamp) => return Err(problem),
         };
-        renew(&admin, stamp).await?;
+        renew(&client, stamp).await?;
         Ok(Backup::new(sources))
     };
     let backup = held.await;
     // Without an answer, the hold expires by itself.
-    tokio::spawn(async move { admin.ask(GroupRequest::Hold(false)).await });
+    tokio::spawn(async move { client.ask(GroupRequest::Hold(false)).await });
     backup
 }
 
-async fn hold(admin: &AdminHandle) -> Result<u64, String> {
+async fn hold(client: &LocalClient) -> Result<u64, String> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        match admin.ask(GroupRequest::Hold(true)).await {
+        match client.ask(GroupRequest::Hold(true)).await {
             Ok(GroupReply::Held(Some(stamp))) => return Ok(stamp),
             Ok(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
             Ok(_) => {
@@ -59,16 +59,16 @@ async fn hold(admin: &AdminHandle) -> Result<u64, String> {
     }
 }
 
-async fn renew(admin: &AdminHandle, stamp: u64) -> Result<(), String> {
+async fn renew(client: &LocalClient, stamp: u64) -> Result<(), String> {
     let problem = "the cluster changed its leader, or another backup ran at the same time";
-    let is_unchanged = hold(admin).await? == stamp;
+    let is_unchanged = hold(client).await? == stamp;
     is_unchanged.then_some(()).ok_or_else(|| problem.to_owned())
 }
 
-async fn keep_holding(admin: &AdminHandle, stamp: u64) -> String {
+async fn keep_holding(client: &LocalClient, stamp: u64) -> String {
     loop {
         sleep(RENEW_EVERY).await;
-        if let Err(problem) = renew(admin, stamp).await {
+        if let Err(problem) = renew(client, stamp).await {
             return problem;
         }
     }

@@ -14,7 +14,7 @@ const HEADER: &str = "tanda cluster member, version 1";
 pub(crate) struct Belonging {
     pub(super) cluster_id: u128,
     /// The addresses of the other members.
-    pub(super) peers: Vec<String>,
+    pub(crate) peers: Vec<String>,
 }
 
 impl Belonging {

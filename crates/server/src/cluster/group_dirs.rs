@@ -45,7 +45,7 @@ pub(crate) struct GroupDirs {
 }
 
 impl GroupDirs {
-    pub(super) fn new(data_dir: &Path, config: MemberConfig) -> Self {
+    pub(crate) fn new(data_dir: &Path, config: MemberConfig) -> Self {
         Self {
             data_dir: data_dir.to_owned(),
             config,

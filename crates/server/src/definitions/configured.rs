@@ -6,7 +6,7 @@ use tanda_engine::{NewUser, PasswordChange, VhostId, admin_call};
 
 use super::{Broker, Definitions, Item, MetadataChange, ReadUser, load, target::unanswered};
 use crate::{
-    admin_handle::AdminHandle,
+    client::LocalClient,
     config::{ConfiguredPassword, ConfiguredUser},
     secret_file,
     users::password,
@@ -16,13 +16,13 @@ use crate::{
 ///
 /// # Errors
 /// If the broker rejects it.
-pub(crate) async fn ensure_vhost(name: &str, admin: &AdminHandle) -> Result<VhostId, String> {
+pub(crate) async fn ensure_vhost(name: &str, client: &LocalClient) -> Result<VhostId, String> {
     let name = || name.to_owned();
-    let made = admin.ask(admin_call::CreateVhost { name: name() }).await;
+    let made = client.ask(admin_call::CreateVhost { name: name() }).await;
     if let Ok(Err(refusal)) = made {
         return Err(refusal.text);
     }
-    let opened = admin.ask(admin_call::OpenVhost { name: name() }).await;
+    let opened = client.ask(admin_call::OpenVhost { name: name() }).await;
     opened.map_err(unanswered)?.map_err(|refusal| refusal.text)
 }
 

@@ -22,7 +22,7 @@ use super::{
     target::{Admin, Target, unanswered},
 };
 use crate::{
-    admin_handle::{AdminError, reply_to},
+    client::{ClientError, reply_to},
     config::Config,
     script::check,
     settings,
@@ -99,7 +99,7 @@ impl DryRun {
         self.handle(AdminRequest::CreateVhost { name });
     }
 
-    pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, AdminError> {
+    pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, ClientError> {
         // The import never blocks here, so it needs no runtime.
         let mut import = pin!(load_into(definitions, self));
         let mut cx = Context::from_waker(Waker::noop());
@@ -139,9 +139,9 @@ impl DryRun {
 }
 
 impl Admin for DryRun {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
         let reply = self.handle(call.into_request());
-        reply_to::<C>(reply.ok_or(AdminError::Stopped)?)
+        reply_to::<C>(reply.ok_or(ClientError::Stopped)?)
     }
 
     fn cluster_version(&self) -> u16 {
@@ -150,7 +150,7 @@ impl Admin for DryRun {
 }
 
 impl Target for DryRun {
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError> {
         Ok(user.new)
     }
 

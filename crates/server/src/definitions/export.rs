@@ -14,7 +14,7 @@ use tanda_engine::{
 
 use super::{RABBITMQ_VERSION, arguments, fila, global, limits, metadata, policy};
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     listing,
     users::{Principals, password},
 };
@@ -23,11 +23,14 @@ use crate::{
 ///
 /// # Errors
 /// If the broker does not reply.
-pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<Export, AdminError> {
+pub(crate) async fn export(
+    client: &LocalClient,
+    newest: &Principals,
+) -> Result<Export, ClientError> {
     let mut document = empty();
     let mut vhosts = Vec::new();
-    for (vhost, metadata) in admin.ask(ListVhostMetadata {}).await? {
-        add_vhost(admin, &vhost, &metadata, &mut document).await?;
+    for (vhost, metadata) in client.ask(ListVhostMetadata {}).await? {
+        add_vhost(client, &vhost, &metadata, &mut document).await?;
         let (name, metadata) = (vhost.name, metadata::to_json(&metadata));
         vhosts.push(Vhost { name, metadata });
     }
@@ -41,8 +44,8 @@ pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<E
         .flat_map(|user| listing::topics_json(user));
     Ok(Export {
         vhosts: Some(vhosts),
-        global_parameters: Some(global::list(admin).await?),
-        users: Some(users(admin, newest).await?),
+        global_parameters: Some(global::list(client).await?),
+        users: Some(users(client, newest).await?),
         permissions: Some(permissions.collect()),
         topic_permissions: Some(topics.collect()),
         ..document
@@ -55,10 +58,10 @@ pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<E
 /// # Errors
 /// When the broker does not answer.
 pub(crate) async fn export_vhost(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: &VhostInfo,
-) -> Result<Export, AdminError> {
-    let mut all = admin.ask(ListVhostMetadata {}).await?.into_iter();
+) -> Result<Export, ClientError> {
+    let mut all = client.ask(ListVhostMetadata {}).await?.into_iter();
     let metadata = all.find(|(it, _)| it.id == vhost.id);
     let metadata = metadata.map(|(_, it)| it).unwrap_or_default();
     let mut document = Export {
@@ -66,7 +69,7 @@ pub(crate) async fn export_vhost(
         original_vhost_name: Some(vhost.name.clone()),
         ..empty()
     };
-    add_vhost(admin, vhost, &metadata, &mut document).await?;
+    add_vhost(client, vhost, &metadata, &mut document).await?;
     Ok(document)
 }
 
@@ -83,14 +86,14 @@ fn empty() -> Export {
 /// Adds the limits, the policies, the durable exchanges and queues, and the bindings between them,
 /// so that everything in the document can be imported again.
 async fn add_vhost(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: &VhostInfo,
     metadata: &VhostMetadata,
     document: &mut Export,
-) -> Result<(), AdminError> {
+) -> Result<(), ClientError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
-    for it in policy::store::list(&mut admin.clone(), vhost.id).await? {
+    for it in policy::store::list(&mut client.clone(), vhost.id).await? {
         let json = policy::to_json(name, &it);
         match it.kind {
             PolicyKind::Regular => document.policies.push(json),
@@ -98,12 +101,12 @@ async fn add_vhost(
         }
     }
     let subject = Some(Subject::Vhost(vhost.name.as_str().into()));
-    for it in admin.ask(ListQuotas { subject }).await? {
+    for it in client.ask(ListQuotas { subject }).await? {
         let parameter = (!it.quota.0.is_empty()).then(|| limits::to_parameter(name, &it.quota));
         document.parameters.extend(parameter);
     }
     let mut ends = BTreeSet::new();
-    for it in listing::exchanges(admin, vhost.id).await? {
+    for it in listing::exchanges(client, vhost.id).await? {
         let is_built_in = it.name.is_empty() || it.name.starts_with("amq.");
         if it.durable && !is_built_in {
             document.exchanges.push(listing::exchange_json(name, &it));
@@ -112,15 +115,15 @@ async fn add_vhost(
             ends.insert(Destination::Exchange(it.name));
         }
     }
-    for it in listing::queues(admin, vhost.id).await? {
+    for it in listing::queues(client, vhost.id).await? {
         if it.durable && !it.exclusive {
             document
                 .queues
-                .extend(queue(admin, vhost.id, name, metadata, &it).await?);
+                .extend(queue(client, vhost.id, name, metadata, &it).await?);
             ends.insert(Destination::Queue(it.name));
         }
     }
-    for it in listing::bindings(admin, vhost.id).await? {
+    for it in listing::bindings(client, vhost.id).await? {
         let source = Destination::Exchange(it.source.clone());
         let is_default = it.source.is_empty();
         if !is_default && ends.contains(&source) && ends.contains(&it.destination) {
@@ -132,18 +135,18 @@ async fn add_vhost(
 
 /// A queue's entry. A dead-letter queue has none, because it is created with its parent.
 async fn queue(
-    admin: &AdminHandle,
+    client: &LocalClient,
     vhost: VhostId,
     vhost_name: Option<&str>,
     metadata: &VhostMetadata,
     it: &QueueInfo,
-) -> Result<Option<Queue>, AdminError> {
+) -> Result<Option<Queue>, ClientError> {
     let fila = match it.origin {
         QueueOrigin::Declared => None,
         QueueOrigin::DeadLetters => return Ok(None),
         QueueOrigin::Created => {
             let name = it.name.clone();
-            let Ok(details) = admin.ask(admin_call::InspectQueue { vhost, name }).await? else {
+            let Ok(details) = client.ask(admin_call::InspectQueue { vhost, name }).await? else {
                 return Ok(None);
             };
             Some(fila::export(
@@ -173,8 +176,8 @@ async fn queue(
     }))
 }
 
-async fn users(admin: &AdminHandle, newest: &Principals) -> Result<Vec<User>, AdminError> {
-    let quotas = admin.ask(ListQuotas { subject: None }).await?.into_iter();
+async fn users(client: &LocalClient, newest: &Principals) -> Result<Vec<User>, ClientError> {
+    let quotas = client.ask(ListQuotas { subject: None }).await?.into_iter();
     let quotas: BTreeMap<_, _> = quotas.map(|it| (it.subject, it.quota)).collect();
     let users = newest.users.iter().map(|user| {
         let hash = user.password.as_ref().map_or("", |hash| hash.reveal());

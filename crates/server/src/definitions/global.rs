@@ -7,7 +7,7 @@ use tanda_engine::{
     manage::policy::{ListParameters, SetParameter},
 };
 
-use crate::admin_handle::{AdminError, AdminHandle};
+use crate::client::{ClientError, LocalClient};
 
 /// The only global parameter that Tanda uses.
 pub(crate) const CLUSTER_NAME: &str = "cluster_name";
@@ -40,8 +40,8 @@ pub(crate) fn set(name: String, value: &Value) -> Result<SetParameter, String> {
 ///
 /// # Errors
 /// If the broker does not reply.
-pub(crate) async fn list(admin: &AdminHandle) -> Result<Vec<GlobalParameter>, AdminError> {
-    let all = admin.ask(ListParameters { vhost: None }).await?;
+pub(crate) async fn list(client: &LocalClient) -> Result<Vec<GlobalParameter>, ClientError> {
+    let all = client.ask(ListParameters { vhost: None }).await?;
     let parameter = |(key, text): (ParameterKey, String)| GlobalParameter {
         name: key.name,
         value: serde_json::from_str(&text).unwrap_or_default(),

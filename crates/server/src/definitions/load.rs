@@ -25,7 +25,7 @@ use super::{
     routes::BrokenRoutes,
     target::Target,
 };
-use crate::admin_handle::AdminError;
+use crate::client::ClientError;
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";
@@ -38,14 +38,14 @@ const TWIN_FAILED: &str = "not granted, because another entry for the same permi
 pub(crate) async fn load(
     definitions: Definitions,
     mut broker: Broker<'_>,
-) -> Result<Report, AdminError> {
+) -> Result<Report, ClientError> {
     load_into(definitions, &mut broker).await
 }
 
 pub(super) async fn load_into(
     definitions: Definitions,
     target: &mut impl Target,
-) -> Result<Report, AdminError> {
+) -> Result<Report, ClientError> {
     let mut import = Import {
         target,
         vhosts: BTreeMap::new(),
@@ -104,7 +104,7 @@ impl<T: Target> Import<'_, T> {
     async fn vhosts(
         &mut self,
         items: Vec<Item<InVhost<MetadataChange>>>,
-    ) -> Result<(), AdminError> {
+    ) -> Result<(), ClientError> {
         let mut created = Vec::new();
         for item in items {
             let name = item.value.0.clone();
@@ -132,7 +132,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn users(&mut self, items: Vec<Item<ReadUser>>) -> Result<(), AdminError> {
+    async fn users(&mut self, items: Vec<Item<ReadUser>>) -> Result<(), ClientError> {
         for Item { label, value } in items {
             let user = self.target.prepare(value).await?;
             let name = user.name.clone();
@@ -156,7 +156,7 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         items: Vec<Item<ChangeQuota>>,
         queues: &[Item<InVhost<Queue>>],
-    ) -> Result<Vec<Item<ChangeQuota>>, AdminError> {
+    ) -> Result<Vec<Item<ChangeQuota>>, ClientError> {
         let mut counts = BTreeMap::<_, i64>::new();
         for (vhost, _) in queues.iter().map(|it| &it.value) {
             *counts
@@ -183,7 +183,7 @@ impl<T: Target> Import<'_, T> {
         Ok(later)
     }
 
-    async fn restrict(&mut self, items: Vec<Item<NewTopicPermissions>>) -> Result<(), AdminError> {
+    async fn restrict(&mut self, items: Vec<Item<NewTopicPermissions>>) -> Result<(), ClientError> {
         for Item { label, value } in items {
             let scope = (Some(value.user.clone()), Some(value.vhost.clone()));
             let outcome = if self.failed.users.contains(&value.user) {
@@ -203,7 +203,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn grant(&mut self, items: Vec<Item<NewVhostPermissions>>) -> Result<(), AdminError> {
+    async fn grant(&mut self, items: Vec<Item<NewVhostPermissions>>) -> Result<(), ClientError> {
         for Item { label, value } in items {
             let scope = (value.user.clone(), value.vhost.clone());
             let withheld = |reason: &str| Err(Refusal::Invalid(reason.to_owned()));
@@ -226,7 +226,7 @@ impl<T: Target> Import<'_, T> {
 
     /// Clears a user's earlier permissions in each virtual host where a permission or a topic
     /// permission failed, since they may allow more than the document intends.
-    async fn revoke_failed(&mut self) -> Result<(), AdminError> {
+    async fn revoke_failed(&mut self) -> Result<(), ClientError> {
         let mut scopes = std::mem::take(&mut self.failed.permissions);
         let topics = self.failed.topics.iter().cloned();
         scopes.extend(topics.filter_map(|(user, vhost)| user.zip(vhost)));
@@ -262,7 +262,7 @@ impl<T: Target> Import<'_, T> {
         items: Vec<Item<InVhost<S>>>,
         exchange_of: fn(&S) -> &String,
         request: impl Fn(VhostId, S) -> C,
-    ) -> Result<(), AdminError> {
+    ) -> Result<(), ClientError> {
         for Item { label, value } in items {
             let (vhost, spec) = value;
             let exchange = Destination::Exchange(exchange_of(&spec).clone());
@@ -277,7 +277,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn queues(&mut self, items: Vec<Item<InVhost<Queue>>>) -> Result<(), AdminError> {
+    async fn queues(&mut self, items: Vec<Item<InVhost<Queue>>>) -> Result<(), ClientError> {
         for Item { label, value } in items {
             let name = match &value.1 {
                 Queue::Declared(it) => it.name.clone(),
@@ -298,7 +298,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn fila_queue(&mut self, vhost: VhostId, it: &FilaQueue) -> Result<Outcome, AdminError> {
+    async fn fila_queue(&mut self, vhost: VhostId, it: &FilaQueue) -> Result<Outcome, ClientError> {
         if let Some(outcome) = self.compare_queue(vhost, it).await? {
             return Ok(outcome);
         }
@@ -319,7 +319,7 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         vhost: VhostId,
         it: &FilaQueue,
-    ) -> Result<Option<Outcome>, AdminError> {
+    ) -> Result<Option<Outcome>, ClientError> {
         let name = it.spec.name.clone();
         let found = self.target.ask(admin_call::InspectQueue { vhost, name });
         Ok(found.await?.ok().map(|current| {
@@ -332,7 +332,7 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         items: Vec<Item<InVhost<PolicyEntry>>>,
         origin: Origin,
-    ) -> Result<(), AdminError> {
+    ) -> Result<(), ClientError> {
         let mut by_vhost = BTreeMap::<_, Vec<_>>::new();
         for Item { label, value } in items {
             let (vhost, value) = value;
@@ -369,7 +369,7 @@ impl<T: Target> Import<'_, T> {
     async fn change<R, E: Into<Refusal>>(
         &mut self,
         call: impl AdminCall<Reply = Result<R, E>>,
-    ) -> Result<Outcome, AdminError> {
+    ) -> Result<Outcome, ClientError> {
         Ok(self.target.ask(call).await?.map(drop).map_err(E::into))
     }
 

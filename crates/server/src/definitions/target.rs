@@ -6,19 +6,19 @@ use tanda_engine::{AdminCall, NewUser, PasswordChange, User};
 
 use super::ReadUser;
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     users::Authenticator,
 };
 
 /// Answers admin requests.
 pub(crate) trait Admin {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError>;
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError>;
 
     fn cluster_version(&self) -> u16;
 }
 
-impl Admin for AdminHandle {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
+impl Admin for LocalClient {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
         Self::ask(self, call).await
     }
 
@@ -30,7 +30,7 @@ impl Admin for AdminHandle {
 /// Receives the requests of an import.
 pub(super) trait Target: Admin {
     /// Hashes the user's password.
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError>;
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError>;
 
     fn user(&self, name: &str) -> Option<Arc<User>>;
 
@@ -41,23 +41,23 @@ pub(super) trait Target: Admin {
 /// The running broker.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Broker<'a> {
-    pub(crate) admin: &'a AdminHandle,
+    pub(crate) client: &'a LocalClient,
     pub(crate) authenticator: &'a Authenticator,
 }
 
 impl Admin for Broker<'_> {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
-        self.admin.ask(call).await
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
+        self.client.ask(call).await
     }
 
     fn cluster_version(&self) -> u16 {
-        self.admin.cluster_version()
+        self.client.cluster_version()
     }
 }
 
 impl Target for Broker<'_> {
     /// A password that the user already has is kept, so that its connections stay open.
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError> {
         let ReadUser { mut new, password } = user;
         let authenticator = self.authenticator;
         let newest = authenticator.newest();
@@ -65,7 +65,7 @@ impl Target for Broker<'_> {
         if let Some(password) = password {
             if !authenticator.is_right(&new.name, password.as_bytes()).await {
                 let hash = authenticator.hash(password.into_bytes()).await;
-                new.password = PasswordChange::Set(hash.ok_or(AdminError::Busy)?);
+                new.password = PasswordChange::Set(hash.ok_or(ClientError::Busy)?);
             }
         } else if let (PasswordChange::Set(hash), Some(before)) = (&new.password, before)
             && Authenticator::is_rehash_of(before, hash)
@@ -85,12 +85,12 @@ impl Target for Broker<'_> {
 }
 
 /// Describes a failed request, for a startup error.
-pub(super) fn unanswered(error: AdminError) -> String {
+pub(super) fn unanswered(error: ClientError) -> String {
     let reason = match error {
-        AdminError::Busy => "the broker is overloaded",
-        AdminError::Stopped => "the broker does not respond",
-        AdminError::StorageFailed => "the broker cannot write its log",
-        AdminError::Unavailable(outcome) => return outcome.to_string(),
+        ClientError::Busy => "the broker is overloaded",
+        ClientError::Stopped => "the broker does not respond",
+        ClientError::StorageFailed => "the broker cannot write its log",
+        ClientError::Unavailable(outcome) => return outcome.to_string(),
     };
     reason.to_owned()
 }

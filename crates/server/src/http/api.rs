@@ -105,7 +105,7 @@ async fn check_scripts(
         on_enqueue: scripts.on_enqueue.valid().cloned(),
         on_failure: scripts.on_failure.valid().cloned(),
     };
-    let outcome = state.admin.ask(request).await?;
+    let outcome = state.client.ask(request).await?;
     let problem = outcome.err().map(|error| match error {
         CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,

@@ -184,7 +184,7 @@ async fn verify(
         return Err(AuthError::Rejected(CredentialError::Unknown));
     };
     let secret = secret.as_bytes();
-    let keys = Arc::clone(&state.principals.borrow().keys);
+    let keys = state.authenticator.newest().keys;
     let error = match keys
         .authenticate(Some(secret), state.clock.wall_now())
         .cloned()
@@ -224,7 +224,7 @@ fn audit_denial(
     request: &Request,
     error: CredentialError,
 ) {
-    let keys = Arc::clone(&state.principals.borrow().keys);
+    let keys = state.authenticator.newest().keys;
     let by = error.key().and_then(|key| keys.find(key));
     let action = format!("HTTP {}", request.method());
     let outcome = AuditOutcome::Denied(error);

@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use super::{ApiState, auth::AuthContext, cluster, problem::Problem};
-use crate::backup::{Backup, capture};
+use crate::backup::Backup;
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
 const AHEAD: usize = 4;
@@ -38,9 +38,12 @@ pub(super) async fn backup(
     auth: AuthContext,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("backup")?;
-    // The task continues if the client disconnects.
-    let capturing = tokio::spawn(capture(state.shard.clone(), state.admin.clone()));
-    let answer = capturing.await.ok().ok_or_else(Problem::stopped)?;
+    let answer = state
+        .client
+        .backup()
+        .await
+        .ok()
+        .ok_or_else(Problem::stopped)?;
     let mut source = answer.map_err(|refused| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,

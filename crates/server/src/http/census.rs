@@ -19,7 +19,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Limits concurrent walks. Monitoring has its own share, so that tenants cannot delay a scrape.
 #[derive(Debug)]
-pub(crate) struct Census {
+pub(super) struct Census {
     monitoring: Arc<Semaphore>,
     tenants: Arc<Semaphore>,
 }
@@ -59,7 +59,7 @@ pub(super) async fn with_queues<T: Send + 'static>(
     };
     let permit = timeout(WAIT_MAX, Arc::clone(walks).acquire_owned()).await;
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
-    let mut walk = Walk::begin(&state.shard, &state.admin).await;
+    let mut walk = Walk::begin(&state.client).await;
     let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
     let (slices, unavailable) = if vhosts.is_empty() {
         (Vec::new(), Vec::new())

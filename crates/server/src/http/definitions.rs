@@ -67,8 +67,8 @@ async fn export(
     auth.require_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?;
     let document = match &vhost {
-        Some(vhost) => definitions::export_vhost(&state.admin, vhost).await?,
-        None => definitions::export(&state.admin, &state.authenticator.newest()).await?,
+        Some(vhost) => definitions::export_vhost(&state.client, vhost).await?,
+        None => definitions::export(&state.client, &state.authenticator.newest()).await?,
     };
     auth.audit_success(
         "ExportDefinitions",
@@ -87,7 +87,7 @@ async fn import(
     auth.require_superadmin("ImportDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
     let broker = Broker {
-        admin: &state.admin,
+        client: &state.client,
         authenticator: &state.authenticator,
     };
     let report = definitions::load(read(request, vhost.clone()).await?, broker).await?;
@@ -116,26 +116,26 @@ async fn dry_run(
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
     let document = read(request, vhost).await?;
     let running = RUNNING.lock().await;
-    let current = definitions::export(&state.admin, &state.authenticator.newest()).await?;
-    let admin = state.admin.clone();
+    let current = definitions::export(&state.client, &state.authenticator.newest()).await?;
+    let client = state.client.clone();
     let report = spawn_blocking(move || {
         let _running = running;
         definitions::dry_run(
             &state.config,
             &current,
-            state.admin.cluster_version(),
+            state.client.cluster_version(),
             document,
         )
     });
     let report = report.await.map_err(|_cancelled| Problem::stopped())?;
     let (mut report, mut losses) = (report.map_err(bad)?, Vec::new());
-    for vhost in admin.ask(admin_call::ListVhosts {}).await? {
+    for vhost in client.ask(admin_call::ListVhosts {}).await? {
         if let Some(changed) = report
             .policies
             .remove(&vhost.name)
             .filter(|it| !it.is_empty())
         {
-            let found = Proposal::Set(changed).losses(&admin, &vhost).await?;
+            let found = Proposal::Set(changed).losses(&client, &vhost).await?;
             losses.extend(found.map_err(|error| bad(error.text))?);
         }
     }

@@ -41,7 +41,7 @@ impl Viewer<'_> {
             queue,
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
-            alarms: *self.state.shard.alarms().borrow(),
+            alarms: self.state.node.alarms(),
             reached_rate: self.reached_rate(self.state.clock.now()),
             redrives: &redrives,
             now,
@@ -61,7 +61,7 @@ impl Viewer<'_> {
 
     fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {
         let (subject, resource) = (Subject::Vhost(self.vhost.into()), Resource::PublishRate);
-        let ledger = self.state.shard.quotas();
+        let ledger = self.state.node.quotas();
         let limit = ledger.table().get(&subject)?.max(resource)?;
         let used = ledger.usage(&subject, resource, now)?.used;
         // The measured rate is an estimate.

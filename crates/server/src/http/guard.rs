@@ -62,7 +62,7 @@ fn check_origin(method: &Method, headers: &HeaderMap) -> Option<Problem> {
 }
 
 /// Refuses an unknown `Host` outright, for a WebSocket handshake, which comes before the login.
-pub(super) fn check_host(headers: &HeaderMap, names: &[String]) -> Option<Problem> {
+pub(crate) fn check_host(headers: &HeaderMap, names: &[String]) -> Option<Problem> {
     let hint = "use an IP address or localhost, or add the name to http_hosts";
     match host_of(headers) {
         Ok(host) => (!is_ours(host, names)).then(|| host_not_allowed(host, hint)),
@@ -96,7 +96,7 @@ fn is_ours(host: &str, names: &[String]) -> bool {
 }
 
 /// The host of `host:port`, with the brackets of an IPv6 address.
-pub(super) fn without_port(host: &str) -> &str {
+pub(crate) fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => {
             // A Host header cannot contain `::1` without brackets; leave it unchanged.

@@ -37,8 +37,8 @@ pub(super) async fn health(
     } else {
         login::resume(&state, peer, &headers).await.ok().flatten()
     };
-    let view = quorum::settled_view(&state.shard).await;
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let view = quorum::settled_view(&state.client).await;
+    let snapshot = state.status().await?;
     Ok(Json(describe(
         &state,
         &snapshot,

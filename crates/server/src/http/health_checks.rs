@@ -130,7 +130,7 @@ async fn local_alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> 
 }
 
 async fn own_alarms(state: &ApiState) -> Result<Vec<Alarm>, Problem> {
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let snapshot = state.status().await?;
     let mut resources = snapshot.local_alarms.names();
     resources.extend(snapshot.failed.map(|_| "log"));
     let alarm = |resource: &str| Alarm {
@@ -193,8 +193,8 @@ async fn protocol_listener(
 /// One shard serves all virtual hosts, so they are up if it responds.
 async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     authorize(&auth)?;
-    let vhosts = listing::vhosts(&state.admin).await?;
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let vhosts = listing::vhosts(&state.client).await?;
+    let snapshot = state.status().await?;
     if snapshot.failed.is_none() {
         return Ok(ok(None, None));
     }
@@ -246,7 +246,7 @@ async fn certificate_expiration(
         .clock
         .wall_now()
         .after_ms(u64::from(within) * days * DAY_MS);
-    let expires_at = state.certificates.as_ref().map(|it| it.expires_at());
+    let expires_at = state.tls.as_ref().map(|it| it.borrow().expires_at);
     let Some(expires_at) = expires_at.filter(|at| *at < deadline) else {
         return Ok(ok(None, None));
     };
@@ -295,7 +295,7 @@ async fn aliveness(
     vhost: Path<String>,
 ) -> Checked {
     vhosts::visible(&state, &auth, Some(vhost), "aliveness-test").await?;
-    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let snapshot = state.status().await?;
     if snapshot.failed.is_some() {
         return Err(Problem::storage_failed());
     }

@@ -24,12 +24,7 @@ use super::{
     problem::Problem,
     routes::Routes,
 };
-use crate::{
-    admin_handle::AdminHandle,
-    clock::Clock,
-    registry::{Registry, Totals},
-    shard::Shard,
-};
+use crate::{client::LocalClient, registry::Totals};
 
 const INTERVAL_MS: u64 = 5000;
 /// Ten minutes.
@@ -98,38 +93,27 @@ impl Call for ReadHistory {
 
 /// Samples, the oldest first, each with the connection counters of its time.
 #[derive(Debug, Default)]
-pub(crate) struct History(Mutex<VecDeque<(Sample, Totals)>>);
+pub(super) struct History(Mutex<VecDeque<(Sample, Totals)>>);
 
-impl History {
-    /// Takes a sample at every interval. Never returns.
-    pub(crate) fn record(state: &ApiState) -> impl Future<Output = ()> + use<> {
-        let (admin, registry) = (state.admin.clone(), Arc::clone(&state.registry));
-        Arc::clone(&state.history).run(state.shard.clone(), admin, registry, state.clock.clone())
-    }
-
-    async fn run(
-        self: Arc<Self>,
-        shard: Shard,
-        admin: AdminHandle,
-        registry: Arc<Registry>,
-        clock: Clock,
-    ) {
-        let mut ticks = interval(Duration::from_millis(INTERVAL_MS));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let totals = registry.totals();
-            // An overloaded shard or an unavailable group leaves a gap.
-            if let Some(sample) = sample(&shard, &admin, clock.now(), totals.connections).await {
-                let mut samples = self.samples();
-                if samples.len() == SAMPLES_MAX {
-                    samples.pop_front();
-                }
-                samples.push_back((sample, totals));
+/// Takes a sample at every interval. Never returns.
+pub(super) async fn record(state: Arc<ApiState>) {
+    let mut ticks = interval(Duration::from_millis(INTERVAL_MS));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let totals = state.registry.totals();
+        // An overloaded shard or an unavailable group leaves a gap.
+        if let Some(sample) = sample(&state.client, state.clock.now(), totals.connections).await {
+            let mut samples = state.history.samples();
+            if samples.len() == SAMPLES_MAX {
+                samples.pop_front();
             }
+            samples.push_back((sample, totals));
         }
     }
+}
 
+impl History {
     /// A connection counter's value in `totals`, and its rate since the last sample but one.
     pub(super) fn rated(&self, now: Millis, totals: &Totals, of: fn(&Totals) -> u64) -> (u64, f64) {
         let samples = self.samples();
@@ -150,14 +134,9 @@ impl History {
     }
 }
 
-async fn sample(
-    shard: &Shard,
-    admin: &AdminHandle,
-    at: Millis,
-    connections: u64,
-) -> Option<Sample> {
-    let broker = admin.ask(ReadBroker {}).await.ok()?;
-    let mut walk = Walk::begin(shard, admin).await;
+async fn sample(client: &LocalClient, at: Millis, connections: u64) -> Option<Sample> {
+    let broker = client.ask(ReadBroker {}).await.ok()?;
+    let mut walk = Walk::begin(client).await;
     let depths = walk.sum().await.ok()?;
     walk.is_complete().then(|| Sample {
         at_ms: at.0,

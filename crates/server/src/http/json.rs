@@ -22,10 +22,10 @@ pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
         uptime_ms: state.clock.uptime_ms(),
         resident_bytes: platform::resident_bytes(),
         connections: node::Connections {
-            fila: state.fila.now(),
-            fila_max: state.fila.max(),
-            http: state.connections.iter().map(|it| it.now()).sum(),
-            http_max: state.connections.iter().map(|it| it.max()).sum(),
+            fila: state.messaging_limit.now(),
+            fila_max: state.messaging_limit.max(),
+            http: state.http_limits.iter().map(|it| it.now()).sum(),
+            http_max: state.http_limits.iter().map(|it| it.max()).sum(),
         },
         log: node::Log {
             segments: log.segments,

@@ -82,7 +82,7 @@ async fn revoke(
 ) -> Result<StatusCode, Problem> {
     auth.require_superadmin("RevokeApiKey")?;
     let request = admin_call::RevokeApiKey { id };
-    let revoked = state.admin.ask(request).await?;
+    let revoked = state.client.ask(request).await?;
     let key = revoked.map_err(|ApiKeyNotFound| no_key())?;
     auth.audit_success("RevokeApiKey", &key.id.to_string());
     Ok(StatusCode::NO_CONTENT)
@@ -99,7 +99,7 @@ async fn set_grants(
         return Err(bad(GRANTS_EXPECTED));
     };
     let grants = grants.into_iter().map(grant).collect::<Result<_, _>>()?;
-    let outcome = state.admin.ask(admin_call::SetAcl { id, grants }).await?;
+    let outcome = state.client.ask(admin_call::SetAcl { id, grants }).await?;
     let key = outcome.map_err(|error| grants_refused(&error))?;
     auth.audit_success("SetAcl", &key.id.to_string());
     Ok(StatusCode::NO_CONTENT)
@@ -123,14 +123,14 @@ async fn create(
         is_superadmin: optional(request.is_superadmin, "is_superadmin must be true or false")?,
         hash: secret.hash(),
     };
-    let created = state.admin.ask(admin_call::CreateApiKey { new }).await?;
+    let created = state.client.ask(admin_call::CreateApiKey { new }).await?;
     let key_id = created.map_err(key_refused)?.id.to_string();
     if !grants.is_empty() {
         let id = key_id.clone();
-        if let Err(error) = state.admin.ask(admin_call::SetAcl { id, grants }).await? {
+        if let Err(error) = state.client.ask(admin_call::SetAcl { id, grants }).await? {
             // The client never learns the secret, so the key would only take up room.
             let revoke = admin_call::RevokeApiKey { id: key_id };
-            drop(state.admin.ask(revoke).await?);
+            drop(state.client.ask(revoke).await?);
             return Err(grants_refused(&error));
         }
     }

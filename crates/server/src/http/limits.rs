@@ -71,7 +71,7 @@ pub(super) async fn change(
     });
     let object = format!("{subject}{}", described.collect::<String>());
     let missing = not_found(&subject);
-    let result = state.admin.ask(ChangeQuota { subject, changes }).await?;
+    let result = state.client.ask(ChangeQuota { subject, changes }).await?;
     let before = result.map_err(|error| refused(error, || missing))?;
     auth.audit_success("ChangeLimits", &object);
     Ok(before)
@@ -94,7 +94,7 @@ async fn list(
             None
         }
     };
-    let table = state.shard.quotas().table();
+    let table = state.node.quotas().table();
     let entries = table.iter().filter_map(|(subject, quota)| {
         let is_selected = selected.as_ref().is_none_or(|it| it == subject);
         let (own_kind, name) = identify(subject);

@@ -47,7 +47,7 @@ impl Call for ReadMetrics {
     type Reply = Metrics;
 
     async fn answer(self, state: &ApiState) -> Result<Metrics, Problem> {
-        let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+        let snapshot = state.status().await?;
         Ok(json::node(state, &snapshot))
     }
 }

@@ -59,7 +59,7 @@ impl Call for ReadTotals {
         let rated = |of| state.history.rated(state.clock.now(), &totals, of);
         let all = || state.listeners.iter();
         Ok(NodeTotals {
-            connections: state.fila.now(),
+            connections: state.messaging_limit.now(),
             channels: totals.channels,
             connections_opened: rated(|it| it.connections_opened),
             connections_closed: rated(|it| it.connections_closed),

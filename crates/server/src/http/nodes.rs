@@ -12,7 +12,6 @@ use tanda_api::{
     topology::Listing,
 };
 use tanda_engine::NodeView;
-use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
 use super::{
@@ -111,7 +110,7 @@ pub(super) async fn status_of(state: &ApiState, name: &str) -> Result<ShardStatu
             "GET /api/nodes lists the nodes",
         ));
     }
-    state.shard.snapshot().await.ok_or_else(Problem::stopped)
+    state.status().await
 }
 
 /// Why this node cannot report on the node `name`.
@@ -131,7 +130,7 @@ impl Call for DescribeNode {
     type Reply = Node;
 
     async fn answer(self, state: &ApiState) -> Result<Node, Problem> {
-        let status = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+        let status = state.status().await?;
         Ok(describe(state, &status).await)
     }
 }
@@ -176,15 +175,15 @@ fn unmeasured(name: String) -> Node {
 }
 
 pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
-    let disk = Arc::clone(&state.disk);
+    let node = state.node.clone();
     // A network file system may block.
     let measured = spawn_blocking(move || {
         let files = std::fs::read_dir("/dev/fd").map(Iterator::count);
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        (disk.free_bytes(), files.ok(), processors)
+        (node.disk_free_bytes(), files.ok(), processors)
     });
     let (disk_free, fd_used, processors) = measured.await.unwrap_or_default();
-    let limits = || state.connections.iter().chain([&state.fila]);
+    let limits = || state.http_limits.iter().chain([&state.messaging_limit]);
     let sockets_used = limits().map(|it| it.now()).sum();
     let sockets_total = limits().map(|it| it.max()).sum();
     let alarms = status.local_alarms;

@@ -30,12 +30,12 @@ async fn show(
     auth: AuthContext,
 ) -> Result<(Missing, Json<Overview>), Problem> {
     let principal = &auth.principal;
-    let mut vhosts = listing::vhosts(&state.admin).await?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| principal.can_see_vhost(&it.name));
     let exchanges = count_exchanges(&state, principal, &vhosts).await?;
-    let broker = state.admin.ask(ReadBroker {}).await?;
+    let broker = state.client.ask(ReadBroker {}).await?;
     let (depths, unavailable, message_stats) = if census::sees_all_queues(principal) {
-        let mut walk = census::Walk::begin(&state.shard, &state.admin).await;
+        let mut walk = census::Walk::begin(&state.client).await;
         let mut depths = walk.sum().await?;
         let unavailable = walk.unavailable_queues(None).await?.len() as u64;
         depths.queues += unavailable;
@@ -85,7 +85,7 @@ async fn count_exchanges(
 ) -> Result<u64, Problem> {
     let mut count = 0;
     for vhost in vhosts {
-        let all = listing::exchanges(&state.admin, vhost.id).await?;
+        let all = listing::exchanges(&state.client, vhost.id).await?;
         let visible = all
             .iter()
             .filter(|it| principal.has_any_permission(&vhost.name, &it.name));

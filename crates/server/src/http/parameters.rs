@@ -85,7 +85,7 @@ async fn list(
     auth: AuthContext,
     Path(scope): Path<Scope>,
 ) -> Answer<Vec<Parameter>> {
-    let (quotas, principal) = (state.shard.quotas().table(), auth.principal.clone());
+    let (quotas, principal) = (state.node.quotas().table(), auth.principal.clone());
     let policies = operator_policies(state, auth)
         .list(scope.vhost.clone().map(Path))
         .await?;
@@ -197,7 +197,7 @@ async fn list_global(State(state): Shared, auth: AuthContext) -> Answer<Vec<Glob
         "ListGlobalParameters",
         "",
     )?;
-    Ok(Json(global::list(&state.admin).await?))
+    Ok(Json(global::list(&state.client).await?))
 }
 
 async fn show_global(
@@ -226,7 +226,7 @@ async fn set_global(
 async fn clear_global(State(state): Shared, auth: AuthContext, Path(name): Path<String>) -> Done {
     authorize(&auth, "ClearGlobalParameter", &name)?;
     let key = global::key(name.clone());
-    if !state.admin.ask(ClearParameter { key }).await? {
+    if !state.client.ask(ClearParameter { key }).await? {
         return Err(not_found(&name));
     }
     auth.audit_success("ClearGlobalParameter", &name);
@@ -235,7 +235,7 @@ async fn clear_global(State(state): Shared, auth: AuthContext, Path(name): Path<
 
 /// The name that an administrator has set, or the default.
 pub(super) async fn cluster_name(state: &ApiState) -> Result<String, Problem> {
-    let all = global::list(&state.admin).await?;
+    let all = global::list(&state.client).await?;
     let found = all.iter().find(|it| it.name == CLUSTER_NAME);
     Ok(found
         .and_then(|it| it.value.as_str())
@@ -264,7 +264,7 @@ async fn store(
 ) -> Result<bool, Problem> {
     authorize(auth, "SetGlobalParameter", &name)?;
     let request = global::set(name.clone(), value).map_err(bad)?;
-    let result = state.admin.ask(request).await?;
+    let result = state.client.ask(request).await?;
     let is_new = result.map_err(|error| refused(error, || not_found(&name)))?;
     auth.audit_success("SetGlobalParameter", &name);
     Ok(is_new)

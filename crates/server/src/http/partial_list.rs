@@ -5,7 +5,7 @@ use tanda_engine::{VhostId, admin_call::InspectQueue};
 use tokio::task::JoinSet;
 
 use super::{ApiState, census, json, principal::Principal, problem::Problem};
-use crate::{admin_handle::AdminError, listing};
+use crate::{client::ClientError, listing};
 
 /// A small part of the requests that the API may have in flight.
 const REQUESTS_MAX: usize = 8;
@@ -16,7 +16,7 @@ pub(super) async fn of(
     principal: &Principal,
     vhost: VhostId,
 ) -> Result<List, Problem> {
-    let mut vhosts = listing::vhosts(&state.admin).await?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| it.id == vhost);
     let mut all: Vec<_> = census::with_queues(state, principal, vhosts, |rows| {
         rows.iter()
@@ -29,7 +29,7 @@ pub(super) async fn of(
     for chunk in all.chunks(REQUESTS_MAX) {
         let mut requests = JoinSet::new();
         for (name, unavailable) in chunk.iter().cloned() {
-            let admin = state.admin.clone();
+            let client = state.client.clone();
             requests.spawn(async move {
                 if unavailable {
                     return Ok(Some(Summary {
@@ -38,8 +38,8 @@ pub(super) async fn of(
                         unavailable,
                     }));
                 }
-                let found = admin.ask(InspectQueue { vhost, name }).await?;
-                Ok::<_, AdminError>(found.ok().map(|it| Summary {
+                let found = client.ask(InspectQueue { vhost, name }).await?;
+                Ok::<_, ClientError>(found.ok().map(|it| Summary {
                     counts: Some(json::counts(&it.counts)),
                     name: it.name,
                     unavailable,

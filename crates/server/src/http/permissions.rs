@@ -301,7 +301,7 @@ async fn change(
     user: &str,
     vhost: &str,
 ) -> Result<(), Problem> {
-    let result = state.admin.ask(request).await?;
+    let result = state.client.ask(request).await?;
     result.map_err(|error| match error {
         PermissionError::UserNotFound => no_user(user),
         PermissionError::VhostNotFound => no_vhost(vhost),

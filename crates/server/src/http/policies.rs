@@ -99,7 +99,7 @@ impl Policies {
         let vhosts = vhosts::visible(state, &self.auth, vhost, "ListPolicies").await?;
         let mut all = Vec::new();
         for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
-            let found = store::list(&mut state.admin.clone(), it.id).await?;
+            let found = store::list(&mut state.client.clone(), it.id).await?;
             let found = found.iter().filter(|one| one.kind == kind);
             all.extend(found.map(|one| policy::to_json(Some(&it.name), one)));
         }
@@ -131,7 +131,7 @@ impl Policies {
         let (mut all, mut next) = (Vec::new(), Some(0));
         while let Some(from) = next {
             let vhost = Some(info.id);
-            let slice = state.admin.ask(SampleExchanges { vhost, from }).await?;
+            let slice = state.client.ask(SampleExchanges { vhost, from }).await?;
             all.extend(
                 slice
                     .items
@@ -154,7 +154,7 @@ impl Policies {
     }
 
     async fn stored(&self, vhost: VhostId, name: &str) -> Result<PolicyEntry, Problem> {
-        let all = store::list(&mut self.state.admin.clone(), vhost).await?;
+        let all = store::list(&mut self.state.client.clone(), vhost).await?;
         all.into_iter()
             .find(|it| it.id() == (self.kind, name))
             .ok_or_else(|| not_found(name))
@@ -178,7 +178,7 @@ impl Policies {
         let (action, object) = self.authorize("Set", vhost, &name)?;
         let id = vhosts::find(&self.state, vhost).await?.id;
         let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
-        let result = store::set(&mut self.state.admin.clone(), id, vec![entry]).await?;
+        let result = store::set(&mut self.state.client.clone(), id, vec![entry]).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
         self.auth.audit_success(&action, &object);
         Ok(put_status(is_new))
@@ -191,7 +191,7 @@ impl Policies {
             kind: self.kind,
             name: name.clone(),
         };
-        if !self.state.admin.ask(request).await? {
+        if !self.state.client.ask(request).await? {
             return Err(not_found(&name));
         }
         self.auth.audit_success(&action, &object);
@@ -222,7 +222,7 @@ impl Policies {
         vhost: &VhostInfo,
         proposal: Proposal,
     ) -> Result<PolicyDryRun, Problem> {
-        let all = proposal.losses(&self.state.admin, vhost).await?;
+        let all = proposal.losses(&self.state.client, vhost).await?;
         let all = all.map_err(|error| bad(error.text))?.into_iter();
         let principal = &self.auth.principal;
         let (losses, mut hidden): (Vec<_>, _) = all.partition(|it| {

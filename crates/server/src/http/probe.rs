@@ -35,11 +35,11 @@ pub(super) async fn stoppable(State(state): State<Arc<ApiState>>) -> Verdict {
 }
 
 pub(super) async fn identity(State(state): State<Arc<ApiState>>) -> Json<Identity> {
-    Json(state.shard.identity())
+    Json(state.node.identity())
 }
 
 async fn is_alive(state: &ApiState) -> bool {
-    let status = state.shard.snapshot().await;
+    let status = state.node.status().await;
     status.is_some_and(|status| status.failed.is_none()) && !*state.stop.borrow()
 }
 

@@ -15,18 +15,18 @@ use super::{
     body::{Json, bad},
     routes::ErrorFormats,
 };
-use crate::admin_handle::AdminError;
+use crate::client::ClientError;
 
 /// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless [`format_error`]
 /// converts it.
 #[derive(Clone, Debug)]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     status: StatusCode,
     error: Error,
 }
 
 impl Problem {
-    pub(super) fn new(
+    pub(crate) fn new(
         status: StatusCode,
         code: &'static str,
         message: impl Into<String>,
@@ -156,13 +156,13 @@ impl std::fmt::Display for Problem {
     }
 }
 
-impl From<AdminError> for Problem {
-    fn from(error: AdminError) -> Self {
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
         match error {
-            AdminError::Busy => Self::busy(),
-            AdminError::Stopped => Self::stopped(),
-            AdminError::StorageFailed => Self::storage_failed(),
-            AdminError::Unavailable(outcome) => Self::unavailable(outcome),
+            ClientError::Busy => Self::busy(),
+            ClientError::Stopped => Self::stopped(),
+            ClientError::StorageFailed => Self::storage_failed(),
+            ClientError::Unavailable(outcome) => Self::unavailable(outcome),
         }
     }
 }

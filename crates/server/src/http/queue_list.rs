@@ -51,7 +51,7 @@ async fn list(
     query: RawQuery,
 ) -> Result<Response, Problem> {
     let pages = Pages::read(query.0.as_deref())?;
-    let mut vhosts = listing::vhosts(&state.admin).await?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
     if let Some(Path(name)) = vhost {
         vhosts.retain(|it| it.name == name);
         // A caller without access gets an empty list whether or not the virtual host exists.
@@ -73,7 +73,7 @@ async fn detailed(
     auth: AuthContext,
     query: RawQuery,
 ) -> Result<Response, Problem> {
-    let names = listing::vhosts(&state.admin)
+    let names = listing::vhosts(&state.client)
         .await?
         .into_iter()
         .map(|it| it.name);

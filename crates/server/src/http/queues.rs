@@ -34,7 +34,7 @@ use super::{
     routes::Routes,
     users::no_vhost,
 };
-use crate::admin_handle::AdminError;
+use crate::client::ClientError;
 
 type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
@@ -137,7 +137,7 @@ impl<'a> QueueRef<'a> {
         let request = admin_call::OpenVhost {
             name: vhost.to_owned(),
         };
-        let found = state.admin.ask(request).await?;
+        let found = state.client.ask(request).await?;
         let vhost = found.ok().ok_or_else(|| no_vhost(vhost))?;
         Ok(Self {
             state,
@@ -152,7 +152,7 @@ impl<'a> QueueRef<'a> {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
-        let outcome = self.state.admin.ask(request).await?;
+        let outcome = self.state.client.ask(request).await?;
         outcome.map_err(|QueueNotFound| self.not_found())
     }
 
@@ -161,13 +161,13 @@ impl<'a> QueueRef<'a> {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
-        let sample = self.state.admin.ask(request).await?;
+        let sample = self.state.client.ask(request).await?;
         sample.ok_or_else(|| self.not_found())
     }
 
     async fn describe(&self, vhost: &str) -> Result<(Missing, ListedQueue), Problem> {
         let state = self.state;
-        let walk = Walk::begin(&state.shard, &state.admin).await;
+        let walk = Walk::begin(&state.client).await;
         let unavailable = walk.unavailable_queues(Some(self.vhost)).await?;
         let found = unavailable.into_iter().find(|it| *it.name == *self.name);
         let (is_unavailable, sample) = match found {
@@ -201,12 +201,12 @@ impl<'a> QueueRef<'a> {
 
 async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
     let vhost = state.gate.fila_vhost().await;
-    let is_complete = Walk::begin(&state.shard, &state.admin).await.is_complete();
+    let is_complete = Walk::begin(&state.client).await.is_complete();
     let listed = match is_complete {
-        true => Some(state.admin.ask(admin_call::ListQueues { vhost }).await),
+        true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
         false => None,
     };
-    let Some(listed) = listed.filter(|it| !matches!(it, Err(AdminError::Unavailable(_)))) else {
+    let Some(listed) = listed.filter(|it| !matches!(it, Err(ClientError::Unavailable(_)))) else {
         return super::partial_list::of(&state, &auth.principal, vhost)
             .await
             .map(Json);
@@ -254,7 +254,7 @@ async fn inspect(
 ) -> Answer<Details> {
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
-    let alarms = *state.shard.alarms().borrow();
+    let alarms = state.node.alarms();
     Ok(Json(json::details(&vhost, &details, alarms)))
 }
 
@@ -270,13 +270,13 @@ async fn stats(
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let outcome = state.admin.ask(request).await?;
+    let outcome = state.client.ask(request).await?;
     let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
     let request = ServedKeys {
         queues: vec![queue.sample().await?.id],
         top: usize::MAX,
     };
-    let served = state.admin.ask(request).await?.pop().unwrap_or_default();
+    let served = state.client.ask(request).await?.pop().unwrap_or_default();
     // A queue may have a million keys.
     let stats = spawn_blocking(move || {
         let mut stats = json::stats(&stats);
@@ -299,7 +299,7 @@ async fn explain(
         name: name.clone(),
         message,
     };
-    let outcome = state.admin.ask(request).await?;
+    let outcome = state.client.ask(request).await?;
     let mut explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
     // A script's error can quote a message, which the `monitoring` tag alone must not reveal.
     let may = |it| auth.principal.has_permission(it, &vhost, &name);
@@ -329,7 +329,7 @@ async fn purge(
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let outcome = state.admin.ask(request).await?;
+    let outcome = state.client.ask(request).await?;
     let count = outcome.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => Problem::new(
@@ -382,7 +382,7 @@ async fn remove(
         if_unused: query.is("if-unused")?,
         if_empty: query.is("if-empty")?,
     };
-    let outcome = state.admin.ask(request).await?;
+    let outcome = state.client.ask(request).await?;
     outcome.map_err(|error| refused(error, || queue.not_found()))?;
     auth.audit_success("DeleteQueue", &queue.audit_name);
     Ok(StatusCode::NO_CONTENT.into_response())

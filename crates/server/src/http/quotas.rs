@@ -28,7 +28,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 /// The quotas that have a limit and that the caller may see.
 pub(super) async fn visible(state: &ApiState, auth: &AuthContext) -> Result<Vec<Quota>, Problem> {
-    let all = state.admin.ask(ListQuotas { subject: None }).await?;
+    let all = state.client.ask(ListQuotas { subject: None }).await?;
     let visible = all
         .iter()
         .filter(|it| auth.principal.can_see_quota(&it.subject));
@@ -97,12 +97,12 @@ async fn show(
 ) -> Result<Json<Quota>, Problem> {
     let kind = serde_json::from_value(kind.into()).unwrap_or_default();
     let subject = Some(find_subject(&state, &auth, &kind, &name).await?);
-    let found = state.admin.ask(ListQuotas { subject }).await?.pop();
+    let found = state.client.ask(ListQuotas { subject }).await?.pop();
     Ok(Json(describe(&state, &found.ok_or_else(Problem::stopped)?)))
 }
 
 fn describe(state: &ApiState, status: &QuotaStatus) -> Quota {
-    let (ledger, now) = (state.shard.quotas(), state.clock.now());
+    let (ledger, now) = (state.node.quotas(), state.clock.now());
     let limit = |resource: Resource| {
         let usage = match resource {
             Resource::Queues => Some(status.queues),

@@ -1,8 +1,9 @@
 //! Serves one HTTP connection.
 
-use axum::http::Method;
 use std::{
     convert::Infallible,
+    fmt,
+    pin::Pin,
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -13,7 +14,7 @@ use std::{
 use axum::{
     Router,
     body::Body,
-    http::{HeaderValue, Request, Response, Uri, header},
+    http::{HeaderValue, Method, Request, Response, Uri, header},
     response::IntoResponse,
 };
 use hyper::{
@@ -25,22 +26,19 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinSet};
 
 use super::{
-    ApiState, Fire,
+    ApiDeps, ApiState,
     activity::{Activity, RequestBody, ResponseBody},
     api,
     auth::Peer,
     cookie::OverTls,
-    fire::{self, Upgrade},
+    history, peers,
     problem::Problem,
     starting,
 };
-use crate::{
-    listen::{ConnectionSlot, Service, Socket},
-    server::is_set,
-};
+use crate::listen::{ConnectionSlot, Service, Socket, stop_requested};
 
 /// Timeout for a request head, including the idle time between requests on a keep-alive connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,32 +46,56 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// The HTTP listener's service.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub(crate) struct HttpService {
     state: Arc<ApiState>,
     /// Built for the first request, which keeps a broker that gets none smaller.
     router: OnceLock<TowerToHyperService<Router>>,
-    /// Settings for WebSocket connections; `None` if they are disabled.
-    fire: Option<Fire>,
+    web_socket: Option<Box<dyn UpgradeEndpoint>>,
 }
 
-/// The upgrade to perform after the last response.
-type Next = Mutex<Option<Upgrade>>;
+/// A path at which a connection switches from HTTP to another protocol.
+pub(crate) trait UpgradeEndpoint: fmt::Debug + Send + Sync {
+    /// The path of the handshake.
+    fn path(&self) -> &str;
+
+    /// Accepts a handshake.
+    ///
+    /// # Errors
+    /// The response that refuses it.
+    fn handshake(
+        &self,
+        request: &mut Request<Incoming>,
+        slot: Arc<ConnectionSlot>,
+        stop: watch::Receiver<bool>,
+    ) -> Result<(Response<()>, UpgradedConnection), Problem>;
+}
+
+/// Serves the other protocol, once the response to the handshake is sent.
+pub(crate) type UpgradedConnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// State shared by the requests of one connection.
-struct Client {
+struct HttpConnection {
     peer: Peer,
     tls: OverTls,
     slot: Arc<ConnectionSlot>,
     activity: Arc<Activity>,
-    next: Next,
+    upgraded: Mutex<Option<UpgradedConnection>>,
 }
 
-impl Server {
-    pub(crate) const fn new(state: Arc<ApiState>, fire: Option<Fire>) -> Self {
+impl HttpService {
+    /// Creates the service, and adds its background work to `tasks`.
+    pub(crate) fn start(
+        deps: ApiDeps,
+        web_socket: Option<Box<dyn UpgradeEndpoint>>,
+        tasks: &mut JoinSet<()>,
+    ) -> Self {
+        let state = Arc::new(ApiState::new(deps));
+        tasks.spawn(peers::serve_peers(Arc::clone(&state)));
+        tasks.spawn(history::record(Arc::clone(&state)));
         Self {
             state,
             router: OnceLock::new(),
-            fire,
+            web_socket,
         }
     }
 
@@ -82,17 +104,28 @@ impl Server {
         self.router.get_or_init(build)
     }
 
-    async fn answer(&self, client: &Client, mut request: Request<Incoming>) -> Response<Body> {
-        if !client.activity.on_work() {
+    async fn answer(
+        &self,
+        conn: &HttpConnection,
+        mut request: Request<Incoming>,
+    ) -> Response<Body> {
+        if !conn.activity.on_work() {
             return Problem::busy().into_response();
         }
         if let Err(problem) = starting::hold(&self.state, &mut request).await {
             return problem.into_response();
         }
-        if let Some(fire) = &self.fire
-            && request.uri().path() == fire::PATH
+        if let Some(endpoint) = &self.web_socket
+            && request.uri().path() == endpoint.path()
         {
-            return handshake(fire, &client.slot, &mut request, &client.next);
+            let (slot, stop) = (Arc::clone(&conn.slot), self.state.stop.clone());
+            return match endpoint.handshake(&mut request, slot, stop) {
+                Err(problem) => problem.into_response(),
+                Ok((response, upgraded)) => {
+                    *conn.upgraded.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgraded);
+                    response.map(|()| Body::empty())
+                }
+            };
         }
         // Here the slash would turn an empty exchange name into all of a user's exchanges.
         let is_ambiguous = request.method() == Method::DELETE
@@ -100,12 +133,10 @@ impl Server {
         if !is_ambiguous {
             trim_trailing_slash(request.uri_mut());
         }
-        request.extensions_mut().insert(client.peer);
-        request.extensions_mut().insert(client.tls);
-        request
-            .extensions_mut()
-            .insert(Arc::clone(&client.activity));
-        let activity = Arc::clone(&client.activity);
+        request.extensions_mut().insert(conn.peer);
+        request.extensions_mut().insert(conn.tls);
+        request.extensions_mut().insert(Arc::clone(&conn.activity));
+        let activity = Arc::clone(&conn.activity);
         let is_read = Arc::new(AtomicBool::new(request.body().is_end_stream()));
         let request = request.map(|body| RequestBody {
             body,
@@ -138,40 +169,23 @@ fn trim_trailing_slash(uri: &mut Uri) {
     }
 }
 
-fn handshake(
-    fire: &Fire,
-    slot: &ConnectionSlot,
-    request: &mut Request<Incoming>,
-    next: &Next,
-) -> Response<Body> {
-    match fire.handshake(request) {
-        Err(problem) => problem.into_response(),
-        Ok((response, upgrade)) => {
-            *next.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgrade);
-            // The connection now counts against the messaging limit instead.
-            drop(slot.take_permit());
-            response.map(|()| Body::empty())
-        }
-    }
-}
-
-impl Service for Server {
+impl Service for HttpService {
     async fn serve(
         self: Arc<Self>,
         socket: Socket,
         slot: Arc<ConnectionSlot>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let client = Client {
+        let conn = HttpConnection {
             peer: Peer(socket.peer_addr()),
             tls: OverTls(socket.is_tls()),
             activity: Activity::new(Arc::clone(&slot)),
-            slot: Arc::clone(&slot),
-            next: Next::default(),
+            slot,
+            upgraded: Mutex::default(),
         };
         let service = hyper::service::service_fn(|request| async {
-            let response = self.answer(&client, request).await;
-            let activity = Arc::clone(&client.activity);
+            let response = self.answer(&conn, request).await;
+            let activity = Arc::clone(&conn.activity);
             Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, activity)))
         });
         let served = http1::Builder::new()
@@ -183,11 +197,11 @@ impl Service for Server {
         let mut served = std::pin::pin!(served);
         let ended = tokio::select! {
             ended = served.as_mut() => ended,
-            () = client.activity.stalled() => {
+            () = conn.activity.stalled() => {
                 tracing::debug!("closed an HTTP connection whose client stalled");
                 return;
             }
-            () = is_set(&mut stop) => {
+            () = stop_requested(&mut stop) => {
                 served.as_mut().graceful_shutdown();
                 served.await
             }
@@ -196,13 +210,13 @@ impl Service for Server {
             tracing::debug!(%error, "an HTTP connection failed");
             return;
         }
-        let next = client
-            .next
+        let upgraded = conn
+            .upgraded
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        if let (Some(upgrade), Some(fire)) = (next, &self.fire) {
-            fire.serve_stream(upgrade, slot, stop).await;
+        if let Some(connection) = upgraded {
+            connection.await;
         }
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn hold<B>(state: &ApiState, request: &mut Request<B>) -> Resul
         return Ok(());
     }
     let own_state = state
-        .shard
+        .client
         .cluster()
         .map(|it| it.borrow().own_state.clone());
     let reason = match own_state {

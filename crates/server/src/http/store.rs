@@ -118,7 +118,7 @@ type Outcome = Result<Result<KvReply, KvError>, Problem>;
 impl<'a> Store<'a> {
     async fn open(state: &'a ApiState, name: &str) -> Result<Self, Problem> {
         let request = admin_call::OpenVhost { name: name.into() };
-        let vhost = state.admin.ask(request).await?.ok();
+        let vhost = state.client.ask(request).await?.ok();
         let vhost = vhost.ok_or_else(|| no_vhost(name))?;
         Ok(Self { state, vhost })
     }
@@ -156,7 +156,7 @@ impl<'a> Store<'a> {
             answer_bytes_max,
             op,
         };
-        Ok(self.state.admin.run_kv(request).await?)
+        Ok(self.state.client.run_kv(request).await?)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::users::{KeyedSemaphore, tenant_of};
 const REQUESTS_MAX: usize = 16;
 
 #[derive(Debug)]
-pub(crate) struct TenantRequests(KeyedSemaphore<String>);
+pub(super) struct TenantRequests(KeyedSemaphore<String>);
 
 impl Default for TenantRequests {
     fn default() -> Self {
@@ -24,7 +24,7 @@ pub(super) async fn admit(
     principal: &Principal,
     activity: &Activity,
 ) -> Result<Option<OwnedSemaphorePermit>, Problem> {
-    if principal.can_monitor() || state.shard.quotas().vhost_count() <= 1 {
+    if principal.can_monitor() || state.node.quotas().vhost_count() <= 1 {
         return Ok(None);
     }
     let vhost = match principal {

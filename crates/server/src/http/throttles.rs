@@ -47,8 +47,8 @@ async fn list(
             .map(str::to_owned),
         limit: PAGE_SIZE + 1,
     };
-    let mut throttles = state.admin.ask(request).await?;
-    let vhosts = listing::vhosts(&state.admin).await?;
+    let mut throttles = state.client.ask(request).await?;
+    let vhosts = listing::vhosts(&state.client).await?;
     let has_more = throttles.len() > PAGE_SIZE;
     throttles.truncate(PAGE_SIZE);
     let last = throttles.last().filter(|_| has_more);
@@ -65,7 +65,7 @@ async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Json<ThrottleState>, Problem> {
     auth.require_monitoring("ThrottleStats")?;
-    let vhosts = listing::vhosts(&state.admin).await?;
+    let vhosts = listing::vhosts(&state.client).await?;
     let id_of = |name: &str| {
         let found = vhosts.iter().find(|it| it.name == name);
         found.map(|it| it.id).ok_or_else(|| no_vhost(name))
@@ -79,7 +79,7 @@ async fn show(
         top_buckets: BUCKETS_MAX,
     };
     let stats = state
-        .admin
+        .client
         .ask(request)
         .await?
         .map_err(|ThrottleNotFound| {

@@ -84,13 +84,13 @@ async fn whoami(auth: AuthContext) -> Answer<Whoami> {
 /// All users, if the caller may list them.
 pub(super) fn users(state: &ApiState, auth: &AuthContext) -> Result<Vec<Arc<User>>, Problem> {
     auth.require_superadmin("ListUsers")?;
-    let newest = Arc::clone(&state.principals.borrow().users);
+    let newest = state.authenticator.newest().users;
     Ok(newest.iter().cloned().collect())
 }
 
 pub(super) fn find(state: &ApiState, auth: &AuthContext, name: &str) -> Result<Arc<User>, Problem> {
     auth.require_superadmin("GetUser")?;
-    let newest = Arc::clone(&state.principals.borrow().users);
+    let newest = state.authenticator.newest().users;
     let user = newest.find(name).cloned();
     user.ok_or_else(|| no_user(name))
 }
@@ -135,7 +135,7 @@ async fn without_permissions(
 }
 
 fn page(state: &ApiState, users: &[Arc<User>], query: &RawQuery) -> Answer<Listing<user::User>> {
-    let quotas = state.shard.quotas().table();
+    let quotas = state.node.quotas().table();
     let users = users.iter().map(|user| user_json(user, &quotas)).collect();
     let pages = Pages::read(query.0.as_deref())?;
     Ok(Json(pages.of(users, |it: &user::User| &it.name)?))
@@ -147,7 +147,7 @@ async fn one(
     Path(name): Path<String>,
 ) -> Answer<user::User> {
     let user = find(&state, &auth, &name)?;
-    Ok(Json(user_json(&user, &state.shard.quotas().table())))
+    Ok(Json(user_json(&user, &state.node.quotas().table())))
 }
 
 async fn put(
@@ -163,7 +163,7 @@ async fn put(
         Some(value) => limits::read(value).map_err(bad)?,
     };
     let mut password = password_of(&state, &body).await?;
-    let before = state.principals.borrow().users.find(&name).cloned();
+    let before = state.authenticator.newest().users.find(&name).cloned();
     // Setting the same hash again must not close the user's connections.
     if let (PasswordChange::Set(hash), Some(before)) = (&password, &before)
         && Authenticator::is_rehash_of(before, hash)
@@ -185,7 +185,7 @@ async fn put(
         password,
         tags,
     };
-    let result = state.admin.ask(admin_call::PutUser { new }).await?;
+    let result = state.client.ask(admin_call::PutUser { new }).await?;
     let is_new = result.map_err(put_refused)?;
     auth.audit_success("PutUser", &name);
     if !changes.is_empty() {
@@ -246,7 +246,7 @@ async fn remove(
 ) -> Done {
     auth.require_superadmin("DeleteUser")?;
     let request = admin_call::DeleteUser { name: name.clone() };
-    let result = state.admin.ask(request).await?;
+    let result = state.client.ask(request).await?;
     result.map_err(|UserNotFound| no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -262,7 +262,7 @@ async fn bulk_delete(State(state): State<Arc<ApiState>>, auth: AuthContext, body
     let names = names.iter().filter(|name| known.find(name).is_some());
     for name in names.collect::<BTreeSet<_>>() {
         let request = admin_call::DeleteUser { name: name.clone() };
-        if state.admin.ask(request).await?.is_ok() {
+        if state.client.ask(request).await?.is_ok() {
             auth.audit_success("DeleteUser", name);
         }
     }

@@ -53,7 +53,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 /// The virtual host of that name. The caller must have checked the client's access to it.
 pub(super) async fn find(state: &ApiState, name: &str) -> Result<VhostInfo, Problem> {
-    let all = listing::vhosts(&state.admin).await?;
+    let all = listing::vhosts(&state.client).await?;
     let found = all.into_iter().find(|it| it.name == name);
     found.ok_or_else(|| no_vhost(name))
 }
@@ -71,7 +71,7 @@ pub(super) async fn visible(
         return Ok(vec![find(state, &name).await?]);
     }
     auth.check(auth.principal.can_manage(), action, "")?;
-    let mut all = listing::vhosts(&state.admin).await?;
+    let mut all = listing::vhosts(&state.client).await?;
     all.retain(|it| auth.principal.can_see_vhost(&it.name));
     Ok(all)
 }
@@ -103,7 +103,7 @@ async fn describe(
     auth: &AuthContext,
     name: Option<&str>,
 ) -> Result<Vec<Vhost>, Problem> {
-    let mut all = state.admin.ask(ListVhostMetadata {}).await?;
+    let mut all = state.client.ask(ListVhostMetadata {}).await?;
     all.retain(|(it, _)| {
         name.is_none_or(|name| name == it.name) && auth.principal.can_see_vhost(&it.name)
     });
@@ -142,7 +142,7 @@ fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths, unavailab
 }
 
 async fn metadata_of(state: &ApiState, name: &str) -> Result<Option<VhostMetadata>, Problem> {
-    let mut all = state.admin.ask(ListVhostMetadata {}).await?.into_iter();
+    let mut all = state.client.ask(ListVhostMetadata {}).await?.into_iter();
     Ok(all.find(|(it, _)| it.name == name).map(|(_, it)| it))
 }
 
@@ -157,7 +157,7 @@ async fn put(
     let before = metadata_of(&state, &name).await?;
     let is_new = before.is_none();
     let request = admin_call::CreateVhost { name: name.clone() };
-    let result = state.admin.ask(request).await?;
+    let result = state.client.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("CreateVhost", &name);
     if is_new && let Some(creator) = &auth.login {
@@ -168,7 +168,7 @@ async fn put(
     if metadata != before {
         let vhost = find(&state, &name).await?.id;
         let result = state
-            .admin
+            .client
             .ask(SetVhostMetadata { vhost, metadata })
             .await?;
         result.map_err(|error| refused(error, || no_vhost(&name)))?;
@@ -191,7 +191,7 @@ async fn remove(
         return Err(bad(text));
     }
     let request = admin_call::DeleteVhost { name: name.clone() };
-    let result = state.admin.ask(request).await?;
+    let result = state.client.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("DeleteVhost", &name);
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -9,16 +9,14 @@
 
 mod eviction;
 mod socket;
-mod stream;
-mod web_socket;
 
 pub(crate) use eviction::{Busy, ConnectionSlot};
 pub(crate) use socket::{Socket, TlsDetails};
-pub(crate) use stream::Stream;
-pub(crate) use web_socket::{MessageLimits, WebSocket};
 
 use std::{collections::HashMap, fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
+use rustls::ServerConfig;
+use tanda_engine::Millis;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -30,8 +28,6 @@ use tokio_rustls::TlsAcceptor;
 use crate::{
     connection_limit::{ConnectionLimit, Permit, RejectionCounter},
     open_files,
-    server::is_set,
-    tls::Certificates,
 };
 
 use eviction::IdleClock;
@@ -74,9 +70,18 @@ pub(crate) struct ListenerConfig {
     /// The option that sets the limit.
     pub(crate) limit_option: &'static str,
     /// The certificates, if this is a TLS listener.
-    pub(crate) tls: Option<Arc<Certificates>>,
+    pub(crate) tls: Option<watch::Receiver<TlsConfig>>,
     /// Timeout for the TLS handshake.
     pub(crate) handshake_timeout: Duration,
+}
+
+/// The certificates and TLS settings for new connections.
+#[derive(Debug)]
+pub(crate) struct TlsConfig {
+    /// The settings of each handshake.
+    pub(crate) server: Arc<ServerConfig>,
+    /// The earliest expiry in the certificate chain.
+    pub(crate) expires_at: Millis,
 }
 
 #[derive(Debug)]
@@ -112,7 +117,7 @@ impl<S: Service> AcceptLoop<S> {
                     }
                 },
                 Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
-                () = is_set(&mut stop) => break,
+                () = stop_requested(&mut stop) => break,
             }
         }
         let Self {
@@ -213,6 +218,12 @@ impl<S: Service> AcceptLoop<S> {
     }
 }
 
+/// Returns once the broker has been asked to stop.
+pub(crate) async fn stop_requested(stop: &mut watch::Receiver<bool>) {
+    // An error means that the server was dropped, which also means stop.
+    drop(stop.wait_for(|stop| *stop).await);
+}
+
 fn log_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
         tracing::error!(%error, "bug: a connection task panicked; other connections continue");
@@ -227,7 +238,7 @@ impl ListenerConfig {
             tls: self
                 .tls
                 .as_ref()
-                .map(|tls| TlsAcceptor::from(tls.current())),
+                .map(|tls| TlsAcceptor::from(Arc::clone(&tls.borrow().server))),
             timeout: self.handshake_timeout,
         }
     }

@@ -53,7 +53,7 @@ impl Socket {
     }
 
     /// The peer's verified TLS certificate.
-    pub(super) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
+    pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         match &self.kind {
             Kind::Plain(_) => None,
             Kind::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
@@ -69,11 +69,11 @@ impl Socket {
         self.socket().peer_addr().ok()
     }
 
-    pub(super) fn local_addr(&self) -> Option<SocketAddr> {
+    pub(crate) fn local_addr(&self) -> Option<SocketAddr> {
         self.socket().local_addr().ok()
     }
 
-    pub(super) fn tls_details(&self) -> Option<TlsDetails> {
+    pub(crate) fn tls_details(&self) -> Option<TlsDetails> {
         let Kind::Tls(stream) = &self.kind else {
             return None;
         };
@@ -84,7 +84,7 @@ impl Socket {
         })
     }
 
-    pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.unread {
             return Poll::Ready(Ok(()));
         }
@@ -92,13 +92,13 @@ impl Socket {
     }
 
     /// Whether the peer has closed its side, even if data is still unread.
-    pub(super) fn is_read_closed(&self) -> bool {
+    pub(crate) fn is_read_closed(&self) -> bool {
         let ready = pin!(self.socket().ready(Interest::READABLE));
         let polled = ready.poll(&mut Context::from_waker(Waker::noop()));
         matches!(polled, Poll::Ready(Ok(ready)) if ready.is_read_closed())
     }
 
-    pub(super) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(crate) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.socket().poll_write_ready(cx)
     }
 

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use tanda_engine::{ConnId, Millis};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, ServerFacts};
 
-use super::{SessionConfigs, protocol::Protocol};
-use crate::{
-    clock::Clock, connection_limit::ConnectionLimit, listen::Stream, node_key::NodeKey, platform,
-};
+use super::{SessionConfigs, protocol::Protocol, stream::Stream};
+use crate::{clock::Clock, connection_limit::ConnectionLimit, node_key::NodeKey, platform};
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {

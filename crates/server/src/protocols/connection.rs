@@ -37,9 +37,10 @@ use super::{
     output::Output,
     protocol::{Protocol, ProtocolService},
     registration::Registration,
+    stream::Stream,
 };
 use crate::{
-    listen::{Busy, ConnectionSlot, Stream},
+    listen::{Busy, ConnectionSlot},
     registry::Presence,
     shard::Mailbox,
     users::Authenticated,

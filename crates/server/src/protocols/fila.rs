@@ -3,8 +3,7 @@
 use tanda_engine::{ConnId, Millis};
 use tanda_session::fila::{FilaSession, SessionConfig};
 
-use super::{SessionConfigs, protocol::Protocol};
-use crate::listen::Stream;
+use super::{SessionConfigs, protocol::Protocol, stream::Stream};
 
 #[derive(Debug)]
 pub(crate) struct Fila {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tanda_engine::{ConnId, Millis};
 use tanda_session::firemq::{FireConfig, FireSession};
 
-use super::protocol::Protocol;
-use crate::{listen::Stream, users::CertificateUsers};
+use super::{protocol::Protocol, stream::Stream};
+use crate::tls::CertificateUsers;
 
 #[derive(Debug)]
 pub(crate) struct Fire {

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use tanda_session::Buffers;
 use tokio::io::AsyncReadExt;
 
-use crate::listen::Stream;
+use super::stream::Stream;
 
 /// Buffer size for the first read after an idle period.
 const READ_BYTES_MIN: usize = 4 << 10;

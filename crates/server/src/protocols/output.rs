@@ -6,8 +6,7 @@ use bytes::Buf;
 use tanda_session::{Session, Work};
 use tokio::time::Instant;
 
-use super::blocking;
-use crate::listen::Stream;
+use super::{blocking, stream::Stream};
 
 #[derive(Debug, Default)]
 pub(super) struct Output {

@@ -6,11 +6,11 @@ use tanda_engine::{ConnId, Millis};
 use tanda_session::Session;
 use tokio::sync::watch;
 
-use super::{connection::Connection, memory::ConnectionMemory};
+use super::{connection::Connection, memory::ConnectionMemory, stream::Stream};
 use crate::{
     audit::Audit,
     clock::Clock,
-    listen::{ConnectionSlot, Service, Socket, Stream},
+    listen::{ConnectionSlot, Service, Socket},
     registry::Registry,
     shard::Shard,
     users::Authenticator,

@@ -4,26 +4,25 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
 use tanda_session::amaquet::{AmaquetConfig, Dialect};
+use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tokio::{sync::watch, task::JoinSet};
 
-use super::{
-    Gate, is_set,
-    sockets::{self, Socket, SocketPair, Sockets},
-};
+use super::sockets::{self, Socket, SocketPair, Sockets};
 use crate::{
-    admin_handle::AdminHandle,
+    client::LocalClient,
     clock::{Clock, ClockWatcher},
     config::Config,
     connection_limit::ConnectionLimit,
     disk::RealDisk,
     http,
-    listen::{AcceptLoop, ListenerConfig},
+    listen::{AcceptLoop, ListenerConfig, TlsConfig, stop_requested},
     node_key::NodeKey,
-    protocols::{self, Protocol, SessionConfigs, SharedContext},
+    protocols::{self, FireEndpoint, MessageLimits, Protocol, SessionConfigs, SharedContext},
     settings,
-    shard::Shard,
-    tls::Certificates,
-    users::{Authenticator, CertificateUsers},
+    shard::{NodeMonitor, Shard},
+    startup_gate::StartupGate,
+    tls::CertificateUsers,
+    users::Authenticator,
 };
 
 /// Time for connections to finish at shutdown.
@@ -35,14 +34,14 @@ pub(super) struct ListenerDeps {
     pub(super) clock: Clock,
     pub(super) clock_watcher: Arc<ClockWatcher>,
     pub(super) shard: Shard,
-    pub(super) admin: AdminHandle,
+    pub(super) client: LocalClient,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) node_key: Arc<NodeKey>,
     pub(super) disk: Arc<RealDisk>,
-    pub(super) certificates: Option<Arc<Certificates>>,
+    pub(super) tls: Option<watch::Receiver<TlsConfig>>,
     pub(super) addresses: Vec<(&'static str, SocketAddr)>,
     pub(super) http_connections_max: u32,
-    pub(super) gate: Gate,
+    pub(super) gate: StartupGate,
     pub(super) stop: watch::Receiver<bool>,
 }
 
@@ -95,8 +94,12 @@ impl Listeners<'_> {
             })
         });
         self.open_amaquet(amaquet, native, &messaging);
-        let over_web = (!config.no_firemq_ws).then(|| http::Fire {
-            limits: settings::web_messages(config),
+        let over_web = (!config.no_firemq_ws).then(|| FireEndpoint {
+            // Each WebSocket message is one FireMQ frame.
+            limits: MessageLimits {
+                unauthenticated_bytes_max: settings::count(MAX_FRAME_BEFORE_WELCOME),
+                bytes_max: settings::usize_of(config.limits_firemq_max_frame),
+            },
             hosts: config.http_hosts.clone(),
             origins: config.firemq_ws_origins.clone(),
             config: fire,
@@ -140,7 +143,12 @@ impl Listeners<'_> {
     }
 
     /// HTTP accepts at once, for health checks, and holds other requests itself.
-    fn open_http(&mut self, sockets: SocketPair, messaging: &Messaging, fire: Option<http::Fire>) {
+    fn open_http(
+        &mut self,
+        sockets: SocketPair,
+        messaging: &Messaging,
+        fire: Option<FireEndpoint>,
+    ) {
         let count = sockets.iter().flatten().count();
         // A node of a cluster answers the other nodes even without an HTTP listener.
         if count == 0 && self.deps.config.cluster_listen.is_none() {
@@ -149,10 +157,9 @@ impl Listeners<'_> {
         // A listener evicts only its own connections, so each has its own share of the limit.
         let share = settings::count(self.deps.http_connections_max) / count.max(1);
         let limits: Vec<_> = (0..count).map(|_| ConnectionLimit::new(share)).collect();
-        let state = Arc::new(self.deps.api_state(messaging, limits.clone()));
-        self.helpers.spawn(http::serve_peers(Arc::clone(&state)));
-        self.helpers.spawn(http::History::record(&state));
-        let service = Arc::new(http::Server::new(state, fire));
+        let deps = self.deps.api_deps(messaging, limits.clone());
+        let fire = fire.map(|it| Box::new(it) as _);
+        let service = Arc::new(http::HttpService::start(deps, fire, self.helpers));
         for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
             let config = (self.deps).listener(&socket, limit, "the limit of HTTP connections");
             let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener);
@@ -177,7 +184,7 @@ impl Listeners<'_> {
             self.accept_loops.spawn(async move {
                 let fila_vhost = tokio::select! {
                     vhost = gate.fila_vhost() => vhost,
-                    () = is_set(&mut stop) => return,
+                    () = stop_requested(&mut stop) => return,
                 };
                 let service = Arc::new(commons.service(protocol(fila_vhost)));
                 let accepting = AcceptLoop::new(config, service, socket.listener);
@@ -209,37 +216,25 @@ impl ListenerDeps {
         }
     }
 
-    fn api_state(
-        &self,
-        messaging: &Messaging,
-        limits: Vec<Arc<ConnectionLimit>>,
-    ) -> http::ApiState {
+    fn api_deps(&self, messaging: &Messaging, limits: Vec<Arc<ConnectionLimit>>) -> http::ApiDeps {
         let listeners = self.addresses.iter().filter(|it| it.0 != sockets::CLUSTER);
         let listeners = listeners.map(|&(name, addr)| http::Listener { name, addr });
-        http::ApiState {
+        http::ApiDeps {
             clock_watcher: Arc::clone(&self.clock_watcher),
-            browsing: http::Browsing::default(),
-            principals: self.shard.principals(),
             authenticator: Arc::clone(&self.authenticator),
-            sessions: http::Sessions::default(),
-            shard: self.shard.clone(),
-            admin: self.admin.clone(),
+            node: NodeMonitor::new(self.shard.clone(), Arc::clone(&self.disk)),
+            rpc: self.shard.rpc().cloned(),
+            client: self.client.clone(),
             clock: self.clock.clone(),
             config: Arc::clone(&self.config),
             audit: Arc::clone(&messaging.commons.audit),
             registry: Arc::clone(&messaging.commons.registry),
-            fila: Arc::clone(&messaging.limit),
+            messaging_limit: Arc::clone(&messaging.limit),
             gate: self.gate.clone(),
-            connections: limits,
+            http_limits: limits,
             listeners: listeners.collect(),
             stop: self.stop.clone(),
-            disk: Arc::clone(&self.disk),
-            certificates: self.certificates.clone(),
-            tenant_requests: Default::default(),
-            census: http::Census::default(),
-            counter_history: Arc::default(),
-            connection_lists: Default::default(),
-            history: Arc::default(),
+            tls: self.tls.clone(),
         }
     }
 
@@ -253,7 +248,7 @@ impl ListenerDeps {
             name: socket.name,
             connection_limit,
             limit_option,
-            tls: self.certificates.clone().filter(|_| socket.tls),
+            tls: self.tls.clone().filter(|_| socket.tls),
             handshake_timeout: self.config.limits_handshake_timeout,
         }
     }

@@ -22,8 +22,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 type Progress<'a> = &'a mut dyn FnMut(RecoveryProgress);
 
-pub(crate) struct Recovery<'a> {
-    pub(crate) config: &'a Config,
+pub(super) struct Recovery<'a> {
+    pub(super) config: &'a Config,
     pub(super) data_dir: &'a DataDir,
     pub(super) segment_bytes: u64,
     pub(super) notifier: &'a Notifier,
@@ -31,7 +31,7 @@ pub(crate) struct Recovery<'a> {
 
 impl Recovery<'_> {
     /// `open` recovers a single node or a member of a cluster.
-    pub(crate) fn run<T>(
+    pub(super) fn run<T>(
         &self,
         open: impl FnOnce(Arc<RealDisk>, NodeConfig, Progress<'_>) -> Result<T, OpenError>,
     ) -> Result<T, StartError> {

@@ -40,23 +40,23 @@ impl Setup {
     pub(super) async fn run(&self) -> Result<(), StartError> {
         let ListenerDeps {
             config,
-            admin,
+            client,
             authenticator,
             ..
         } = &self.deps;
         if let Some(secret) = &self.bootstrap_secret {
-            let created = keys::bootstrap(admin, secret).await;
+            let created = keys::bootstrap(client, secret).await;
             created.map_err(StartError::Bootstrap)?;
         }
         let users = authenticator.newest().users;
-        if !users::seed(admin, &users, config.default_user.as_ref()).await {
+        if !users::seed(client, &users, config.default_user.as_ref()).await {
             return Err(StartError::Bootstrap(BootstrapError::Storage));
         }
         self.init_guest_rules();
-        let fila_vhost = definitions::ensure_vhost(&config.fila_vhost, admin).await;
+        let fila_vhost = definitions::ensure_vhost(&config.fila_vhost, client).await;
         let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
         let broker = definitions::Broker {
-            admin,
+            client,
             authenticator,
         };
         let created = definitions::ensure_users(&config.users, broker).await;
@@ -75,7 +75,7 @@ impl Setup {
 
     /// Runs the setup once there is a quorum, and resumes it whenever the quorum returns.
     pub(super) async fn run_in_cluster(mut self, view: View) -> Result<(), StartError> {
-        self.deps.admin = self.deps.admin.retrying();
+        self.deps.client = self.deps.client.retrying();
         let is_restart = !matches!(view.borrow().own_state, OwnState::Joining(_));
         let setup = async {
             self.wait_for_turn(view.clone()).await;

@@ -25,6 +25,7 @@ mod member_driver;
 mod members;
 mod memory_report;
 mod meta_parts;
+mod monitor;
 mod outboxes;
 mod pace;
 mod pieces;
@@ -65,6 +66,7 @@ pub(crate) use self::{
     counters::{Monotonic, NodeTotals},
     inbox::InboxLimits,
     mailbox::Mailbox,
+    monitor::NodeMonitor,
 };
 use self::{
     counters::NodeCounters,
@@ -99,9 +101,6 @@ type ShardTaken<D> = Taken<Finished<D>, Control<D>>;
 /// never wait for entries.
 const PACKET_BYTES_MAX: u32 = 32 << 20;
 const SMALL_PACKET_BYTES: u32 = 8 << 10;
-
-/// Longer than any call to a healthy disk.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longer than a backup's snapshot takes, even on a very large broker.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -171,6 +170,7 @@ pub(crate) struct Shard {
 pub(crate) struct Threads(Vec<JoinHandle<()>>);
 
 impl Shard {
+    /// The identity of this process and its cluster.
     pub(crate) fn identity(&self) -> Identity {
         let view = self.cluster.as_ref().map(|it| Arc::clone(&it.borrow()));
         self.instance.identity(view.as_deref())
@@ -381,40 +381,6 @@ impl Shard {
     /// Wakes the shard for cheap requests. Must run while there are connections; never returns.
     pub(crate) async fn gather(self) {
         gather::run(&self.inbox).await;
-    }
-
-    /// The status of all groups on this node; `None` if one does not reply within
-    /// [`STATUS_TIMEOUT`].
-    pub(crate) async fn snapshot(&self) -> Option<ShardStatus> {
-        let ask = |inbox: &Arc<ShardInbox<RealDisk>>| {
-            let (reply, answer) = oneshot::channel();
-            inbox.ask(Control::Status(reply));
-            timeout(STATUS_TIMEOUT, answer)
-        };
-        let (own, replicas): (_, Vec<_>) = (
-            ask(&self.inbox),
-            self.members.replicas().iter().map(ask).collect(),
-        );
-        let mut status = own.await.ok()?.ok()?;
-        for answer in replicas {
-            // A replica that was discarded meanwhile does not answer.
-            if let Ok(it) = answer.await.ok()? {
-                status.node.add(it.node);
-                status.local_alarms = status.local_alarms.or(it.local_alarms);
-                status.failed = status.failed.or(it.failed);
-            }
-        }
-        if self.cluster.is_some() {
-            let totals = self.totals();
-            status.node.read_errors = totals.read_errors;
-            status.node.snapshot_failures = totals.snapshot_failures;
-        }
-        Some(status)
-    }
-
-    /// What this node of a cluster has counted since its start.
-    pub(crate) fn totals(&self) -> NodeTotals {
-        self.counters.totals()
     }
 
     /// A backup of everything that a group has confirmed so far, from this node's replica, to be

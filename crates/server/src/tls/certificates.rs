@@ -1,24 +1,24 @@
 //! The current TLS certificates, and their reloading.
 
-use std::{
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use rustls::ServerConfig;
-use tanda_engine::Millis;
-use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
+use tokio::{
+    sync::{Notify, watch},
+    task::spawn_blocking,
+    time::timeout,
+};
 
 use super::{
     error::TlsFileError,
-    files::{Loaded, Stamps, TlsFiles},
+    files::{Stamps, TlsFiles},
 };
+use crate::listen::TlsConfig;
 
 /// The TLS configuration for new connections.
 #[derive(Debug)]
 pub(crate) struct Certificates {
     files: TlsFiles,
-    current: RwLock<Loaded>,
+    current: watch::Sender<TlsConfig>,
     reload_requested: Notify,
 }
 
@@ -28,31 +28,17 @@ impl Certificates {
     /// # Errors
     /// Names the first unusable file.
     pub(crate) fn load(files: TlsFiles) -> Result<Arc<Self>, TlsFileError> {
-        let loaded = files.load()?;
-        warn(&loaded.warnings);
+        let (config, warnings) = files.load()?;
+        warn(&warnings);
         Ok(Arc::new(Self {
             files,
-            current: RwLock::new(loaded),
+            current: watch::Sender::new(config),
             reload_requested: Notify::new(),
         }))
     }
 
-    pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        Arc::clone(
-            &self
-                .current
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .config,
-        )
-    }
-
-    /// When the certificate chain in use expires.
-    pub(crate) fn expires_at(&self) -> Millis {
-        self.current
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .expires_at
+    pub(crate) fn current(&self) -> watch::Receiver<TlsConfig> {
+        self.current.subscribe()
     }
 
     /// Schedules a reload, whether or not the files have changed.
@@ -87,9 +73,9 @@ impl Certificates {
     async fn replace(self: &Arc<Self>) {
         let this = Arc::clone(self);
         match spawn_blocking(move || this.files.load()).await {
-            Ok(Ok(loaded)) => {
-                warn(&loaded.warnings);
-                *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+            Ok(Ok((config, warnings))) => {
+                warn(&warnings);
+                self.current.send_replace(config);
                 tracing::info!("reloaded the TLS certificate; new connections use it");
             }
             Ok(Err(error)) => tracing::error!(

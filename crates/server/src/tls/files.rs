@@ -24,7 +24,10 @@ use super::{
     error::{TlsFileError, TlsFileProblem},
     validity::{certificate_warning, expiry},
 };
-use crate::config::{ClientAuth, Config};
+use crate::{
+    config::{ClientAuth, Config},
+    listen::TlsConfig,
+};
 
 /// Size limit for a certificate chain, key or CA bundle.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -39,14 +42,6 @@ pub(crate) struct TlsFiles {
     key: PathBuf,
     client_ca: Option<PathBuf>,
     client_auth: ClientAuth,
-}
-
-#[derive(Debug)]
-pub(crate) struct Loaded {
-    pub(crate) config: Arc<ServerConfig>,
-    pub(crate) warnings: Vec<String>,
-    /// The earliest expiry in the certificate chain.
-    pub(crate) expires_at: Millis,
 }
 
 /// Each file's modification time in ns, length, inode and device, for change detection. This also
@@ -65,11 +60,11 @@ impl TlsFiles {
         })
     }
 
-    /// Reads all files and checks that they are consistent.
+    /// Reads all files and checks that they are consistent. Also returns any warnings.
     ///
     /// # Errors
     /// Names the first unusable file and the reason.
-    pub(crate) fn load(&self) -> Result<Loaded, TlsFileError> {
+    pub(crate) fn load(&self) -> Result<(TlsConfig, Vec<String>), TlsFileError> {
         let provider = Arc::new(ring::default_provider());
         let mut warnings = Vec::new();
         let certified = self.certified(&provider, &mut warnings)?;
@@ -82,11 +77,11 @@ impl TlsFiles {
             Some(path) => builder.with_client_cert_verifier(self.verifier(path, provider)?),
         };
         let config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
-        Ok(Loaded {
-            config: Arc::new(config),
-            warnings,
+        let config = TlsConfig {
+            server: Arc::new(config),
             expires_at: expires_at.unwrap_or(Millis::NEVER),
-        })
+        };
+        Ok((config, warnings))
     }
 
     pub(super) fn stamps(&self) -> Stamps {

@@ -10,12 +10,13 @@ mod certificates;
 mod error;
 mod files;
 mod subject;
+mod users;
 mod validity;
 
 pub(crate) use certificates::Certificates;
 pub use error::{TlsFileError, TlsFileProblem};
 pub(crate) use files::TlsFiles;
-pub(crate) use subject::user_names;
+pub(crate) use users::CertificateUsers;
 
 use crate::config::Config;
 
@@ -28,5 +29,5 @@ pub fn check_tls_files(config: &Config) -> Result<Vec<String>, TlsFileError> {
     let Some(files) = TlsFiles::of(config) else {
         return Ok(Vec::new());
     };
-    files.load().map(|loaded| loaded.warnings)
+    files.load().map(|(_, warnings)| warnings)
 }

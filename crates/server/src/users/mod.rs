@@ -12,7 +12,6 @@
 mod attempts;
 mod authenticated;
 mod authenticator;
-mod certificate;
 mod identity;
 mod key_identity;
 mod keyed_semaphore;
@@ -28,7 +27,6 @@ mod tags;
 
 pub(crate) use authenticated::{Authenticated, Renewal};
 pub(crate) use authenticator::Authenticator;
-pub(crate) use certificate::CertificateUsers;
 pub(crate) use key_identity::KeyIdentity;
 pub(crate) use keyed_semaphore::KeyedSemaphore;
 pub(crate) use open_listeners::open_listeners_warning;

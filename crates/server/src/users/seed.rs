@@ -6,14 +6,14 @@ use tanda_engine::{
 };
 
 use super::password;
-use crate::{admin_handle::AdminHandle, config::DefaultUser};
+use crate::{client::LocalClient, config::DefaultUser};
 
 /// The default user's name and password.
 pub(crate) const GUEST: &str = "guest";
 
 /// Creates the first user, once per data directory. Returns false if the user cannot be stored.
 pub(crate) async fn seed(
-    admin: &AdminHandle,
+    client: &LocalClient,
     users: &UserTable,
     configured: Option<&DefaultUser>,
 ) -> bool {
@@ -27,7 +27,7 @@ pub(crate) async fn seed(
         return true;
     }
     let user = configured.cloned().unwrap_or_default();
-    let is_stored = create(admin, &user).await.is_some();
+    let is_stored = create(client, &user).await.is_some();
     if is_stored && configured.is_some() {
         tracing::info!(
             user = user.name,
@@ -38,7 +38,7 @@ pub(crate) async fn seed(
     is_stored
 }
 
-async fn create(admin: &AdminHandle, user: &DefaultUser) -> Option<()> {
+async fn create(client: &LocalClient, user: &DefaultUser) -> Option<()> {
     let hash = password::hash(user.password.as_bytes())?;
     let new = || NewUser {
         name: user.name.clone(),
@@ -47,9 +47,9 @@ async fn create(admin: &AdminHandle, user: &DefaultUser) -> Option<()> {
     };
     if user.vhost != "/" {
         let name = user.vhost.clone();
-        let created = admin.ask(admin_call::CreateVhost { name }).await;
+        let created = client.ask(admin_call::CreateVhost { name }).await;
         created.ok()?.ok()?;
-        let put = admin.ask(admin_call::PutUser { new: new() }).await;
+        let put = client.ask(admin_call::PutUser { new: new() }).await;
         put.ok()?.ok()?;
         let new = NewVhostPermissions {
             user: user.name.clone(),
@@ -60,11 +60,11 @@ async fn create(admin: &AdminHandle, user: &DefaultUser) -> Option<()> {
                 read: ".*".into(),
             },
         };
-        let set = admin.ask(admin_call::SetPermissions { new }).await;
+        let set = client.ask(admin_call::SetPermissions { new }).await;
         set.ok()?.ok()?;
     }
     // This marks the directory as seeded, so it comes last: after a crash, every step is repeated.
     // It creates the user, with all permissions on `/`, only if the user does not exist.
-    let seeded = admin.ask(admin_call::SeedUser { new: new() }).await;
+    let seeded = client.ask(admin_call::SeedUser { new: new() }).await;
     seeded.ok()?.ok().map(drop)
 }

@@ -19,8 +19,7 @@ use super::{
 };
 use crate::{
     connection_limit::ConnectionLimit,
-    listen::{ConnectionSlot, Service, Socket},
-    server::is_set,
+    listen::{ConnectionSlot, Service, Socket, stop_requested},
 };
 
 /// Authenticated connections: four lanes from each of many more nodes than a cluster has.
@@ -147,7 +146,7 @@ impl<R: Receiver> Service for Acceptor<R> {
                     self.report(&peer.ip().to_string(), &failure);
                 }
             }
-            () = is_set(&mut stop) => {}
+            () = stop_requested(&mut stop) => {}
         }
     }
 }

@@ -1,8 +1,32 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use tanda_engine::{Membership, NodeInfo, NodeRole, NodeView};
 use tokio::time::{Instant, sleep};
 
 use super::*;
+
+fn view_of(own: u64) -> ClusterView {
+    let node = |id| NodeView {
+        id: NodeId(id),
+        info: NodeInfo::default(),
+        membership: Membership::Voter,
+        is_draining: false,
+        is_reachable: true,
+        is_disk_short: false,
+        is_memory_short: false,
+        is_caught_up: true,
+        is_damaged: false,
+        role: NodeRole::Follower,
+        lag_entries: 0,
+        clock_skew_ms: 0,
+    };
+    ClusterView {
+        own_id: Some(NodeId(own)),
+        version: 2,
+        nodes: [1, 2].map(node).into(),
+        ..ClusterView::default()
+    }
+}
 
 /// Nodes 1 and 2. Node 2 takes three seconds to answer with as many bytes as the method says.
 struct Pair {
@@ -16,7 +40,7 @@ impl Pair {
     /// The packet with the number `n` arrives `copies(n)` times.
     fn new(copies: fn(usize) -> usize) -> Self {
         let (sender, mut packets) = mpsc::unbounded_channel();
-        let views = [1, 2].map(|id| watch::Sender::new(Arc::new(crate::http::test_view(id))));
+        let views = [1, 2].map(|id| watch::Sender::new(Arc::new(view_of(id))));
         let nodes = views.each_ref().map(|view| {
             let sender = sender.clone();
             let send = Arc::new(move |packet: Packet| drop(sender.send(packet)));

@@ -16,7 +16,7 @@ use super::{
     store,
 };
 use crate::{
-    admin_handle::AdminError,
+    client::ClientError,
     definitions::{
         Item,
         report::{Report, quote},
@@ -154,17 +154,17 @@ impl<'a> PolicyImport<'a> {
     /// Stores the remaining changes, and returns those that the broker accepted.
     pub(in crate::definitions) async fn store(
         mut self,
-        admin: &mut impl Admin,
+        client: &mut impl Admin,
         vhost: VhostId,
-    ) -> Result<Vec<PolicyEntry>, AdminError> {
+    ) -> Result<Vec<PolicyEntry>, ClientError> {
         let one_by_one =
-            admin.cluster_version() < store::ENTRIES_VERSION && self.is_safe_in_order();
+            client.cluster_version() < store::ENTRIES_VERSION && self.is_safe_in_order();
         let mut accepted = Vec::new();
         while !self.changes.is_empty() {
             let count = if one_by_one { 1 } else { self.changes.len() };
             let batch: Vec<_> = self.changes.drain(..count).collect();
             let entries = batch.iter().map(|it| it.entry.clone()).collect();
-            let result = store::set(admin, vhost, entries).await?;
+            let result = store::set(client, vhost, entries).await?;
             for it in batch {
                 if let Err(error) = &result {
                     self.report.refused.add(&it.label, &error.text);

@@ -9,7 +9,7 @@ use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{loss::QueueChange, store};
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     listing,
 };
 
@@ -30,15 +30,15 @@ impl Proposal {
     /// If the broker or one of its groups does not reply.
     pub(crate) async fn losses(
         self,
-        admin: &AdminHandle,
+        client: &LocalClient,
         vhost: &VhostInfo,
-    ) -> Result<Result<Vec<Loss>, TopologyError>, AdminError> {
+    ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
         #[expect(clippy::indexing_slicing, reason = "the remainder is in range")]
         let running = RUNNING[vhost.id.0 as usize % RUNNING.len()].lock().await;
-        let stored = store::list(&mut admin.clone(), vhost.id).await?;
-        let queues = listing::queues(admin, vhost.id).await?;
+        let stored = store::list(&mut client.clone(), vhost.id).await?;
+        let queues = listing::queues(client, vhost.id).await?;
         let compared = spawn_blocking(move || (self.affected(stored, queues), running));
-        let (compared, _running) = compared.await.map_err(|_cancelled| AdminError::Stopped)?;
+        let (compared, _running) = compared.await.map_err(|_cancelled| ClientError::Stopped)?;
         let (mut preview, queues) = match compared {
             Ok(it) => it,
             Err(error) => return Ok(Err(error)),
@@ -49,10 +49,10 @@ impl Proposal {
                 vhost: vhost.id,
                 name: name.clone(),
             };
-            let Ok(queue) = admin.ask(inspect).await? else {
+            let Ok(queue) = client.ask(inspect).await? else {
                 continue;
             };
-            let sample = admin
+            let sample = client
                 .ask(SampleQueue {
                     vhost: vhost.id,
                     name,

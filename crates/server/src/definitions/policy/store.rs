@@ -5,7 +5,7 @@ use tanda_engine::{
     manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
 };
 
-use crate::{admin_handle::AdminError, definitions::target::Admin};
+use crate::{client::ClientError, definitions::target::Admin};
 
 /// The cluster version that stores queue types, and several policies at once.
 pub(super) const ENTRIES_VERSION: u16 = 2;
@@ -15,15 +15,15 @@ pub(super) const ENTRIES_VERSION: u16 = 2;
 /// # Errors
 /// If the broker does not reply.
 pub(crate) async fn list(
-    admin: &mut impl Admin,
+    client: &mut impl Admin,
     vhost: VhostId,
-) -> Result<Vec<PolicyEntry>, AdminError> {
-    if admin.cluster_version() >= ENTRIES_VERSION {
-        return admin.ask(ListPolicyEntries { vhost }).await;
+) -> Result<Vec<PolicyEntry>, ClientError> {
+    if client.cluster_version() >= ENTRIES_VERSION {
+        return client.ask(ListPolicyEntries { vhost }).await;
     }
     let (mut all, vhost) = (Vec::new(), Some(vhost));
     for kind in [PolicyKind::Operator, PolicyKind::Regular] {
-        let listed = admin.ask(ListPolicies { vhost, kind }).await?;
+        let listed = client.ask(ListPolicies { vhost, kind }).await?;
         all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
     }
     Ok(all)
@@ -34,12 +34,12 @@ pub(crate) async fn list(
 /// # Errors
 /// If the broker does not reply.
 pub(crate) async fn set(
-    admin: &mut impl Admin,
+    client: &mut impl Admin,
     vhost: VhostId,
     entries: Vec<PolicyEntry>,
-) -> Result<Result<bool, TopologyError>, AdminError> {
-    if admin.cluster_version() >= ENTRIES_VERSION {
-        return admin.ask(SetPolicies { vhost, entries }).await;
+) -> Result<Result<bool, TopologyError>, ClientError> {
+    if client.cluster_version() >= ENTRIES_VERSION {
+        return client.ask(SetPolicies { vhost, entries }).await;
     }
     let feature = match <[_; 1]>::try_from(entries) {
         Ok(
@@ -51,7 +51,7 @@ pub(crate) async fn set(
                 },
             ],
         ) => {
-            return admin
+            return client
                 .ask(SetPolicy {
                     vhost,
                     kind,

@@ -11,18 +11,16 @@ use tanda_engine::{
 use tokio::time::timeout;
 
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     http::cluster::quorum,
     listing,
-    shard::Shard,
 };
 
 /// Longer than the election after a leader has failed, and well within a scrape's 10 seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(in crate::http) struct Walk<'a> {
-    shard: &'a Shard,
-    admin: &'a AdminHandle,
+    client: &'a LocalClient,
     /// The view at the start; `None` on a single node.
     pub(in crate::http) view: Option<Arc<ClusterView>>,
     /// The data groups that have no leader or did not answer.
@@ -30,19 +28,18 @@ pub(in crate::http) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(in crate::http) async fn begin(shard: &'a Shard, admin: &'a AdminHandle) -> Self {
-        let view = quorum::settled_view(shard).await;
+    pub(in crate::http) async fn begin(client: &'a LocalClient) -> Self {
+        let view = quorum::settled_view(client).await;
         let unavailable = view.iter().flat_map(|it| without_leader(it)).collect();
         Self {
-            shard,
-            admin,
+            client,
             view,
             unavailable,
         }
     }
 
     /// The depths of the available queues. It costs less than their samples and holds no memory.
-    pub(in crate::http) async fn sum(&mut self) -> Result<Depths, AdminError> {
+    pub(in crate::http) async fn sum(&mut self) -> Result<Depths, ClientError> {
         let parts = self.visit(|from| SumQueues { from }).await?;
         Ok(parts
             .into_iter()
@@ -53,7 +50,7 @@ impl<'a> Walk<'a> {
     pub(super) async fn sample(
         &mut self,
         vhost: Option<VhostId>,
-    ) -> Result<Vec<Vec<QueueSample>>, AdminError> {
+    ) -> Result<Vec<Vec<QueueSample>>, ClientError> {
         let request = move |from| SampleQueues { vhost, from };
         let before = self.queues_by_group().await?;
         let slices = self.visit(request).await?;
@@ -73,7 +70,7 @@ impl<'a> Walk<'a> {
     pub(in crate::http) async fn unavailable_queues(
         &self,
         vhost: Option<VhostId>,
-    ) -> Result<Vec<QueueSample>, AdminError> {
+    ) -> Result<Vec<QueueSample>, ClientError> {
         let mut all = Vec::new();
         if self.is_complete() {
             return Ok(all);
@@ -87,10 +84,10 @@ impl<'a> Walk<'a> {
                     .flatten(),
             );
         } else {
-            let mut vhosts = listing::vhosts(self.admin).await?;
+            let mut vhosts = listing::vhosts(self.client).await?;
             vhosts.retain(|it| vhost.is_none_or(|id| id == it.id));
             for it in vhosts {
-                let homes = listing::homes(self.admin, it.id).await?.into_iter();
+                let homes = listing::homes(self.client, it.id).await?.into_iter();
                 all.extend(homes.map(|(name, group)| QueueSample::named(group, it.id, name)));
             }
         }
@@ -99,17 +96,20 @@ impl<'a> Walk<'a> {
     }
 
     /// The number of queues in each data group.
-    async fn queues_by_group(&self) -> Result<Vec<u32>, AdminError> {
+    async fn queues_by_group(&self) -> Result<Vec<u32>, ClientError> {
         if self.view.is_some()
             && let GroupReply::QueuesByGroup(it) =
-                self.admin.ask(GroupRequest::QueuesByGroup).await?
+                self.client.ask(GroupRequest::QueuesByGroup).await?
         {
             return Ok(it.queues.into_iter().skip(1).collect());
         }
         Ok(Vec::new())
     }
 
-    async fn visit<T, C>(&mut self, request: impl Fn(u32) -> C + Copy) -> Result<Vec<T>, AdminError>
+    async fn visit<T, C>(
+        &mut self,
+        request: impl Fn(u32) -> C + Copy,
+    ) -> Result<Vec<T>, ClientError>
     where
         C: AdminCall<Reply = Slice<T>>,
     {
@@ -121,10 +121,10 @@ impl<'a> Walk<'a> {
             }
             match self.slices(group.id, request).await {
                 Ok(more) => parts.extend(more),
-                Err(AdminError::Unavailable(_)) => {
+                Err(ClientError::Unavailable(_)) => {
                     self.unavailable.insert(group.id);
                     // One failure often affects several groups, and their timeouts would add up.
-                    if let Some(views) = self.shard.cluster() {
+                    if let Some(views) = self.client.cluster() {
                         let newest = Arc::clone(&views.borrow());
                         self.unavailable
                             .extend(without_leader(&newest).filter(|it| *it > group.id));
@@ -140,18 +140,18 @@ impl<'a> Walk<'a> {
         &self,
         group: GroupId,
         request: impl Fn(u32) -> C,
-    ) -> Result<Vec<T>, AdminError>
+    ) -> Result<Vec<T>, ClientError>
     where
         C: AdminCall<Reply = Slice<T>>,
     {
         let number = u32::from(group.0);
         let (mut parts, mut next) = (Vec::new(), Some(number << GROUP_SHIFT));
         while let Some(from) = next.filter(|it| it >> GROUP_SHIFT == number) {
-            let asked = self.admin.ask(request(from));
+            let asked = self.client.ask(request(from));
             let slice = if group.is_meta() {
                 asked.await?
             } else {
-                let silent = AdminError::Unavailable(tanda_engine::Outcome::NotExecuted);
+                let silent = ClientError::Unavailable(tanda_engine::Outcome::NotExecuted);
                 timeout(GROUP_TIMEOUT, asked).await.unwrap_or(Err(silent))?
             };
             parts.push(slice.part);

@@ -139,7 +139,7 @@ pub(in crate::http) async fn require(
     next: Next,
 ) -> Response {
     let is_read = request.method() == Method::GET;
-    let cluster = state.shard.cluster();
+    let cluster = state.client.cluster();
     let Some(mut cluster) = cluster.filter(|_| !is_local(request.uri().path(), is_read)) else {
         return next.run(request).await;
     };

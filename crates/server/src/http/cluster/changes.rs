@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::PATH;
 use crate::{
-    admin_handle::AdminError,
+    client::ClientError,
     cluster::is_removed,
     http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routes::Routes},
 };
@@ -87,7 +87,7 @@ async fn finalize(State(state): Api, auth: AuthContext) -> Done {
 /// `id` is the node that the change names, if any.
 async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(), Problem> {
     let asked = ask(state, change);
-    let Some(mut views) = state.shard.cluster() else {
+    let Some(mut views) = state.client.cluster() else {
         return asked.await?.map_err(|error| problem(state, error, id));
     };
     // The leader does not answer a node that it has removed.
@@ -113,15 +113,15 @@ async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(),
 async fn ask(
     state: &ApiState,
     change: ClusterChange,
-) -> Result<Result<(), ClusterChangeError>, AdminError> {
+) -> Result<Result<(), ClusterChangeError>, ClientError> {
     for _ in 0..REPETITIONS_MAX {
-        let result = state.admin.ask(ChangeCluster { change }).await;
+        let result = state.client.ask(ChangeCluster { change }).await;
         let is_logged = super::view(state).is_some_and(|it| it.has_quorum() && shows(&it, change));
         if matches!(result, Ok(Ok(()) | Err(ClusterChangeError::NodeNotFound))) || !is_logged {
             return result;
         }
     }
-    state.admin.ask(ChangeCluster { change }).await
+    state.client.ask(ChangeCluster { change }).await
 }
 
 fn shows(view: &ClusterView, change: ClusterChange) -> bool {

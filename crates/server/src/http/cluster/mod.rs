@@ -33,7 +33,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 /// This node's view of its cluster; `None` on a single node.
 pub(super) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
-    Some(Arc::clone(&state.shard.cluster()?.borrow()))
+    Some(Arc::clone(&state.client.cluster()?.borrow()))
 }
 
 /// The name of the node that answers.

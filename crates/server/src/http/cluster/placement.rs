@@ -38,13 +38,13 @@ pub(super) fn routes(routes: &mut Routes) {
 /// Only the meta group answers, so the list includes the queues that have no leader.
 async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, Problem> {
     auth.require_monitoring("GetClusterStatus")?;
-    let GroupReply::QueuesByGroup(census) = state.admin.ask(GroupRequest::QueuesByGroup).await?
+    let GroupReply::QueuesByGroup(census) = state.client.ask(GroupRequest::QueuesByGroup).await?
     else {
         return Err(Problem::stopped());
     };
     let (mut queues, principal) = (Vec::new(), &auth.principal);
-    for vhost in listing::vhosts(&state.admin).await? {
-        for (name, group) in listing::homes(&state.admin, vhost.id).await? {
+    for vhost in listing::vhosts(&state.client).await? {
+        for (name, group) in listing::homes(&state.client, vhost.id).await? {
             if sees_all_queues(principal) || principal.has_any_permission(&vhost.name, &name) {
                 let moving = census
                     .moves
@@ -69,12 +69,12 @@ async fn move_queue(
 ) -> Result<StatusCode, Problem> {
     auth.require_superadmin("MoveQueueLeader")?;
     let to = changes::node_id(&id)?;
-    let vhosts = listing::vhosts(&state.admin).await?;
+    let vhosts = listing::vhosts(&state.client).await?;
     let vhost = vhosts.iter().find(|it| it.name == vhost_name);
     let info = vhost.ok_or_else(|| Problem::queue_not_found(&name))?;
     let vhost = info.id;
     let found = state
-        .admin
+        .client
         .ask(InspectQueue {
             vhost,
             name: name.clone(),
@@ -88,7 +88,7 @@ async fn move_queue(
                 name: name.clone(),
                 to,
             };
-            match state.admin.ask(MoveQueue(request)).await {
+            match state.client.ask(MoveQueue(request)).await {
                 Ok(Ok(())) => Ok(()),
                 // A long move outlasts its request, and a new leader refuses one in progress.
                 _ if leader_after_move(&state, info, &name).await == Some(to) => Ok(()),
@@ -106,7 +106,7 @@ async fn move_queue(
 async fn leader_after_move(state: &ApiState, vhost: &VhostInfo, name: &str) -> Option<NodeId> {
     for _ in 0..MOVE_POLLS_MAX {
         let GroupReply::QueuesByGroup(census) =
-            state.admin.ask(GroupRequest::QueuesByGroup).await.ok()?
+            state.client.ask(GroupRequest::QueuesByGroup).await.ok()?
         else {
             return None;
         };
@@ -120,11 +120,11 @@ async fn leader_after_move(state: &ApiState, vhost: &VhostInfo, name: &str) -> O
         sleep(MOVE_POLL).await;
     }
     let request = GroupRequest::Locate(vec![(QueueKey::Name(vhost.id, name.into()), None)]);
-    let GroupReply::Located(mut located) = state.admin.ask(request).await.ok()? else {
+    let GroupReply::Located(mut located) = state.client.ask(request).await.ok()? else {
         return None;
     };
     let group = located.places.pop()??.group;
-    quorum::settled_view(&state.shard).await?.leader_of(group)
+    quorum::settled_view(&state.client).await?.leader_of(group)
 }
 
 struct MoveQueue(GroupRequest);

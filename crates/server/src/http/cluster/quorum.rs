@@ -6,7 +6,7 @@ use tanda_engine::{ClusterView, GroupId, GroupView, Membership, Millis, NodeId};
 use tokio::time::timeout;
 
 use super::availability::names;
-use crate::shard::Shard;
+use crate::client::LocalClient;
 
 /// How long a status waits for an election or a handover.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,8 +73,8 @@ impl Quorum {
 }
 
 /// This node's view once no group is about to get a leader, so that a handover is no outage.
-pub(in crate::http) async fn settled_view(shard: &Shard) -> Option<Arc<ClusterView>> {
-    let mut views = shard.cluster()?;
+pub(in crate::http) async fn settled_view(client: &LocalClient) -> Option<Arc<ClusterView>> {
+    let mut views = client.cluster()?;
     let is_settled = |view: &Arc<ClusterView>| {
         !Quorum::all(view).any(|it| it.is_stalled() && it.is_reachable(view))
     };

@@ -26,7 +26,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 async fn show(State(state): Api, auth: AuthContext) -> Result<Json<api::Rebalancing>, Problem> {
     auth.require_monitoring("GetClusterStatus")?;
-    let status = state.admin.ask(GetStatus).await?;
+    let status = state.client.ask(GetStatus).await?;
     let (mode, pause_ends_at_ms) = match status.rebalancing {
         Rebalancing::Enabled => (RebalancingMode::Enabled, None),
         Rebalancing::Paused { .. } => (RebalancingMode::Paused, Some(status.pause_ends_at.0)),
@@ -51,7 +51,7 @@ async fn set(State(state): Api, auth: AuthContext, body: Bytes) -> Result<Status
             ));
         }
     };
-    state.admin.ask(SetMode(mode)).await?;
+    state.client.ask(SetMode(mode)).await?;
     auth.audit_success("SetRebalancing", &body.mode.to_string());
     Ok(StatusCode::NO_CONTENT)
 }

@@ -113,7 +113,7 @@ impl Call for ShowChannel {
             conn: entry.conn,
             channel: Some(self.number),
         };
-        let consumers = state.admin.ask(request).await?.into_iter();
+        let consumers = state.client.ask(request).await?.into_iter();
         let (names, now) = (Names::of(state), state.clock.wall_now());
         let client = Arc::new(Client::new(&entry, &names));
         let consumers = consumers.map(|it| ConsumerRow::new(&client, it, now).json());

@@ -37,7 +37,7 @@ use crate::http::{
     problem::Problem,
     routes::Routes,
 };
-use crate::{admin_handle::AdminError, listing};
+use crate::{client::ClientError, listing};
 
 /// Consumers of a queue that are returned by default.
 const LIMIT_DEFAULT: usize = 100;
@@ -63,7 +63,7 @@ pub(in crate::http) async fn of_queue(
 ) -> Result<(Missing, QueueConsumers), Problem> {
     let queue = name.to_owned();
     let found = state
-        .admin
+        .client
         .ask(ConsumersOfQueue { vhost, queue, max })
         .await?;
     let found = found.map_err(|QueueNotFound| Problem::queue_not_found(name))?;
@@ -87,12 +87,14 @@ async fn list(
         Some(Path(name)) => Some(find_vhost(&state, &auth, &name).await?),
         None => None,
     };
-    let view = quorum::settled_view(&state.shard).await.unwrap_or_default();
+    let view = quorum::settled_view(&state.client)
+        .await
+        .unwrap_or_default();
     let mut consumers = of_group(&state, GroupId::META, vhost).await?;
     let mut has_all_groups = true;
     for group in view.groups.iter().map(|it| it.id) {
         match of_group(&state, group, vhost).await {
-            Err(AdminError::Unavailable(_)) => has_all_groups = false,
+            Err(ClientError::Unavailable(_)) => has_all_groups = false,
             more => consumers.extend(more?),
         }
     }
@@ -120,17 +122,17 @@ async fn of_group(
     state: &ApiState,
     group: GroupId,
     vhost: Option<VhostId>,
-) -> Result<Vec<ConsumerInfo>, AdminError> {
+) -> Result<Vec<ConsumerInfo>, ClientError> {
     let view = cluster::view(state).unwrap_or_default();
     if !group.is_meta() && view.leader_of(group).is_none() {
-        return Err(AdminError::Unavailable(Outcome::NotExecuted));
+        return Err(ClientError::Unavailable(Outcome::NotExecuted));
     }
     let (number, mut first) = (u32::from(group.0), Cursor::default());
     first.queue = number << GROUP_SHIFT;
     let (mut consumers, mut next) = (Vec::new(), Some(first));
     while let Some(from) = next.filter(|it| it.queue >> GROUP_SHIFT == number) {
-        let asked = state.admin.ask(ListConsumers { vhost, from });
-        let silent = Err(AdminError::Unavailable(Outcome::NotExecuted));
+        let asked = state.client.ask(ListConsumers { vhost, from });
+        let silent = Err(ClientError::Unavailable(Outcome::NotExecuted));
         let slice = match group.is_meta() {
             true => asked.await?,
             false => timeout(GROUP_TIMEOUT, asked).await.unwrap_or(silent)?,
@@ -168,7 +170,7 @@ async fn with_clients(
     let (clients, missing) = Clients::of(state, &consumers).await?;
     let vhosts = match missing.is_empty() {
         true => Vec::new(),
-        false => listing::vhosts(&state.admin).await?,
+        false => listing::vhosts(&state.client).await?,
     };
     let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect();
     let now = state.clock.wall_now();

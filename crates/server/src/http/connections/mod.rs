@@ -130,7 +130,7 @@ async fn visible_in(
 
 /// A virtual host that the principal may not see is not found.
 async fn find_vhost(state: &ApiState, auth: &AuthContext, name: &str) -> Result<VhostId, Problem> {
-    let all = listing::vhosts(&state.admin).await?;
+    let all = listing::vhosts(&state.client).await?;
     let found = all.into_iter().find(|it| it.name == name);
     let visible = found.filter(|_| auth.principal.can_see_vhost(name));
     Ok(visible.ok_or_else(|| no_vhost(name))?.id)

@@ -73,10 +73,11 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::test_view;
+    use crate::http::cluster;
 
     fn names(own: u64, version: u16) -> Names {
-        let mut view = test_view(own);
+        let mut view = cluster::tests::view(tanda_engine::OwnState::Current, Some(1), &[]);
+        (view.own_id, view.version) = (Some(NodeId(own)), 2);
         for node in &mut view.nodes {
             let addresses = [format!("10.0.0.{}:1", node.id), "[::1]:2".to_owned()];
             node.info.listeners = addresses.map(|it| (String::new(), it)).into();

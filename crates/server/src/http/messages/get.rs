@@ -19,14 +19,11 @@ use tanda_api::{
     Field,
     message::{Encoding, Get, Got},
 };
-use tanda_engine::{
-    Content, GetError, GetSpec, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Take, WallOffset,
-};
+use tanda_engine::{Content, GetError, GetSpec, Settlement, Take, WallOffset};
 
-use super::{QueuePath, Source, connection::Connection, view};
+use super::{QueuePath, Source, view};
 use crate::{
-    admin_handle::AdminError,
+    client::{ClientError, LocalConsumer},
     http::{
         ApiState,
         auth::AuthContext,
@@ -46,12 +43,6 @@ struct Options {
     truncate_bytes: usize,
 }
 
-/// Fetched messages that are not settled yet. Dropping them requeues them.
-struct Held {
-    connection: Connection,
-    items: Vec<SettleItem>,
-}
-
 pub(super) async fn get(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
@@ -60,15 +51,10 @@ pub(super) async fn get(
 ) -> Result<Response, Problem> {
     let queue = Source::open(&state, &auth, path, "get").await?;
     let options = Options::read(&object(&body)?)?;
-    let mut held = Held {
-        connection: Connection::open(&state.shard)?,
-        items: Vec::new(),
-    };
-    let messages = held
-        .fetch(&queue, &options, state.clock.engine_wall_offset())
-        .await?;
+    let (mut consumer, offset) = (state.client.consumer(), state.clock.engine_wall_offset());
+    let messages = fetch(&mut consumer, &queue, &options, offset).await?;
     if options.settlement == Settlement::Requeue {
-        held.settle().await?;
+        consumer.settle().await?;
         auth.audit_success("get", &queue.audit_name());
         return Ok(Json(messages).into_response());
     }
@@ -76,7 +62,7 @@ pub(super) async fn get(
     start.pop();
     let end = async move {
         auth.audit_success("get and remove", &queue.audit_name());
-        held.settle().await
+        consumer.settle().await
     };
     let body = Body::new(SettlingBody {
         start: Some(start.into()),
@@ -124,74 +110,50 @@ fn number(field: &Field<Value>, key: &str) -> Result<Option<usize>, Problem> {
     parsed.map(Some).ok_or_else(invalid)
 }
 
-impl Held {
-    async fn fetch(
-        &mut self,
-        queue: &Source,
-        options: &Options,
-        offset: WallOffset,
-    ) -> Result<Vec<Got>, Problem> {
-        let (mut messages, mut bytes) = (Vec::new(), 0);
-        while messages.len() < options.count && bytes < CONTENT_BYTES_MAX {
-            let request = QueueRequest::Get(GetSpec {
-                vhost: queue.vhost,
-                queue: queue.name.clone(),
-                take: Take::default(),
-                ..GetSpec::default()
-            });
-            let QueueEvent::Got(got) = self.connection.ask(request).await? else {
-                return Err(Problem::stopped());
-            };
-            let got = got.map_err(|error| match error {
-                GetError::NotFound => queue.not_found(),
-                GetError::Topology(_) => queue.exclusive(),
-            })?;
-            let Some((batch, item)) =
-                (got.batch.iter()).find_map(|it| Some((it, it.items.first()?)))
-            else {
-                break;
-            };
-            self.items.push(SettleItem {
-                queue: SettleQueue::Held {
-                    queue: batch.queue_id,
-                    holder: batch.holder(),
-                },
-                id: item.id,
-                settlement: options.settlement,
-            });
-            bytes += item.len as usize;
-            let content = Content::new(item.form, batch.content(item));
-            let whole = content.payload().unwrap_or_default();
-            let shown = whole.get(..options.truncate_bytes).unwrap_or(whole);
-            let is_cut = shown.len() < whole.len();
-            let (payload, payload_encoding) = view::payload(shown, is_cut, &options.encoding);
-            messages.push(Got {
-                payload_bytes: whole.len() as u64,
-                redelivered: item.deliveries > 1,
-                exchange: content.exchange().to_owned(),
-                routing_key: view::routing_key(content, &queue.name),
-                message_count: got.remaining,
-                properties: view::properties(content, item.id, offset),
-                payload,
-                payload_encoding,
-            });
-        }
-        Ok(messages)
+async fn fetch(
+    consumer: &mut LocalConsumer,
+    queue: &Source,
+    options: &Options,
+    offset: WallOffset,
+) -> Result<Vec<Got>, Problem> {
+    let (mut messages, mut bytes) = (Vec::new(), 0);
+    while messages.len() < options.count && bytes < CONTENT_BYTES_MAX {
+        let spec = GetSpec {
+            vhost: queue.vhost,
+            queue: queue.name.clone(),
+            take: Take::default(),
+            ..GetSpec::default()
+        };
+        let got = consumer.get(spec, options.settlement).await?;
+        let got = got.map_err(|error| match error {
+            GetError::NotFound => queue.not_found(),
+            GetError::Topology(_) => queue.exclusive(),
+        })?;
+        let Some((batch, item)) = (got.batch.iter()).find_map(|it| Some((it, it.items.first()?)))
+        else {
+            break;
+        };
+        bytes += item.len as usize;
+        let content = Content::new(item.form, batch.content(item));
+        let whole = content.payload().unwrap_or_default();
+        let shown = whole.get(..options.truncate_bytes).unwrap_or(whole);
+        let is_cut = shown.len() < whole.len();
+        let (payload, payload_encoding) = view::payload(shown, is_cut, &options.encoding);
+        messages.push(Got {
+            payload_bytes: whole.len() as u64,
+            redelivered: item.deliveries > 1,
+            exchange: content.exchange().to_owned(),
+            routing_key: view::routing_key(content, &queue.name),
+            message_count: got.remaining,
+            properties: view::properties(content, item.id, offset),
+            payload,
+            payload_encoding,
+        });
     }
-
-    async fn settle(self) -> Result<(), AdminError> {
-        if !self.items.is_empty() {
-            let batch = SettleBatch {
-                items: self.items,
-                ..SettleBatch::default()
-            };
-            self.connection.ask(QueueRequest::Settle(batch)).await?;
-        }
-        Ok(())
-    }
+    Ok(messages)
 }
 
-type Settling = Pin<Box<dyn Future<Output = Result<(), AdminError>> + Send>>;
+type Settling = Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send>>;
 
 /// A JSON array whose messages are removed just before its closing bracket is sent. A client that
 /// disconnects earlier leaves them in the queue, and a complete response means that they are gone.

@@ -1,6 +1,5 @@
 //! Endpoints that read, remove or move the messages of a queue.
 
-mod connection;
 mod filter;
 mod get;
 mod peek;
@@ -56,7 +55,7 @@ const PEEKS_MAX: usize = 8;
 
 /// The peeks and redrives in progress.
 #[derive(Debug)]
-pub(crate) struct Browsing {
+pub(super) struct Browsing {
     peeks: Arc<Semaphore>,
     redrives: redrive::Jobs,
 }
@@ -100,7 +99,7 @@ impl Source {
         let request = admin_call::OpenVhost {
             name: vhost_name.clone(),
         };
-        let found = state.admin.ask(request).await?;
+        let found = state.client.ask(request).await?;
         let vhost = found.ok().ok_or_else(|| no_vhost(&vhost_name))?;
         Ok(Self {
             vhost,
@@ -158,7 +157,7 @@ async fn purge(
         vhost: queue.vhost,
         name: queue.name.clone(),
     };
-    let purged = state.admin.ask(request).await?;
+    let purged = state.client.ask(request).await?;
     purged.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => queue.exclusive(),

@@ -71,7 +71,7 @@ pub(super) async fn peek(
     // The request runs to its end even if the client disconnects, so its permit does too.
     let peeking = tokio::spawn({
         let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
-        async move { (state.admin.ask(request).await, drop(permit)).0 }
+        async move { (state.client.ask(request).await, drop(permit)).0 }
     });
     let page = peeking.await.map_err(|_cancelled| Problem::stopped())??;
     let page = page.map_err(|error| queue.problem(error))?;

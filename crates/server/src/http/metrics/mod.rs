@@ -40,7 +40,7 @@ async fn scrape(
     auth: AuthContext,
 ) -> Result<Response, Problem> {
     auth.require_monitoring("metrics")?;
-    let status = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let status = state.status().await?;
     let mut families = Families::default();
     broker::node(&mut families, &nodes::describe(&state, &status).await);
     broker::storage(&mut families, &status);
@@ -57,7 +57,7 @@ async fn scrape(
         None if status.failed.is_some() => None,
         None => {
             identity(&mut families, &state).await?;
-            broker::messages(&mut families, &*state.admin.ask(ReadBroker {}).await?);
+            broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
             Some(engine(&mut families, &mut history, &state, &auth).await?)
         }
         Some(view) => member(&mut families, &mut history, &state, &auth, &view).await,
@@ -92,7 +92,7 @@ async fn member(
     auth: &AuthContext,
     view: &ClusterView,
 ) -> Option<TopQueues> {
-    let totals = state.shard.totals();
+    let totals = state.node.totals();
     cluster::add(families, view, totals.snapshots_received);
     broker::messages(families, &totals.messages);
     if view.own_state != OwnState::Current || view.leader.is_none() {
@@ -132,13 +132,13 @@ async fn engine(
 }
 
 async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, Problem> {
-    let vhosts = listing::vhosts(&state.admin).await?;
+    let vhosts = listing::vhosts(&state.client).await?;
     let queues_max = settings::count(state.config.metrics_queues_max);
     let mut top = census::with_queues(state, &auth.principal, vhosts, move |rows| {
         TopQueues::select(rows, queues_max)
     })
     .await?;
     let keys_max = settings::count(state.config.metrics_keys_max);
-    top.read_keys(&state.admin, keys_max).await?;
+    top.read_keys(&state.client, keys_max).await?;
     Ok(top)
 }

@@ -12,7 +12,7 @@ use super::{
     families::{Families, Labels},
 };
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    client::{ClientError, LocalClient},
     http::census::QueueRow,
 };
 
@@ -154,14 +154,14 @@ impl TopQueues {
 
     pub(super) async fn read_keys(
         &mut self,
-        admin: &AdminHandle,
+        client: &LocalClient,
         top: usize,
-    ) -> Result<(), AdminError> {
+    ) -> Result<(), ClientError> {
         let mut keyed: Vec<_> = self.listed.iter_mut().collect();
         keyed.retain(|it| it.sample.has_served_keys);
         for chunk in keyed.chunks_mut(SERVED_QUEUES_MAX) {
             let queues = chunk.iter().map(|it| it.sample.id).collect();
-            let served = admin.ask(ServedKeys { queues, top }).await?;
+            let served = client.ask(ServedKeys { queues, top }).await?;
             for (queue, served) in chunk.iter_mut().zip(served) {
                 queue.served = served;
             }

@@ -14,7 +14,7 @@ use tanda_engine::NodeId;
 use tokio::task::{JoinSet, spawn_blocking};
 
 pub(super) use self::missing::Missing;
-pub(crate) use self::service::serve_peers;
+pub(super) use self::service::serve_peers;
 use super::{ApiState, cluster, problem::Problem};
 use crate::cluster::rpc::{CallError, Request, Rpc};
 
@@ -59,7 +59,7 @@ impl Nodes {
             Self::Others => node != own,
             Self::One(only) => node == only,
         };
-        if let Some(rpc) = state.shard.rpc() {
+        if let Some(rpc) = state.rpc.as_ref() {
             let request = Request {
                 method: C::METHOD.to_owned(),
                 body: json!(call).to_string().into(),

@@ -12,8 +12,8 @@ use crate::{
 };
 
 /// Runs until it is dropped. Returns at once on a single node.
-pub(crate) async fn serve_peers(state: Arc<ApiState>) {
-    let Some(mut calls) = state.shard.rpc().map(|it| it.listen()) else {
+pub(in crate::http) async fn serve_peers(state: Arc<ApiState>) {
+    let Some(mut calls) = state.rpc.as_ref().map(|it| it.listen()) else {
         return;
     };
     let mut tasks = JoinSet::new();

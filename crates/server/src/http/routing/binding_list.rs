@@ -41,7 +41,7 @@ impl BindingList {
         let (mut slices, mut next) = (Vec::new(), Some(BindingCursor::default()));
         while let Some(cursor) = next {
             let filter = filter.clone();
-            let slice = state.admin.ask(ReadBindings { filter, cursor }).await?;
+            let slice = state.client.ask(ReadBindings { filter, cursor }).await?;
             let slice = slice.ok_or_else(|| Problem::not_found("no such queue or exchange"))?;
             slices.push(slice.items);
             next = slice.next;

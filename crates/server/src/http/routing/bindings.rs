@@ -203,7 +203,7 @@ async fn bind(
     let mut spec = ends.spec(&key, arguments(body.arguments)?);
     spec.vhost = scope.open(&state, |it| it.authorize_binding(&spec)).await?;
     let args = arguments_json(&spec.args);
-    scope.finish(state.admin.ask(admin_call::Bind { spec }).await?)?;
+    scope.finish(state.client.ask(admin_call::Bind { spec }).await?)?;
     // An equivalent binding may have existed, with another encoding of its arguments.
     let list = ends.read(&state, &auth).await?;
     let mut with_key = list.rows().filter(|it| *it.row.key == *key);
@@ -222,6 +222,6 @@ async fn unbind(
     let scope = ends.scope(auth, "Unbind");
     let mut spec = ends.spec(&row.key, row.args.clone());
     spec.vhost = scope.open(&state, |it| it.authorize_binding(&spec)).await?;
-    scope.finish(state.admin.ask(admin_call::Unbind { spec }).await?)?;
+    scope.finish(state.client.ask(admin_call::Unbind { spec }).await?)?;
     Ok(StatusCode::NO_CONTENT)
 }

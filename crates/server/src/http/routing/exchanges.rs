@@ -72,7 +72,7 @@ async fn list(
     let vhosts = Vhosts::find(&state, vhost.as_ref().map(|it| it.as_str())).await?;
     let (mut all, mut next, vhost) = (Vec::new(), Some(0), vhosts.only);
     while let Some(from) = next {
-        let slice = state.admin.ask(SampleExchanges { vhost, from }).await?;
+        let slice = state.client.ask(SampleExchanges { vhost, from }).await?;
         all.push(slice.items);
         next = slice.next;
     }
@@ -144,7 +144,7 @@ async fn put(
     let existed = sample(&state, vhost, &name).await?.is_some();
     scope.finish(
         state
-            .admin
+            .client
             .ask(admin_call::DeclareExchange { spec })
             .await?,
     )?;
@@ -171,7 +171,7 @@ async fn remove(
     if sample(&state, vhost, &name).await?.is_none() {
         return Err(no_exchange(&name));
     }
-    scope.finish(state.admin.ask(request).await?)?;
+    scope.finish(state.client.ask(request).await?)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -181,7 +181,7 @@ async fn sample(
     in_path: &str,
 ) -> Result<Option<Box<ExchangeSample>>, Problem> {
     let name = exchange_name(in_path).to_owned();
-    Ok(state.admin.ask(SampleExchange { vhost, name }).await?)
+    Ok(state.client.ask(SampleExchange { vhost, name }).await?)
 }
 
 struct ExchangeRow<'a> {

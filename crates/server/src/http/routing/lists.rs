@@ -22,7 +22,7 @@ pub(super) struct Vhosts {
 impl Vhosts {
     /// The virtual host that the path names, or all of them.
     pub(super) async fn find(state: &ApiState, path: Option<&str>) -> Result<Self, Problem> {
-        let all = listing::vhosts(&state.admin).await?;
+        let all = listing::vhosts(&state.client).await?;
         let only = path.map(|name| {
             let found = all.iter().find(|it| it.name == name);
             found.map(|it| it.id).ok_or_else(|| no_vhost(name))

@@ -1,6 +1,6 @@
 //! Publishes a message.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::{
     body::{Body, to_bytes},
@@ -8,13 +8,10 @@ use axum::{
     http::StatusCode,
 };
 use tanda_api::routing::{Publish, Published};
-use tanda_engine::{
-    ConnId, ConnLimits, ConnRequest, Event, PublishBatch, PublishError, PublishResult, QueueEvent,
-    QueueRequest, Reasons, ReplyTo, Request, Subject,
-};
+use tanda_engine::{PublishError, PublishResult, Reasons, Subject};
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::task::spawn_blocking;
 
 use super::{
     fields::map,
@@ -22,6 +19,7 @@ use super::{
     scope::{Scope, exchange_name, no_exchange},
 };
 use crate::{
+    client::{ClientError, PublishFailure},
     http::{
         ApiState,
         auth::AuthContext,
@@ -29,12 +27,9 @@ use crate::{
         problem::Problem,
         routes::Routes,
     },
-    shard::{Mailbox, Shard},
 };
 
 const REQUEST_BYTES_MAX: usize = 10 << 20;
-/// A confirm waits for the disk, and for the scripts of the target queues.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn routes(routes: &mut Routes) {
     let path = "/api/exchanges/{vhost}/{name}/publish";
@@ -58,7 +53,7 @@ async fn publish(
             it.authorize(Permission::Write, "exchange", &exchange)
         })
         .await?;
-    let alarm = state.shard.alarms().borrow().reason();
+    let alarm = state.node.alarms().reason();
     if let Some(alarm) = alarm {
         let cause = format!("the broker accepts no messages during an alarm ({alarm})");
         return Err(Problem::insufficient_storage(cause));
@@ -79,11 +74,12 @@ async fn publish(
         MessageRefused::Forbidden(text) => scope.forbidden(text),
         MessageRefused::Invalid(text) => bad(text),
     })?;
-    let allowance = state.shard.quotas().take(&subjects, state.clock.now(), 1);
-    if let Some(refusal) = allowance.refusal {
-        return Err(Problem::limited(&refusal.error.to_string()));
-    }
-    let (result, reasons) = Connection::open(&state.shard).publish(batch).await?;
+    let (result, reasons) = match state.client.publish(batch, &subjects).await {
+        Ok(confirm) => confirm,
+        Err(PublishFailure::RateLimited(text)) => return Err(Problem::limited(&text)),
+        Err(PublishFailure::Client(ClientError::Stopped)) => return Err(unconfirmed()),
+        Err(PublishFailure::Client(error)) => return Err(error.into()),
+    };
     let routed = match result {
         PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => true,
         PublishResult::Unroutable => false,
@@ -148,70 +144,6 @@ pub(super) fn publish_problem(error: PublishError, exchange: &str, reasons: &Rea
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges => "the exchange does not accept the message",
     })
-}
-
-/// A connection to the shard for one message. The shared admin connection has few slots, which
-/// publishes that wait for a slow script would fill.
-struct Connection<'a> {
-    shard: &'a Shard,
-    id: ConnId,
-    mailbox: Arc<Mailbox>,
-}
-
-impl<'a> Connection<'a> {
-    fn open(shard: &'a Shard) -> Self {
-        let (id, mailbox) = (shard.new_conn(), Arc::new(Mailbox::default()));
-        shard.open(id, Arc::clone(&mailbox));
-        let limits = ConnLimits {
-            outbound_bytes_max: 0,
-            subscriptions_max: 0,
-        };
-        shard.try_send(&mut vec![Request::Conn(id, ConnRequest::Connect(limits))]);
-        Self { shard, id, mailbox }
-    }
-
-    /// Returns once the node has confirmed the message.
-    async fn publish(self, batch: PublishBatch) -> Result<(PublishResult, Reasons), Problem> {
-        let reply = ReplyTo {
-            conn: self.id,
-            token: 0,
-        };
-        let mut requests = vec![Request::Queue(reply, QueueRequest::Publish(batch))];
-        self.shard.try_send(&mut requests);
-        if !requests.is_empty() {
-            return Err(Problem::busy());
-        }
-        let (mut events, mut reasons) = (Vec::new(), Reasons::default());
-        loop {
-            let arrived = timeout(CONFIRM_TIMEOUT, self.mailbox.arrived()).await;
-            arrived.ok().ok_or_else(unconfirmed)?;
-            self.mailbox.take(&mut events);
-            for event in events.drain(..) {
-                match event {
-                    Event::Queue(_, QueueEvent::Reasons(texts)) => reasons = texts,
-                    Event::Queue(_, QueueEvent::Published(results)) => {
-                        return Ok((*results.first().ok_or_else(unconfirmed)?, reasons));
-                    }
-                    Event::StorageFailed { .. } => return Err(Problem::storage_failed()),
-                    Event::Unavailable { outcome, .. } => {
-                        return Err(Problem::unavailable(outcome));
-                    }
-                    Event::Queue(..)
-                    | Event::Kv { .. }
-                    | Event::Watch(..)
-                    | Event::Admin { .. }
-                    | Event::Blocked(_) => return Err(unconfirmed()),
-                }
-            }
-        }
-    }
-}
-
-impl Drop for Connection<'_> {
-    fn drop(&mut self) {
-        let disconnect = Request::Conn(self.id, ConnRequest::Disconnect);
-        self.shard.try_send(&mut vec![disconnect]);
-    }
 }
 
 fn unconfirmed() -> Problem {

@@ -58,7 +58,7 @@ async fn put(
         ..DeclareQueue::default()
     };
     let inspect = admin_call::InspectQueue { vhost, name };
-    let existed = state.admin.ask(inspect).await?.is_ok();
-    scope.finish(state.admin.ask(admin_call::DeclareQueue { spec }).await?)?;
+    let existed = state.client.ask(inspect).await?.is_ok();
+    scope.finish(state.client.ask(admin_call::DeclareQueue { spec }).await?)?;
     Ok(declared(existed))
 }

@@ -86,7 +86,7 @@ async fn open_vhost(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
     let request = admin_call::OpenVhost {
         name: name.to_owned(),
     };
-    let found = state.admin.ask(request).await?;
+    let found = state.client.ask(request).await?;
     found.ok().ok_or_else(|| no_vhost(name))
 }
 

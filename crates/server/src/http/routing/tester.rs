@@ -64,7 +64,7 @@ async fn test(
     let batch =
         batch.map_err(|(MessageRefused::Forbidden(it) | MessageRefused::Invalid(it))| bad(it))?;
     let trace = state
-        .admin
+        .client
         .ask(manage::routing::TestRoute { batch })
         .await?;
     let mut trace = trace.map_err(|error| publish_problem(error, &name, &Default::default()))?;

@@ -25,7 +25,7 @@ const SEARCHES_MAX: usize = 32;
 const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
-pub(crate) struct Sessions {
+pub(super) struct Sessions {
     table: Table,
     searches: Semaphore,
 }

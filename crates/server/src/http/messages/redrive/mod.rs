@@ -55,7 +55,7 @@ pub(super) async fn start(
         vhost: queue.vhost,
         name: queue.name.clone(),
     };
-    let source = state.admin.ask(request).await?;
+    let source = state.client.ask(request).await?;
     let source = source.map_err(|error| queue.problem(error))?;
     let job = Job {
         queue: queue.name.clone(),

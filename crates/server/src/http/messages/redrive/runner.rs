@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{jobs::Entry, tally::Tally};
 use crate::{
-    admin_handle::AdminError,
+    client::ClientError,
     http::{ApiState, messages::Source, principal::Principal, problem::Problem},
 };
 
@@ -104,11 +104,11 @@ impl Runner {
         if let Some(rate) = self.rate {
             step.count = step.count.min(rate.div_ceil(STEPS_PER_SECOND).into());
         }
-        match self.state.admin.ask(step).await {
+        match self.state.client.ask(step).await {
             Ok(progress) => progress
                 .map(Some)
                 .map_err(|it| self.queue.problem(it).to_string()),
-            Err(AdminError::Busy) => Ok(None),
+            Err(ClientError::Busy) => Ok(None),
             Err(error) => Err(format!(
                 "{}; more messages may have moved than the job reports",
                 Problem::from(error)

@@ -7,10 +7,10 @@ use tokio::sync::watch;
 
 /// Opens once, with the virtual host that Fila serves. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Gate(watch::Sender<Option<VhostId>>);
+pub(crate) struct StartupGate(watch::Sender<Option<VhostId>>);
 
-impl Gate {
-    pub(super) fn open(&self, fila_vhost: VhostId) {
+impl StartupGate {
+    pub(crate) fn open(&self, fila_vhost: VhostId) {
         self.0.send_replace(Some(fila_vhost));
     }
 

@@ -3,10 +3,10 @@
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 
-use super::Principals;
+use super::subject;
 use crate::{
     config::{CertificateName, Config},
-    tls,
+    users::Principals,
 };
 
 /// Chooses among the spellings of a certificate's subject.
@@ -25,7 +25,7 @@ impl CertificateUsers {
     /// The first spelling that names a user. Without such a user it is the last spelling,
     /// RabbitMQ's, which the audit log then shows for the refused login.
     pub(crate) fn name_of(&self, certificate: &CertificateDer<'_>) -> Option<String> {
-        let names = tls::user_names(certificate, self.which);
+        let names = subject::user_names(certificate, self.which);
         let principals = self.principals.borrow();
         let is_user = |name: &&String| principals.users.find(name).is_some();
         let known = names.iter().find(is_user);

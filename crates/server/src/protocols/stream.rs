@@ -14,8 +14,8 @@ use tokio::{
 };
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use super::{Socket, WebSocket};
-use crate::registry::Transport;
+use super::web_socket::WebSocket;
+use crate::{listen::Socket, registry::Transport};
 
 /// How long to discard the peer's input after the last response.
 const LINGER: Duration = Duration::from_secs(1);

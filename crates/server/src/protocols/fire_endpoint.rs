@@ -21,21 +21,21 @@ use tanda_wire::firemq::url::websocket_vhost;
 use tokio::sync::watch;
 use tungstenite::handshake::server::create_response_with_body;
 
-use super::{guard, problem::Problem};
-use crate::{
-    connection_limit::{ConnectionLimit, Permit},
-    listen::{ConnectionSlot, MessageLimits, Socket, Stream, WebSocket},
-    protocols::{FireOverWeb, SharedContext},
+use super::{
+    MessageLimits, SharedContext, fire::FireOverWeb, stream::Stream, web_socket::WebSocket,
 };
-
-pub(super) const PATH: &str = "/fire";
+use crate::{
+    connection_limit::ConnectionLimit,
+    http::{Problem, UpgradeEndpoint, UpgradedConnection, check_host, without_port},
+    listen::{ConnectionSlot, Socket},
+};
 
 /// The WebSocket subprotocol of FireMQ. A browser that offers it fails unless it is selected.
 const SUBPROTOCOL: &str = "firemq.v1";
 
 /// Settings for WebSocket connections.
 #[derive(Debug)]
-pub(crate) struct Fire {
+pub(crate) struct FireEndpoint {
     pub(crate) commons: SharedContext,
     pub(crate) config: Arc<FireConfig>,
     pub(crate) limits: MessageLimits,
@@ -47,22 +47,18 @@ pub(crate) struct Fire {
     pub(crate) origins: Vec<String>,
 }
 
-/// A connection that switches to FireMQ once the response is sent.
-#[derive(Debug)]
-pub(super) struct Upgrade {
-    upgraded: OnUpgrade,
-    permit: Permit,
-    vhost: String,
-    trusted: bool,
-}
+impl UpgradeEndpoint for FireEndpoint {
+    fn path(&self) -> &str {
+        "/fire"
+    }
 
-impl Fire {
-    /// Accepts or rejects a WebSocket handshake.
-    pub(super) fn handshake(
+    fn handshake(
         &self,
         request: &mut Request<Incoming>,
-    ) -> Result<(Response<()>, Upgrade), Problem> {
-        guard::check_host(request.headers(), &self.hosts).map_or(Ok(()), Err)?;
+        slot: Arc<ConnectionSlot>,
+        stop: watch::Receiver<bool>,
+    ) -> Result<(Response<()>, UpgradedConnection), Problem> {
+        check_host(request.headers(), &self.hosts).map_or(Ok(()), Err)?;
         let mut response = create_response_with_body(request, || ()).map_err(|error| {
             Problem::new(
                 StatusCode::UPGRADE_REQUIRED,
@@ -89,63 +85,34 @@ impl Fire {
                 "try again later, or raise limits.connections_max",
             ));
         };
-        let upgrade = Upgrade {
-            vhost,
-            permit,
-            trusted: is_trusted(request.headers(), &self.origins),
-            upgraded: hyper::upgrade::on(request),
-        };
-        Ok((response, upgrade))
-    }
-
-    /// Serves the upgraded connection until it closes.
-    pub(super) async fn serve_stream(
-        &self,
-        upgrade: Upgrade,
-        slot: Arc<ConnectionSlot>,
-        stop: watch::Receiver<bool>,
-    ) {
-        let Upgrade {
-            upgraded,
-            permit,
-            vhost,
-            trusted,
-        } = upgrade;
-        let upgraded = match upgraded.await {
-            Ok(upgraded) => upgraded,
-            Err(error) => {
-                tracing::debug!(%error, "a connection closed during the WebSocket upgrade");
-                return;
+        // The connection now counts against the messaging limit instead.
+        drop(slot.take_permit());
+        let trusted = is_trusted(request.headers(), &self.origins);
+        let (config, limits) = (Arc::clone(&self.config), self.limits);
+        let service = Arc::new(self.commons.service(FireOverWeb { config, vhost }));
+        let upgrade = hyper::upgrade::on(request);
+        let connection = async move {
+            if let Some((socket, read)) = reclaim(upgrade).await {
+                let web = Box::new(WebSocket::new(socket, &read, limits, trusted));
+                service.serve_stream(Stream::Web(web), slot, stop).await;
             }
+            drop(permit);
         };
-        let Some((socket, read)) = reclaim(upgraded) else {
-            return;
-        };
-        let web = WebSocket::new(socket, &read, self.limits, trusted);
-        let protocol = FireOverWeb {
-            config: Arc::clone(&self.config),
-            vhost,
-        };
-        let service = Arc::new(self.commons.service(protocol));
-        service
-            .serve_stream(Stream::Web(Box::new(web)), slot, stop)
-            .await;
-        drop(permit);
+        Ok((response, Box::pin(connection)))
     }
 }
 
 /// Recovers the socket, and any bytes read after the request.
-fn reclaim(upgraded: Upgraded) -> Option<(Socket, Vec<u8>)> {
-    match upgraded.downcast::<TokioIo<Socket>>() {
-        Ok(parts) => Some((parts.io.into_inner(), parts.read_buf.to_vec())),
-        Err(upgraded) => {
-            tracing::error!(
-                ?upgraded,
-                "bug: an upgraded connection has an unexpected socket type"
-            );
-            None
-        }
+async fn reclaim(upgrade: OnUpgrade) -> Option<(Socket, Vec<u8>)> {
+    match upgrade.await.map(Upgraded::downcast::<TokioIo<Socket>>) {
+        Ok(Ok(parts)) => return Some((parts.io.into_inner(), parts.read_buf.to_vec())),
+        Ok(Err(upgraded)) => tracing::error!(
+            ?upgraded,
+            "bug: an upgraded connection has an unexpected socket type"
+        ),
+        Err(error) => tracing::debug!(%error, "a connection closed during the WebSocket upgrade"),
     }
+    None
 }
 
 /// The offer is a list, which may span several header lines (RFC 6455, section 11.3.4).
@@ -176,7 +143,7 @@ fn is_trusted(headers: &HeaderMap, origins: &[String]) -> bool {
 }
 
 fn is_this_machine(authority: &str) -> bool {
-    let name = guard::without_port(authority);
+    let name = without_port(authority);
     let bare = name.trim_start_matches('[').trim_end_matches(']');
     let loopback = |address: IpAddr| address.to_canonical().is_loopback();
     name.eq_ignore_ascii_case("localhost") || bare.parse().is_ok_and(loopback)

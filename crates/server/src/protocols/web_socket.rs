@@ -32,7 +32,7 @@ use tungstenite::{
     },
 };
 
-use super::Socket;
+use crate::listen::Socket;
 
 /// Size of a frame's length prefix.
 const LENGTH_BYTES: usize = 4;
