@@ -21,7 +21,7 @@ use crate::{
     RunError, alarms,
     client::LocalClient,
     clock::{Clock, ClockWatcher, anchor_file},
-    cluster::{self, Belonging, rebuild},
+    cluster::{self, ClusterFile, rebuild},
     config::{Config, ConfiguredSecret},
     data_dir::{DataDir, DataDirError},
     disk::RealDisk,
@@ -77,7 +77,7 @@ struct Startup {
     node_key: NodeKey,
     bootstrap_secret: Option<ConfiguredSecret>,
     http_connections_max: u32,
-    belonging: Option<Belonging>,
+    cluster_file: Option<ClusterFile>,
 }
 
 impl Server {
@@ -127,7 +127,7 @@ impl Server {
         let mut sockets = Sockets::bind(&config)?;
         let addresses = sockets.addresses();
         let temporary = config.ephemeral.then(|| use_temp_dir(&mut config));
-        let (data_dir, belonging) = open_data_dir(&config).map_err(StartError::DataDir)?;
+        let (data_dir, cluster_file) = open_data_dir(&config).map_err(StartError::DataDir)?;
         let node_key = data_dir.node_key().map_err(StartError::DataDir)?;
         let host = Host {
             memory_bytes: platform::memory_bytes(),
@@ -146,8 +146,13 @@ impl Server {
         let clock = Clock::start(ClockWatcher::resume(&config, anchor));
         let listener = sockets.cluster.take().zip(cluster_secrets);
         let (running, cluster) = if listener.is_some() || config.shards > 1 {
-            let (running, cluster) =
-                ClusterNode::start(&recovery, clock, listener, &addresses, belonging.as_ref())?;
+            let (running, cluster) = ClusterNode::start(
+                &recovery,
+                clock,
+                listener,
+                &addresses,
+                cluster_file.as_ref(),
+            )?;
             (running, Some(cluster))
         } else {
             (start_single_node(&recovery, &clock)?, None)
@@ -173,7 +178,7 @@ impl Server {
             node_key,
             bootstrap_secret,
             http_connections_max,
-            belonging,
+            cluster_file,
         };
         Ok((server, startup))
     }
@@ -181,7 +186,7 @@ impl Server {
     /// Starts the helpers and the listeners, which serve clients once the returned setup has run.
     fn listen(&mut self, startup: Startup) -> Result<Setup, DataDirError> {
         let Startup { config, clock, .. } = startup;
-        self.spawn_helpers(&config, startup.belonging);
+        self.spawn_helpers(&config, startup.cluster_file);
         let disk = self.watch_disk(&config)?;
         let client = LocalClient::connect(&self.shard, clock.clone());
         self.helpers.spawn(client.clone().serve());
@@ -213,7 +218,7 @@ impl Server {
         Ok(Setup::new(deps, startup.bootstrap_secret))
     }
 
-    fn spawn_helpers(&mut self, config: &Config, belonging: Option<Belonging>) {
+    fn spawn_helpers(&mut self, config: &Config, cluster_file: Option<ClusterFile>) {
         if let Some(certificates) = self.certificates.clone() {
             let watching = certificates.watch(config.tls_reload_interval);
             self.helpers.spawn(watching);
@@ -228,7 +233,7 @@ impl Server {
         if let Some(view) = self.shard.cluster() {
             self.helpers.spawn(cluster::log_changes(view.clone()));
             self.helpers
-                .spawn(rebuild::follow(config.data_dir.clone(), belonging, view));
+                .spawn(rebuild::follow(config.data_dir.clone(), cluster_file, view));
         }
     }
 
@@ -350,7 +355,7 @@ fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningSh
 }
 
 /// Also returns the cluster to which a node's directory has belonged.
-fn open_data_dir(config: &Config) -> Result<(DataDir, Option<Belonging>), DataDirError> {
+fn open_data_dir(config: &Config) -> Result<(DataDir, Option<ClusterFile>), DataDirError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     if config.cluster_listen.is_none() {
         cluster_node::check_alone(config)?;
@@ -358,7 +363,7 @@ fn open_data_dir(config: &Config) -> Result<(DataDir, Option<Belonging>), DataDi
     }
     Ok((
         data_dir.renew_if_empty()?,
-        Belonging::read(&config.data_dir)?,
+        ClusterFile::read(&config.data_dir)?,
     ))
 }
 

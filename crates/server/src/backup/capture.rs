@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Backup, RemoteBackup, Source, in_group};
+use super::{Backup, GroupBackup, RemoteBackup, in_group};
 use crate::{client::LocalClient, shard::Shard};
 
 /// How long a backup waits for a move to end, or for a group to have a free and current replica.
@@ -21,7 +21,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(15);
 /// or dead letters wait for a minute.
 pub(crate) async fn capture(shard: Shard, client: LocalClient) -> Result<Backup, String> {
     let Some(view) = shard.cluster() else {
-        let source = Source::Local(Box::new(shard.backup(GroupId::META).await?));
+        let source = GroupBackup::Local(Box::new(shard.backup(GroupId::META).await?));
         return Ok(Backup::new([(GroupId::META, source)].into()));
     };
     let held = async {
@@ -77,7 +77,7 @@ async fn keep_holding(client: &LocalClient, stamp: u64) -> String {
 async fn capture_all(
     shard: &Shard,
     groups: Vec<GroupId>,
-) -> Result<BTreeMap<GroupId, Source>, String> {
+) -> Result<BTreeMap<GroupId, GroupBackup>, String> {
     // The merge omits a queue that the meta group has forgotten, so the queue's group must be
     // captured later, when it holds the queue's dead letters separately.
     let meta = capture_group(shard, GroupId::META).await?;
@@ -94,20 +94,20 @@ async fn capture_all(
 }
 
 /// Tries this node's replica, and then the others.
-async fn capture_group(shard: &Shard, group: GroupId) -> Result<Source, String> {
+async fn capture_group(shard: &Shard, group: GroupId) -> Result<GroupBackup, String> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let mut problem = "no node with a replica is reachable; see `tanda cluster status`".into();
         if shard.has_member(group) {
             match shard.backup(group).await {
-                Ok(source) => return Ok(Source::Local(Box::new(source))),
+                Ok(source) => return Ok(GroupBackup::Local(Box::new(source))),
                 Err(refused) => problem = refused,
             }
         }
         if let Some(transfers) = shard.transfers() {
             for node in other_replicas(&transfers.view(), group) {
                 match RemoteBackup::capture(transfers, node, group).await {
-                    Ok(source) => return Ok(Source::Remote(source)),
+                    Ok(source) => return Ok(GroupBackup::Remote(source)),
                     Err(refused) => problem = refused,
                 }
             }

@@ -8,7 +8,7 @@ use tanda_engine::GroupId;
 use tanda_node::{BackupError, BackupSource};
 use tokio::{task::spawn_blocking, time::timeout};
 
-use super::transfers::Channel;
+use super::transfers::TransferChannel;
 use crate::{disk::RealDisk, shard::Shard};
 
 /// A part ends with the record that reaches this size.
@@ -16,7 +16,7 @@ const PART_BYTES: usize = 1 << 20;
 /// A backup keeps disk space in use, so it ends if its reader is silent for this long.
 const SILENCE: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(mut channel: Channel, shard: Shard, group: GroupId) {
+pub(super) async fn run(mut channel: TransferChannel, shard: Shard, group: GroupId) {
     if let Some(Err(problem)) = export(&mut channel, &shard, group).await {
         channel.send(BackupStep::Failed(problem));
     }
@@ -24,7 +24,7 @@ pub(super) async fn run(mut channel: Channel, shard: Shard, group: GroupId) {
 
 /// `None` once the reader has gone.
 async fn export(
-    channel: &mut Channel,
+    channel: &mut TransferChannel,
     shard: &Shard,
     group: GroupId,
 ) -> Option<Result<(), String>> {
@@ -49,7 +49,7 @@ async fn export(
 }
 
 /// The number of the next part that the reader asks for, from `lowest` on.
-async fn next_fetch(channel: &mut Channel, lowest: u64) -> Option<u64> {
+async fn next_fetch(channel: &mut TransferChannel, lowest: u64) -> Option<u64> {
     loop {
         let step = timeout(SILENCE, channel.steps.recv()).await.ok()??;
         if let BackupStep::Fetch(_, number) = step
@@ -63,7 +63,7 @@ async fn next_fetch(channel: &mut Channel, lowest: u64) -> Option<u64> {
 }
 
 /// Tells the reader to wait until `work` is done.
-async fn while_busy<T>(channel: &mut Channel, work: impl Future<Output = T>) -> Option<T> {
+async fn while_busy<T>(channel: &mut TransferChannel, work: impl Future<Output = T>) -> Option<T> {
     let mut work = pin!(work);
     loop {
         tokio::select! {

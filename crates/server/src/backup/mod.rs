@@ -18,7 +18,7 @@ use crate::{clock::Clock, disk::RealDisk};
 
 /// The backup of one group.
 #[derive(Debug)]
-enum Source {
+enum GroupBackup {
     Local(Box<BackupSource<RealDisk>>),
     Remote(RemoteBackup),
 }
@@ -27,7 +27,7 @@ enum Source {
 #[derive(Debug)]
 pub(crate) struct Backup {
     /// The groups that have more records. The meta group sorts first, as the merge requires.
-    sources: BTreeMap<GroupId, Source>,
+    sources: BTreeMap<GroupId, GroupBackup>,
     /// `None` after the last group.
     merge: Option<Merge>,
     last: VecDeque<Vec<u8>>,
@@ -36,7 +36,7 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    fn new(sources: BTreeMap<GroupId, Source>) -> Self {
+    fn new(sources: BTreeMap<GroupId, GroupBackup>) -> Self {
         Self {
             sources,
             merge: Some(Merge::for_backup()),
@@ -53,7 +53,7 @@ impl Backup {
 
     /// The header of the meta group's backup. Call it before the first record is read.
     pub(crate) fn header(&mut self) -> Result<StreamHeader, String> {
-        let Some(Source::Local(source)) = self.sources.get_mut(&GroupId::META) else {
+        let Some(GroupBackup::Local(source)) = self.sources.get_mut(&GroupId::META) else {
             return Err("bug: the backup lacks this node's meta group".to_owned());
         };
         let mut header = source.header().map_err(|error| error.to_string())?;
@@ -70,8 +70,10 @@ impl Backup {
         while let Some((mut entry, merge)) = self.sources.first_entry().zip(self.merge.as_mut()) {
             let group = *entry.key();
             let next = match entry.get_mut() {
-                Source::Local(source) => source.next_record().map_err(|error| error.to_string()),
-                Source::Remote(source) => runtime.block_on(source.next_record()),
+                GroupBackup::Local(source) => {
+                    source.next_record().map_err(|error| error.to_string())
+                }
+                GroupBackup::Remote(source) => runtime.block_on(source.next_record()),
             };
             let Some(record) = next.map_err(|problem| in_group(group, problem))? else {
                 entry.remove();

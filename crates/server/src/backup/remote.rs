@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-use super::transfers::{Channel, Transfers};
+use super::transfers::{TransferChannel, Transfers};
 use crate::random;
 
 /// Links may drop packets. Each repetition waits longer, so that a large part is rarely sent twice.
@@ -22,7 +22,7 @@ const KEEP_EVERY: Duration = Duration::from_secs(5);
 /// The other node keeps the backup until this is dropped.
 #[derive(Debug)]
 pub(super) struct RemoteBackup {
-    channel: Channel,
+    channel: TransferChannel,
     group: GroupId,
     next_number: u64,
     records: VecDeque<Bytes>,

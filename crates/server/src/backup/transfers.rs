@@ -19,19 +19,19 @@ const QUEUED_MAX: usize = 4;
 const OPEN_MAX: usize = 2 * GroupId::COUNT_MAX;
 
 /// The other node, and the ID of the transfer.
-type Key = (NodeId, u128);
+type TransferKey = (NodeId, u128);
 
 pub(crate) struct Transfers {
     send: Arc<dyn Fn(Packet) + Send + Sync>,
     view: watch::Receiver<Arc<ClusterView>>,
-    open: Mutex<BTreeMap<Key, mpsc::Sender<BackupStep>>>,
+    open: Mutex<BTreeMap<TransferKey, mpsc::Sender<BackupStep>>>,
 }
 
 /// This node's end of one transfer.
 #[derive(Debug)]
-pub(super) struct Channel {
+pub(super) struct TransferChannel {
     pub(super) transfers: Arc<Transfers>,
-    pub(super) key: Key,
+    pub(super) key: TransferKey,
     pub(super) steps: mpsc::Receiver<BackupStep>,
 }
 
@@ -66,17 +66,17 @@ impl Transfers {
         }
     }
 
-    pub(super) fn open(self: &Arc<Self>, key: Key) -> Channel {
+    pub(super) fn open(self: &Arc<Self>, key: TransferKey) -> TransferChannel {
         let (sender, steps) = mpsc::channel(QUEUED_MAX);
         self.lock().insert(key, sender);
-        Channel {
+        TransferChannel {
             transfers: Arc::clone(self),
             key,
             steps,
         }
     }
 
-    pub(super) fn send(&self, (to, id): Key, step: BackupStep) {
+    pub(super) fn send(&self, (to, id): TransferKey, step: BackupStep) {
         let view = self.view();
         if let Some((node, from)) = view.node(to).zip(view.own_id) {
             let packet = BackupPacket {
@@ -93,7 +93,7 @@ impl Transfers {
         Arc::clone(&self.view.borrow())
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, mpsc::Sender<BackupStep>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<TransferKey, mpsc::Sender<BackupStep>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -104,13 +104,13 @@ impl fmt::Debug for Transfers {
     }
 }
 
-impl Channel {
+impl TransferChannel {
     pub(super) fn send(&self, step: BackupStep) {
         self.transfers.send(self.key, step);
     }
 }
 
-impl Drop for Channel {
+impl Drop for TransferChannel {
     fn drop(&mut self) {
         self.transfers.lock().remove(&self.key);
     }

@@ -1,7 +1,7 @@
 //! The I/O of a cluster's node: links and calls to the other nodes, and the files of its groups.
 
-mod belonging;
 mod changes;
+mod cluster_file;
 pub(crate) mod group_dirs;
 pub(crate) mod link;
 pub(crate) mod rebuild;
@@ -11,7 +11,7 @@ pub(crate) mod secrets;
 use bytes::Bytes;
 use tanda_engine::{ClusterView, OwnState};
 
-pub(crate) use self::{belonging::Belonging, changes::log_changes};
+pub(crate) use self::{changes::log_changes, cluster_file::ClusterFile};
 use crate::shard::Shard;
 
 /// Whether this node has stopped because it is no longer a member.

@@ -9,7 +9,7 @@ use std::{
 use tanda_engine::{ClusterView, OwnState};
 use tokio::{sync::watch, task::spawn_blocking};
 
-use super::Belonging;
+use super::ClusterFile;
 use crate::{
     config::Config,
     data_dir::{DataDir, DataDirError, damaged_path},
@@ -20,7 +20,7 @@ pub(crate) fn begin(config: &Config, damage: &str) -> Result<bool, DataDirError>
     if config.cluster_listen.is_none() || config.ephemeral {
         return Ok(false);
     }
-    if Belonging::read(&config.data_dir)?.is_none_or(|it| it.peers.is_empty()) {
+    if ClusterFile::read(&config.data_dir)?.is_none_or(|it| it.peers.is_empty()) {
         return Ok(false);
     }
     DataDir::open(&config.data_dir)?.set_aside()?;
@@ -35,7 +35,7 @@ pub(crate) fn begin(config: &Config, damage: &str) -> Result<bool, DataDirError>
 /// Records the node's cluster, and deletes its damaged log once that cluster has made up for it.
 pub(crate) async fn follow(
     data_dir: PathBuf,
-    mut stored: Option<Belonging>,
+    mut stored: Option<ClusterFile>,
     mut views: watch::Receiver<Arc<ClusterView>>,
 ) {
     let earlier_id = stored.as_ref().map(|it| it.cluster_id);
@@ -46,7 +46,7 @@ pub(crate) async fn follow(
         let Some(own) = view.own_id.and_then(|id| view.node(id)) else {
             continue;
         };
-        let newest = Belonging::of(&view);
+        let newest = ClusterFile::of(&view);
         // Only a current node's membership is known to be on its disk.
         if view.own_state == OwnState::Current && stored.as_ref() != Some(&newest) {
             stored = Some(newest.clone());

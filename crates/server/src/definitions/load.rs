@@ -13,7 +13,7 @@ use tanda_engine::{
 };
 
 use super::{
-    Broker, Definitions, Failed, InVhost, Item, Queue, ReadUser,
+    Broker, Definitions, FailedEntries, InVhost, Item, Queue, ReadUser,
     fila::FilaQueue,
     metadata::MetadataChange,
     policy::{
@@ -96,7 +96,7 @@ struct Import<'a, T> {
     target: &'a mut T,
     vhosts: BTreeMap<String, VhostId>,
     routes: BrokenRoutes,
-    failed: Failed,
+    failed: FailedEntries,
     report: Report,
 }
 

@@ -72,7 +72,7 @@ pub(crate) struct Definitions {
     global_parameters: Vec<Item<SetParameter>>,
     limits: Vec<Item<ChangeQuota>>,
     origin: Origin,
-    failed: Failed,
+    failed: FailedEntries,
     report: Report,
 }
 
@@ -104,7 +104,7 @@ struct ReadUser {
 /// The failed entries without which a permission or a policy would do more than the document
 /// intends.
 #[derive(Debug, Default)]
-struct Failed {
+struct FailedEntries {
     users: BTreeSet<String>,
     /// The user and virtual host of each permission.
     permissions: BTreeSet<(String, String)>,
@@ -116,7 +116,7 @@ struct Failed {
     topology: Vec<InVhost<Destination>>,
 }
 
-impl Failed {
+impl FailedEntries {
     fn has_topic(&self, user: &str, vhost: &str) -> bool {
         let or_any = |name: &str| [Some(name.to_owned()), None];
         or_any(user).into_iter().any(|user| {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tanda_engine::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
 
 use super::{
-    Definitions, Failed, Item,
+    Definitions, FailedEntries, Item,
     document::parse_definitions,
     entry::{Entry, Object, Rejection},
     limits,
@@ -48,7 +48,7 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         vhost,
         has_list: false,
         limits: Vec::new(),
-        failed: Failed::default(),
+        failed: FailedEntries::default(),
         report: Report::default(),
     };
     let mut definitions = Definitions {
@@ -87,7 +87,7 @@ struct Reader<'a> {
     has_list: bool,
     /// The limits from the entries of all lists.
     limits: Vec<Item<ChangeQuota>>,
-    failed: Failed,
+    failed: FailedEntries,
     report: Report,
 }
 

@@ -115,13 +115,13 @@ fn keys_of_empty_queue(facts: &Facts<'_>) -> Option<String> {
     })
 }
 
-struct Part {
+struct MemoryCategory {
     name: &'static str,
     bytes: u64,
     advice: &'static str,
 }
 
-fn parts(memory: QueueMemory) -> [Part; 5] {
+fn parts(memory: QueueMemory) -> [MemoryCategory; 5] {
     [
         (
             "messages",
@@ -145,7 +145,7 @@ fn parts(memory: QueueMemory) -> [Part; 5] {
             "Consume or redrive the dead letters, or raise memory.limit.",
         ),
     ]
-    .map(|(name, bytes, advice)| Part {
+    .map(|(name, bytes, advice)| MemoryCategory {
         name,
         bytes,
         advice,

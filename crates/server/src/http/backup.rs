@@ -60,7 +60,7 @@ pub(super) async fn backup(
     let (pieces, receiver) = channel(AHEAD);
     let runtime = Handle::current();
     tokio::task::spawn_blocking(move || read(source, &pieces, &runtime));
-    let mut response = Body::new(Pieces { receiver, auth }).into_response();
+    let mut response = Body::new(BackupBody { receiver, auth }).into_response();
     response.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
@@ -101,12 +101,12 @@ fn send(out: &mut Vec<u8>, pieces: &Sender<Bytes>, runtime: &Handle) -> Result<(
 
 /// The response body. If the client's credentials become invalid, it ends early, without the end
 /// marker.
-struct Pieces {
+struct BackupBody {
     receiver: Receiver<Bytes>,
     auth: AuthContext,
 }
 
-impl hyper::body::Body for Pieces {
+impl hyper::body::Body for BackupBody {
     type Data = Bytes;
     type Error = Infallible;
 

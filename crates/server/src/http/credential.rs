@@ -8,7 +8,7 @@ use tanda_engine::{ApiKeyId, Caller};
 use super::{ApiState, principal::Principal};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Credential {
+pub(super) enum SessionCredential {
     Key(ApiKeyId),
     Password {
         user: Arc<str>,
@@ -17,7 +17,7 @@ pub(super) enum Credential {
     },
 }
 
-impl Credential {
+impl SessionCredential {
     /// `None` for an anonymous caller.
     pub(super) fn of(principal: &Principal) -> Option<Self> {
         match principal {

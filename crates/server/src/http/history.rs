@@ -19,10 +19,10 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::Json,
-    census::Walk,
     peers::{Call, Missing, Nodes},
     problem::Problem,
     routes::Routes,
+    scan::QueueScan,
 };
 use crate::{client::LocalClient, registry::Totals};
 
@@ -136,9 +136,9 @@ impl History {
 
 async fn sample(client: &LocalClient, at: Millis, connections: u64) -> Option<Sample> {
     let broker = client.ask(ReadBroker {}).await.ok()?;
-    let mut walk = Walk::begin(client).await;
-    let depths = walk.sum().await.ok()?;
-    walk.is_complete().then(|| Sample {
+    let mut scan = QueueScan::begin(client).await;
+    let depths = scan.sum().await.ok()?;
+    scan.is_complete().then(|| Sample {
         at_ms: at.0,
         publish_rate: broker.publish.rate(),
         deliver_rate: broker.queues.deliver_get().rate(),

@@ -24,7 +24,7 @@ use crate::definitions::limits::{self, Changes};
 type Shared = State<Arc<ApiState>>;
 type Done = Result<StatusCode, Problem>;
 /// The subject's name and the limit's.
-type Names = Path<(String, String)>;
+type LimitPath = Path<(String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
     macro_rules! add {
@@ -40,12 +40,12 @@ pub(super) fn routes(routes: &mut Routes) {
                 routes.get(&path, concat!("List ", $noun, " limits"), list);
             }
             let path = format!("{all}{one}/{{name}}");
-            let set = |state: Shared, auth: AuthContext, names: Names, body: Bytes| {
+            let set = |state: Shared, auth: AuthContext, names: LimitPath, body: Bytes| {
                 set(state, auth, SubjectKind::$kind, names, body)
             };
             let summary = concat!("Set one ", $noun, " limit");
             routes.put(&path, summary, set).body::<PutLimit>();
-            let clear = |state: Shared, auth: AuthContext, names: Names| {
+            let clear = |state: Shared, auth: AuthContext, names: LimitPath| {
                 clear(state, auth, SubjectKind::$kind, names)
             };
             routes.delete(&path, concat!("Clear one ", $noun, " limit"), clear);
@@ -115,7 +115,7 @@ async fn set(
     State(state): Shared,
     auth: AuthContext,
     kind: SubjectKind,
-    Path((name, limit)): Names,
+    Path((name, limit)): LimitPath,
     body: Bytes,
 ) -> Done {
     auth.require_superadmin("SetLimit")?;
@@ -131,7 +131,7 @@ async fn clear(
     State(state): Shared,
     auth: AuthContext,
     kind: SubjectKind,
-    Path((name, limit)): Names,
+    Path((name, limit)): LimitPath,
 ) -> Done {
     auth.require_superadmin("ClearLimit")?;
     let subject = find_subject(&state, &auth, &kind, &name).await?;

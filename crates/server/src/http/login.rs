@@ -17,7 +17,7 @@ use super::{
     auth::{AuthContext, Peer},
     body::{Json, bad},
     cookie::{self, OverTls},
-    credential::Credential,
+    credential::SessionCredential,
     peers::{self, Missing},
     principal::Principal,
     problem::Problem,
@@ -101,7 +101,7 @@ async fn log_in(
     let body = Json(Session {
         account: Some(account),
     });
-    let Some(credential) = Credential::of(&auth.principal) else {
+    let Some(credential) = SessionCredential::of(&auth.principal) else {
         return Ok((Missing::default(), body.into_response()));
     };
     let token = BASE64URL_NOPAD.encode(&random::secret().ok_or_else(Problem::busy)?);

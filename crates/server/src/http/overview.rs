@@ -13,9 +13,9 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState, Listener, auth::AuthContext, body::Json, census, cluster, node_totals::NodeTotals,
+    ApiState, Listener, auth::AuthContext, body::Json, cluster, node_totals::NodeTotals,
     parameters, peers::Missing, principal::Principal, problem::Problem, queue_list::message_stats,
-    routes::Routes,
+    routes::Routes, scan,
 };
 use crate::{definitions::RABBITMQ_VERSION, listing};
 
@@ -34,10 +34,10 @@ async fn show(
     vhosts.retain(|it| principal.can_see_vhost(&it.name));
     let exchanges = count_exchanges(&state, principal, &vhosts).await?;
     let broker = state.client.ask(ReadBroker {}).await?;
-    let (depths, unavailable, message_stats) = if census::sees_all_queues(principal) {
-        let mut walk = census::Walk::begin(&state.client).await;
-        let mut depths = walk.sum().await?;
-        let unavailable = walk.unavailable_queues(None).await?.len() as u64;
+    let (depths, unavailable, message_stats) = if scan::sees_all_queues(principal) {
+        let mut scan = scan::QueueScan::begin(&state.client).await;
+        let mut depths = scan.sum().await?;
+        let unavailable = scan.unavailable_queues(None).await?.len() as u64;
         depths.queues += unavailable;
         (depths, unavailable, broker_stats(&broker))
     } else {
@@ -100,7 +100,7 @@ async fn visible_totals(
     principal: &Principal,
     vhosts: Vec<VhostInfo>,
 ) -> Result<(Depths, u64, MessageStats), Problem> {
-    census::with_queues(state, principal, vhosts, |rows| {
+    scan::with_queues(state, principal, vhosts, |rows| {
         let (mut depths, mut readings) = (Depths::default(), Readings::ZERO);
         let unavailable = rows.iter().filter(|it| it.is_unavailable).count() as u64;
         for row in rows {

@@ -39,7 +39,7 @@ type Shared = State<Arc<ApiState>>;
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<StatusCode, Problem>;
 /// The component, virtual host and name.
-type Key = Path<(String, String, String)>;
+type ParameterPath = Path<(String, String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["", "/{component}", "/{component}/{vhost}"] {
@@ -70,7 +70,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 #[derive(Deserialize)]
-struct Scope {
+struct ParameterFilter {
     component: Option<String>,
     vhost: Option<String>,
 }
@@ -83,7 +83,7 @@ const fn operator_policies(state: Arc<ApiState>, auth: AuthContext) -> Policies 
 async fn list(
     State(state): Shared,
     auth: AuthContext,
-    Path(scope): Path<Scope>,
+    Path(scope): Path<ParameterFilter>,
 ) -> Answer<Vec<Parameter>> {
     let (quotas, principal) = (state.node.quotas().table(), auth.principal.clone());
     let policies = operator_policies(state, auth)
@@ -105,11 +105,16 @@ async fn list(
 async fn show(
     State(state): Shared,
     auth: AuthContext,
-    Path((component, vhost, name)): Key,
+    Path((component, vhost, name)): ParameterPath,
 ) -> Answer<Parameter> {
     if component == limits::COMPONENT {
         let (component, vhost) = (Some(component), Some(vhost));
-        let Json(all) = list(State(state), auth, Path(Scope { component, vhost })).await?;
+        let Json(all) = list(
+            State(state),
+            auth,
+            Path(ParameterFilter { component, vhost }),
+        )
+        .await?;
         let found = all.into_iter().find(|it| it.name == name);
         return found.map(Json).ok_or_else(|| not_found(&name));
     }
@@ -123,7 +128,7 @@ async fn show(
 async fn set(
     State(state): Shared,
     auth: AuthContext,
-    Path((component, vhost, name)): Key,
+    Path((component, vhost, name)): ParameterPath,
     body: Bytes,
 ) -> Done {
     auth.check(
@@ -160,7 +165,7 @@ async fn set(
 async fn clear(
     State(state): Shared,
     auth: AuthContext,
-    Path((component, vhost, name)): Key,
+    Path((component, vhost, name)): ParameterPath,
 ) -> Done {
     auth.check(
         auth.principal.can_set_policies(Some(&vhost)),

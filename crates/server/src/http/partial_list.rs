@@ -4,7 +4,7 @@ use tanda_api::queue::{List, Summary};
 use tanda_engine::{VhostId, admin_call::InspectQueue};
 use tokio::task::JoinSet;
 
-use super::{ApiState, census, json, principal::Principal, problem::Problem};
+use super::{ApiState, json, principal::Principal, problem::Problem, scan};
 use crate::{client::ClientError, listing};
 
 /// A small part of the requests that the API may have in flight.
@@ -18,7 +18,7 @@ pub(super) async fn of(
 ) -> Result<List, Problem> {
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| it.id == vhost);
-    let mut all: Vec<_> = census::with_queues(state, principal, vhosts, |rows| {
+    let mut all: Vec<_> = scan::with_queues(state, principal, vhosts, |rows| {
         rows.iter()
             .map(|it| (it.sample.name.to_string(), it.is_unavailable))
             .collect()

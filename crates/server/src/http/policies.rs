@@ -19,9 +19,9 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
-    census,
     problem::Problem,
     routes::Routes,
+    scan,
     users::{no_vhost, put_status},
     vhosts,
 };
@@ -29,7 +29,7 @@ use crate::definitions::policy::{self, preview::Proposal, store};
 
 type Shared = State<Arc<ApiState>>;
 /// The virtual host and the policy's name.
-type Key = Path<(String, String)>;
+type PolicyPath = Path<(String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
     for (base, kind) in [
@@ -40,16 +40,16 @@ pub(super) fn routes(routes: &mut Routes) {
         let list = move |state, auth, vhost: Option<Path<String>>| async move {
             of(state, auth).list(vhost).await.map(Json)
         };
-        let show = move |state, auth, Path((vhost, name)): Key| async move {
+        let show = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).find(vhost, &name).await.map(Json)
         };
-        let set = move |state, auth, Path((vhost, name)): Key, body: Bytes| async move {
+        let set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
             of(state, auth).set(&vhost, name, object(&body)?).await
         };
-        let clear = move |state, auth, Path((vhost, name)): Key| async move {
+        let clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).clear(&vhost, name).await
         };
-        let status = move |state, auth, Path((vhost, name)): Key| async move {
+        let status = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).status(&vhost, &name).await.map(Json)
         };
         routes.get(&format!("/api/{base}"), "List policies", list);
@@ -61,13 +61,13 @@ pub(super) fn routes(routes: &mut Routes) {
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
         // These are routes and not a query parameter, which an older broker would ignore.
-        let try_set = move |state, auth, Path((vhost, name)): Key, body: Bytes| async move {
+        let try_set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
             of(state, auth)
                 .try_set(&vhost, name, object(&body)?)
                 .await
                 .map(Json)
         };
-        let try_clear = move |state, auth, Path((vhost, name)): Key| async move {
+        let try_clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).try_clear(&vhost, name).await.map(Json)
         };
         routes
@@ -142,7 +142,7 @@ impl Policies {
         }
         all.retain(|(name, _)| principal.has_any_permission(vhost, name));
         let exchanges = targets.among(all.iter().map(|(name, it)| (name.as_str(), &**it)));
-        let queues = census::with_queues(state, principal, vec![info], move |rows| {
+        let queues = scan::with_queues(state, principal, vec![info], move |rows| {
             targets.among(rows.iter().map(|it| (&*it.sample.name, &it.sample.policy)))
         });
         Ok(PolicyStatus {
@@ -226,7 +226,7 @@ impl Policies {
         let all = all.map_err(|error| bad(error.text))?.into_iter();
         let principal = &self.auth.principal;
         let (losses, mut hidden): (Vec<_>, _) = all.partition(|it| {
-            census::sees_all_queues(principal) || principal.has_any_permission(&it.vhost, &it.queue)
+            scan::sees_all_queues(principal) || principal.has_any_permission(&it.vhost, &it.queue)
         });
         hidden.dedup_by(|a, b| a.queue == b.queue);
         Ok(PolicyDryRun {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_engine::{ApiKey, Caller, Permission, Subject, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
-use super::{ApiState, credential::Credential};
+use super::{ApiState, credential::SessionCredential};
 
 #[derive(Clone, Debug)]
 pub(super) enum Principal {
@@ -142,7 +142,7 @@ impl Principal {
 
     /// The principal with its current permissions; `None` if its credentials are no longer valid.
     pub(super) fn renew(&self, state: &ApiState) -> Option<Self> {
-        Credential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(state))
+        SessionCredential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(state))
     }
 
     pub(super) const fn key(&self) -> Option<&Arc<ApiKey>> {

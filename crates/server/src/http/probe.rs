@@ -14,23 +14,23 @@ use super::{
 pub(super) const PATH: &str = "/healthz";
 pub(super) const STOP_PATH: &str = "/stopz";
 
-type Verdict = (StatusCode, &'static str);
+type ProbeResponse = (StatusCode, &'static str);
 
 /// Neither alarms nor a lost quorum fail this probe: a restart would not help, and consumers must
 /// be able to drain the broker.
-pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> Verdict {
+pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> ProbeResponse {
     verdict(is_alive(&state).await)
 }
 
 /// Whether clients should be sent to this node, and a rolling restart may continue.
-pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> Verdict {
+pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> ProbeResponse {
     let serves =
         cluster::view(&state).is_none_or(|it| it.has_caught_up && Outage::of(&it).is_none());
     verdict(serves && is_alive(&state).await)
 }
 
 /// Whether this node may be stopped now.
-pub(super) async fn stoppable(State(state): State<Arc<ApiState>>) -> Verdict {
+pub(super) async fn stoppable(State(state): State<Arc<ApiState>>) -> ProbeResponse {
     verdict(cluster::view(&state).is_none_or(|it| quorum::may_stop(&it, state.clock.wall_now())))
 }
 
@@ -43,7 +43,7 @@ async fn is_alive(state: &ApiState) -> bool {
     status.is_some_and(|status| status.failed.is_none()) && !*state.stop.borrow()
 }
 
-const fn verdict(is_ok: bool) -> Verdict {
+const fn verdict(is_ok: bool) -> ProbeResponse {
     if is_ok {
         (
             StatusCode::OK,

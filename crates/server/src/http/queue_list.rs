@@ -23,11 +23,11 @@ use tanda_engine::{
 use super::{
     ApiState,
     auth::AuthContext,
-    census::{self, QueueRow},
     cluster,
     pagination::{LIST_OPTIONS, Pages, Row, SortKey},
     problem::Problem,
     routes::Routes,
+    scan::{self, QueueRow},
     users::no_vhost,
 };
 use crate::{definitions::arguments_json, listing};
@@ -60,7 +60,7 @@ async fn list(
         }
     }
     vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
-    census::with_queues(&state, &auth.principal, vhosts, move |rows| {
+    scan::with_queues(&state, &auth.principal, vhosts, move |rows| {
         // `body::Json` would first build a tree of the whole list.
         Ok(axum::Json(pages.rows(&rows)?).into_response())
     })
@@ -134,7 +134,7 @@ impl QueueRow<'_> {
         let (id, it) = (self.sample.group, self.running());
         let group = view.groups.iter().find(|it| it.id == id);
         let mut reason = format!("group {id} has no leader, or its leader does not answer");
-        if !census::has_directory(view) {
+        if !scan::has_directory(view) {
             reason.push_str("; settings are listed only after `tanda cluster finalize`");
         }
         DownQueue {
@@ -147,7 +147,7 @@ impl QueueRow<'_> {
             node: cluster::name(group.map(|it| it.planned_leader)),
             members: it.members.unwrap_or_default(),
             online: it.online.unwrap_or_default(),
-            settings: census::has_directory(view).then_some(QueueSettings {
+            settings: scan::has_directory(view).then_some(QueueSettings {
                 kind: it.kind,
                 auto_delete: it.auto_delete,
                 arguments: it.arguments,

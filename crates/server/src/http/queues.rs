@@ -24,7 +24,6 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
-    census::{self, QueueRow, Walk},
     connections::consumers,
     explain::Viewer,
     fairness, json,
@@ -32,13 +31,14 @@ use super::{
     peers::Missing,
     problem::Problem,
     routes::Routes,
+    scan::{self, QueueRow, QueueScan},
     users::no_vhost,
 };
 use crate::client::ClientError;
 
 type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
-type Names = (String, String);
+type VhostAndQueue = (String, String);
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(
@@ -123,7 +123,7 @@ impl<'a> QueueRef<'a> {
         name: &'a str,
         action: &str,
     ) -> Result<Self, Problem> {
-        if census::sees_all_queues(&auth.principal) {
+        if scan::sees_all_queues(&auth.principal) {
             return Self::open(state, vhost, name).await;
         }
         Self::find(state, auth, vhost, name, action).await
@@ -167,8 +167,8 @@ impl<'a> QueueRef<'a> {
 
     async fn describe(&self, vhost: &str) -> Result<(Missing, ListedQueue), Problem> {
         let state = self.state;
-        let walk = Walk::begin(&state.client).await;
-        let unavailable = walk.unavailable_queues(Some(self.vhost)).await?;
+        let scan = QueueScan::begin(&state.client).await;
+        let unavailable = scan.unavailable_queues(Some(self.vhost)).await?;
         let found = unavailable.into_iter().find(|it| *it.name == *self.name);
         let (is_unavailable, sample) = match found {
             Some(it) => (true, Box::new(it)),
@@ -201,7 +201,7 @@ impl<'a> QueueRef<'a> {
 
 async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
     let vhost = state.gate.fila_vhost().await;
-    let is_complete = Walk::begin(&state.client).await.is_complete();
+    let is_complete = QueueScan::begin(&state.client).await.is_complete();
     let listed = match is_complete {
         true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
         false => None,
@@ -250,7 +250,7 @@ async fn purge_root(
 async fn inspect(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
 ) -> Answer<Details> {
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
@@ -261,7 +261,7 @@ async fn inspect(
 async fn stats(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
 ) -> Answer<Stats> {
     let top = Query::read(query.as_deref())?.number("top")?;
@@ -289,7 +289,7 @@ async fn stats(
 async fn explain(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
 ) -> Result<(Missing, Json<Explanation>), Problem> {
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "explain").await?;
@@ -322,7 +322,7 @@ async fn explain(
 async fn purge(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
 ) -> Answer<Purged> {
     let queue = QueueRef::find(&state, &auth, &vhost, &name, "purge").await?;
     let request = admin_call::PurgeQueue {
@@ -347,7 +347,7 @@ async fn purge(
 async fn one(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
 ) -> Result<(Missing, Response), Problem> {
     if !auth.principal.has_any_permission(&vhost, &name) {
@@ -365,7 +365,7 @@ async fn one(
 async fn remove(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Path<Names>,
+    Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let queue = QueueRef::find(&state, &auth, &vhost, &name, "DeleteQueue").await?;

@@ -5,8 +5,8 @@ use std::{net::SocketAddr, ops::Deref, sync::Arc};
 use tokio::sync::{Mutex, watch};
 
 use super::{
-    Problem, census::Census, connections::ListLimit, history::History, messages::Browsing,
-    metrics::CounterHistory, sessions::Sessions, tenant_requests::TenantRequests,
+    Problem, connections::ListLimit, history::History, messages::Browsing, metrics::CounterHistory,
+    scan::ScanLimiter, sessions::Sessions, tenant_requests::TenantRequests,
 };
 use crate::{
     audit::Audit,
@@ -64,7 +64,7 @@ pub(super) struct ApiState {
     pub(super) browsing: Browsing,
     pub(super) tenant_requests: TenantRequests,
     pub(super) sessions: Sessions,
-    pub(super) census: Census,
+    pub(super) scan_limiter: ScanLimiter,
     /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
     pub(super) counter_history: Arc<Mutex<CounterHistory>>,
     pub(super) connection_lists: ListLimit,
@@ -78,7 +78,7 @@ impl ApiState {
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),
             sessions: Sessions::default(),
-            census: Census::default(),
+            scan_limiter: ScanLimiter::default(),
             counter_history: Arc::default(),
             connection_lists: ListLimit::default(),
             history: History::default(),

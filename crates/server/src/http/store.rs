@@ -113,7 +113,7 @@ struct Store<'a> {
     vhost: VhostId,
 }
 
-type Outcome = Result<Result<KvReply, KvError>, Problem>;
+type KvResult = Result<Result<KvReply, KvError>, Problem>;
 
 impl<'a> Store<'a> {
     async fn open(state: &'a ApiState, name: &str) -> Result<Self, Problem> {
@@ -138,7 +138,7 @@ impl<'a> Store<'a> {
         Ok(Some((kind, key)))
     }
 
-    async fn read(&self, key: &str, read: KvRead) -> Outcome {
+    async fn read(&self, key: &str, read: KvRead) -> KvResult {
         // A range is bounded by its count, and shares its payloads with the store.
         let is_range = matches!(read, KvRead::Items(_) | KvRead::Range(_));
         let bytes_max = if is_range {
@@ -150,7 +150,7 @@ impl<'a> Store<'a> {
         self.run(KvOp::Read { key, read }, bytes_max).await
     }
 
-    async fn run(&self, op: KvOp, answer_bytes_max: usize) -> Outcome {
+    async fn run(&self, op: KvOp, answer_bytes_max: usize) -> KvResult {
         let request = KvRequest {
             vhost: self.vhost,
             answer_bytes_max,

@@ -22,11 +22,11 @@ use super::{
     ApiState,
     auth::AuthContext,
     body::{Json, bad, object, refused},
-    census,
     pagination::{LIST_OPTIONS, Pages},
     permissions,
     problem::Problem,
     routes::Routes,
+    scan,
     users::{no_vhost, put_status},
 };
 use crate::{
@@ -108,7 +108,7 @@ async fn describe(
         name.is_none_or(|name| name == it.name) && auth.principal.can_see_vhost(&it.name)
     });
     let vhosts = all.iter().map(|(it, _)| it.clone()).collect();
-    census::with_queues(state, &auth.principal, vhosts, move |rows| {
+    scan::with_queues(state, &auth.principal, vhosts, move |rows| {
         let mut sums = BTreeMap::<VhostId, (Depths, u64)>::new();
         for row in rows {
             let (sum, unavailable) = sums.entry(row.sample.vhost).or_default();

@@ -231,8 +231,8 @@ fn log_panic(error: Option<JoinError>) {
 }
 
 impl ListenerConfig {
-    fn handshake(&self, peer: SocketAddr) -> Handshake {
-        Handshake {
+    fn handshake(&self, peer: SocketAddr) -> TlsHandshake {
+        TlsHandshake {
             listener: self.name,
             peer,
             tls: self
@@ -245,14 +245,14 @@ impl ListenerConfig {
 }
 
 /// The TLS handshake, if any, that precedes the protocol.
-struct Handshake {
+struct TlsHandshake {
     listener: &'static str,
     peer: SocketAddr,
     tls: Option<TlsAcceptor>,
     timeout: Duration,
 }
 
-impl Handshake {
+impl TlsHandshake {
     /// Returns the socket, ready for the protocol, or `None` if the handshake failed.
     async fn receive(self, stream: TcpStream) -> Option<Socket> {
         let Some(acceptor) = self.tls else {

@@ -25,20 +25,20 @@ impl Protocol for Amaquet {
 
 /// Server statistics that the engine does not have.
 #[derive(Debug)]
-pub(crate) struct Facts {
+pub(crate) struct ServerStatistics {
     clock: Clock,
     /// Counts the connections of all socket protocols.
     connections: Arc<ConnectionLimit>,
 }
 
-impl Facts {
+impl ServerStatistics {
     pub(crate) fn new(clock: Clock, connections: &Arc<ConnectionLimit>) -> Self {
         let connections = Arc::clone(connections);
         Self { clock, connections }
     }
 }
 
-impl ServerFacts for Facts {
+impl ServerFacts for ServerStatistics {
     fn version(&self) -> &str {
         env!("CARGO_PKG_VERSION")
     }

@@ -251,7 +251,7 @@ impl<P: Protocol> Connection<P> {
         Ok(())
     }
 
-    fn on_login(&mut self, now: Millis, answer: login::Answer) {
+    fn on_login(&mut self, now: Millis, answer: login::LoginResult) {
         if !matches!(answer, Err(LoginError::Stale)) {
             self.service.authenticator.attempts.count(P::NAME, &answer);
         }

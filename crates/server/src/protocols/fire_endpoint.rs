@@ -36,7 +36,7 @@ const SUBPROTOCOL: &str = "firemq.v1";
 /// Settings for WebSocket connections.
 #[derive(Debug)]
 pub(crate) struct FireEndpoint {
-    pub(crate) commons: SharedContext,
+    pub(crate) context: SharedContext,
     pub(crate) config: Arc<FireConfig>,
     pub(crate) limits: MessageLimits,
     /// The connection limit shared with the other messaging listeners.
@@ -89,7 +89,7 @@ impl UpgradeEndpoint for FireEndpoint {
         drop(slot.take_permit());
         let trusted = is_trusted(request.headers(), &self.origins);
         let (config, limits) = (Arc::clone(&self.config), self.limits);
-        let service = Arc::new(self.commons.service(FireOverWeb { config, vhost }));
+        let service = Arc::new(self.context.service(FireOverWeb { config, vhost }));
         let upgrade = hyper::upgrade::on(request);
         let connection = async move {
             if let Some((socket, read)) = reclaim(upgrade).await {

@@ -20,12 +20,12 @@ use crate::users::{Authenticated, Authenticator};
 /// How long a login waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) type Answer = Result<Authenticated, LoginError>;
+pub(super) type LoginResult = Result<Authenticated, LoginError>;
 
 /// A connection's login check, if one is in progress.
 #[derive(Debug, Default)]
 pub(super) struct LoginCheck {
-    answer: Option<oneshot::Receiver<Answer>>,
+    answer: Option<oneshot::Receiver<LoginResult>>,
 }
 
 impl LoginCheck {
@@ -54,7 +54,7 @@ impl LoginCheck {
         self.answer = Some(answer);
     }
 
-    pub(super) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Answer> {
+    pub(super) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<LoginResult> {
         let Some(answer) = &mut self.answer else {
             return Poll::Pending;
         };

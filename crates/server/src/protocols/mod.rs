@@ -19,7 +19,7 @@ mod session_configs;
 mod stream;
 mod web_socket;
 
-pub(crate) use amaquet::{Amaquet, Facts};
+pub(crate) use amaquet::{Amaquet, ServerStatistics};
 pub(crate) use amqp::Amqp;
 pub(crate) use fila::Fila;
 pub(crate) use fire::Fire;

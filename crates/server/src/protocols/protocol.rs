@@ -46,7 +46,7 @@ impl SharedContext {
     pub(crate) fn service<P>(&self, protocol: P) -> ProtocolService<P> {
         ProtocolService {
             protocol,
-            commons: self.clone(),
+            context: self.clone(),
         }
     }
 }
@@ -55,14 +55,14 @@ impl SharedContext {
 #[derive(Debug)]
 pub(crate) struct ProtocolService<P> {
     pub(super) protocol: P,
-    pub(super) commons: SharedContext,
+    pub(super) context: SharedContext,
 }
 
 impl<P> Deref for ProtocolService<P> {
     type Target = SharedContext;
 
     fn deref(&self) -> &SharedContext {
-        &self.commons
+        &self.context
     }
 }
 

@@ -69,7 +69,7 @@ pub(crate) struct WebSocket {
     unread: bool,
     /// Set when reading has ended, with the close code to send.
     end: Option<CloseCode>,
-    outgoing: Outgoing,
+    outgoing: OutgoingMessages,
     /// Control frames to send between two messages.
     control: Vec<u8>,
     /// The write side is closed, and further input is discarded.
@@ -78,7 +78,7 @@ pub(crate) struct WebSocket {
 
 /// Messages waiting to be written to the socket.
 #[derive(Debug, Default)]
-struct Outgoing {
+struct OutgoingMessages {
     bytes: BytesMut,
     /// The bytes received so far of the next frame's length prefix.
     length: Vec<u8>,
@@ -104,7 +104,7 @@ impl WebSocket {
             incoming: exhausted(),
             unread: true,
             end: None,
-            outgoing: Outgoing::default(),
+            outgoing: OutgoingMessages::default(),
             control: Vec::new(),
             is_shut: false,
         }
@@ -310,7 +310,7 @@ fn pass_on(incoming: &mut impl Buf, buffer: &mut ReadBuf<'_>) {
     }
 }
 
-impl Outgoing {
+impl OutgoingMessages {
     /// Whether the output is at a message boundary.
     const fn is_between(&self) -> bool {
         self.missing == 0 && self.length.is_empty()
@@ -407,7 +407,7 @@ mod tests {
     /// The socket output for `frames` written in chunks of size `piece`, with a pong after the
     /// first chunk.
     fn written(frames: &[u8], piece: usize) -> Vec<u8> {
-        let mut outgoing = Outgoing::default();
+        let mut outgoing = OutgoingMessages::default();
         let mut control = Vec::new();
         let mut written = Vec::new();
         for (number, mut bytes) in frames.chunks(piece).enumerate() {

@@ -25,11 +25,11 @@ use std::{io, sync::Arc, thread::JoinHandle};
 use tanda_engine::{ScriptJob, ScriptOutcome};
 use tanda_script::Limits;
 
-use self::scheduler::{Lane, Scheduler};
+use self::scheduler::{Scheduler, ScriptThread};
 pub(crate) use self::work::check;
 
 /// Receives finished jobs. Must not block.
-pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
+pub(crate) type JobCallback = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
 
 /// A handle to the script threads. Dropping it stops them and abandons unfinished jobs.
 #[derive(Debug)]
@@ -42,13 +42,20 @@ impl ScriptHost {
     ///
     /// # Errors
     /// If a thread cannot be spawned.
-    pub(crate) fn start(limits: Limits, done: &Done) -> io::Result<(Self, [JoinHandle<()>; 2])> {
+    pub(crate) fn start(
+        limits: Limits,
+        done: &JobCallback,
+    ) -> io::Result<(Self, [JoinHandle<()>; 2])> {
         let scheduler = Arc::new(Scheduler::default());
         let host = Self {
             scheduler: Arc::clone(&scheduler),
         };
-        let start = |lane| worker::start(Arc::clone(&scheduler), lane, limits, Arc::clone(done));
-        Ok((host, [start(Lane::Quick)?, start(Lane::Slow)?]))
+        let start =
+            |thread| worker::start(Arc::clone(&scheduler), thread, limits, Arc::clone(done));
+        Ok((
+            host,
+            [start(ScriptThread::Quick)?, start(ScriptThread::Slow)?],
+        ))
     }
 
     /// Total memory of all script states.

@@ -28,11 +28,11 @@ pub(super) struct Spent {
 /// Moving averages of time per call, by version of the script.
 #[derive(Debug, Default)]
 pub(super) struct Paces {
-    known: HashMap<u64, Pace>,
+    known: HashMap<u64, ScriptPace>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Pace {
+struct ScriptPace {
     average: Duration,
     slow: bool,
 }

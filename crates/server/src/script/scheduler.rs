@@ -21,7 +21,7 @@ use super::{
 
 /// Which thread runs a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lane {
+pub(super) enum ScriptThread {
     /// Scripts that take microseconds.
     Quick,
     /// Slow scripts, and checks of new ones.
@@ -84,9 +84,9 @@ impl Scheduler {
             let is_scheduled = jobs.running || !jobs.waiting.is_empty();
             jobs.waiting.push_back(work);
             if !is_scheduled {
-                let lane = state.queue_up(version);
-                self.condvar(lane).notify_one();
-                if lane == Lane::Quick && state.all_quick_run() && !state.watching {
+                let thread = state.queue_up(version);
+                self.condvar(thread).notify_one();
+                if thread == ScriptThread::Quick && state.all_quick_run() && !state.watching {
                     state.watching = true;
                     self.slow.notify_one();
                 }
@@ -94,8 +94,8 @@ impl Scheduler {
         }
     }
 
-    /// Waits for the lane's next job, and at least until `rest_until`.
-    pub(super) fn take(&self, lane: Lane, rest_until: Option<Instant>) -> Next {
+    /// Waits for the thread's next job, and at least until `rest_until`.
+    pub(super) fn take(&self, thread: ScriptThread, rest_until: Option<Instant>) -> Next {
         let mut state = self.lock();
         loop {
             if state.stop {
@@ -105,9 +105,9 @@ impl Scheduler {
             let rest = rest_until.map(|until| until.saturating_duration_since(now));
             let mut rest = rest.filter(|rest| !rest.is_zero());
             if rest.is_none()
-                && let Some(work) = state.take(lane)
+                && let Some(work) = state.take(thread)
             {
-                if lane == Lane::Quick {
+                if thread == ScriptThread::Quick {
                     state.running.insert(work.version(), now);
                     // Jobs that arrived before this turn began did not wake the slow thread.
                     if !state.quick.is_empty() && !state.watching {
@@ -117,7 +117,7 @@ impl Scheduler {
                 }
                 return Next::Work(work);
             }
-            if lane == Lane::Slow {
+            if thread == ScriptThread::Slow {
                 if state.wants_help(now) {
                     state.helpers += 1;
                     return Next::Help;
@@ -127,7 +127,7 @@ impl Scheduler {
                     rest = Some(rest.map_or(STUCK, |rest| rest.min(STUCK)));
                 }
             }
-            let condvar = self.condvar(lane);
+            let condvar = self.condvar(thread);
             state = match rest {
                 Some(rest) => {
                     let woken = condvar.wait_timeout(state, rest);
@@ -158,8 +158,8 @@ impl Scheduler {
             state.jobs.remove(&version);
             return ends;
         }
-        let lane = state.queue_up(version);
-        self.condvar(lane).notify_one();
+        let thread = state.queue_up(version);
+        self.condvar(thread).notify_one();
         ends
     }
 
@@ -186,10 +186,10 @@ impl Scheduler {
         self.slow.notify_all();
     }
 
-    const fn condvar(&self, lane: Lane) -> &Condvar {
-        match lane {
-            Lane::Quick => &self.quick,
-            Lane::Slow => &self.slow,
+    const fn condvar(&self, thread: ScriptThread) -> &Condvar {
+        match thread {
+            ScriptThread::Quick => &self.quick,
+            ScriptThread::Slow => &self.slow,
         }
     }
 
@@ -200,15 +200,15 @@ impl Scheduler {
 
 impl State {
     /// Appends a version to the ring for its current speed.
-    fn queue_up(&mut self, version: u64) -> Lane {
+    fn queue_up(&mut self, version: u64) -> ScriptThread {
         let jobs = self.jobs.get(&version);
         let is_check = jobs.is_some_and(|jobs| jobs.waiting.front().is_some_and(Work::is_check));
         if is_check || self.paces.is_slow(version) {
             self.slow.push_back(version);
-            Lane::Slow
+            ScriptThread::Slow
         } else {
             self.quick.push_back(version);
-            Lane::Quick
+            ScriptThread::Quick
         }
     }
 
@@ -226,10 +226,10 @@ impl State {
             && self.running.values().all(is_stuck)
     }
 
-    fn take(&mut self, lane: Lane) -> Option<Work> {
-        let ring = match lane {
-            Lane::Quick => &mut self.quick,
-            Lane::Slow => &mut self.slow,
+    fn take(&mut self, thread: ScriptThread) -> Option<Work> {
+        let ring = match thread {
+            ScriptThread::Quick => &mut self.quick,
+            ScriptThread::Slow => &mut self.slow,
         };
         let jobs = self.jobs.get_mut(&ring.pop_front()?)?;
         jobs.running = true;

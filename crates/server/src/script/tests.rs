@@ -17,7 +17,7 @@ use tanda_engine::{
 };
 use tanda_script::Limits;
 
-use super::{Done, ScriptHost};
+use super::{JobCallback, ScriptHost};
 
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
 const TENANT: &str = "function on_enqueue(msg) return { fairness_key = msg.headers.tenant } end";
@@ -39,7 +39,7 @@ impl Bench {
 
     fn start_with(limits: Limits) -> Self {
         let (sender, finished) = channel();
-        let done: Done = Arc::new(move |job: ScriptJob, outcome| {
+        let done: JobCallback = Arc::new(move |job: ScriptJob, outcome| {
             drop(sender.send((job.ticket, outcome)));
         });
         let (host, threads) = ScriptHost::start(limits, &done).unwrap();

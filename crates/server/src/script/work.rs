@@ -9,8 +9,8 @@ use tanda_engine::{
 };
 use tanda_script::{HookKind, Host, Reason, Script, ScriptError};
 
-type Enqueued = Result<Classification, ScriptFault>;
-type Failed = Result<Option<Decision>, ScriptFault>;
+type EnqueueResult = Result<Classification, ScriptFault>;
+type FailureResult = Result<Option<Decision>, ScriptFault>;
 
 /// A job and its results so far.
 #[derive(Debug)]
@@ -22,8 +22,8 @@ pub(super) struct Work {
 #[derive(Debug)]
 enum Results {
     Check(Option<Result<(), String>>),
-    Enqueue(Vec<Enqueued>),
-    Failure(Vec<Failed>),
+    Enqueue(Vec<EnqueueResult>),
+    Failure(Vec<FailureResult>),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -141,7 +141,7 @@ fn enqueue(
     script: &Script<'_>,
     calls: &[EnqueueCall],
     budget: Duration,
-    results: &mut Vec<Enqueued>,
+    results: &mut Vec<EnqueueResult>,
 ) -> TurnResult {
     let readable = calls.iter().take_while(|call| is_loaded(&call.content));
     if calls.first().is_some_and(|call| !is_loaded(&call.content)) {
@@ -166,7 +166,7 @@ fn failure(
     script: &Script<'_>,
     calls: &[FailureCall],
     budget: Duration,
-    results: &mut Vec<Failed>,
+    results: &mut Vec<FailureResult>,
 ) -> TurnResult {
     let readable = calls.iter().take_while(|call| is_loaded(&call.content));
     if calls.first().is_some_and(|call| !is_loaded(&call.content)) {

@@ -11,9 +11,9 @@ use std::{
 use tanda_script::{Host, Limits, thread_cpu_time};
 
 use super::{
-    Done,
+    JobCallback,
     pace::Spent,
-    scheduler::{Lane, Next, Scheduler},
+    scheduler::{Next, Scheduler, ScriptThread},
     work::{TurnResult, Work},
 };
 
@@ -26,25 +26,25 @@ const STACK_BYTES: usize = 8 << 20;
 
 pub(super) fn start(
     scheduler: Arc<Scheduler>,
-    lane: Lane,
+    thread: ScriptThread,
     limits: Limits,
-    done: Done,
+    done: JobCallback,
 ) -> io::Result<JoinHandle<()>> {
-    let name = match lane {
-        Lane::Quick => "tanda-scripts",
-        Lane::Slow => "tanda-slow-scr",
+    let name = match thread {
+        ScriptThread::Quick => "tanda-scripts",
+        ScriptThread::Slow => "tanda-slow-scr",
     };
     std::thread::Builder::new()
         .name(name.to_owned())
         .stack_size(STACK_BYTES)
-        .spawn(move || run(&scheduler, lane, limits, &done))
+        .spawn(move || run(&scheduler, thread, limits, &done))
 }
 
-fn run(scheduler: &Arc<Scheduler>, lane: Lane, limits: Limits, done: &Done) {
+fn run(scheduler: &Arc<Scheduler>, thread: ScriptThread, limits: Limits, done: &JobCallback) {
     let mut host = Host::new(limits);
     let (mut rest_until, mut bytes) = (None, 0);
     loop {
-        let mut work = match scheduler.take(lane, rest_until) {
+        let mut work = match scheduler.take(thread, rest_until) {
             Next::Work(work) => work,
             Next::Help => {
                 help(scheduler, limits, done);
@@ -57,7 +57,7 @@ fn run(scheduler: &Arc<Scheduler>, lane: Lane, limits: Limits, done: &Done) {
         let time = thread_cpu_time().saturating_sub(started);
         let before = std::mem::replace(&mut bytes, host.used_bytes());
         scheduler.note_memory(before, bytes);
-        if lane == Lane::Slow {
+        if thread == ScriptThread::Slow {
             rest_until = Some(Instant::now() + time * REST_TIMES);
         }
         let unfinished = if work.is_done() {
@@ -81,12 +81,17 @@ fn run(scheduler: &Arc<Scheduler>, lane: Lane, limits: Limits, done: &Done) {
 }
 
 /// Starts another, detached, quick thread.
-fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &Done) {
+fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &JobCallback) {
     tracing::warn!(
         "a script has been stuck in one statement for over 100 ms; starting another \
          thread for other scripts"
     );
-    let started = start(Arc::clone(scheduler), Lane::Quick, limits, Arc::clone(done));
+    let started = start(
+        Arc::clone(scheduler),
+        ScriptThread::Quick,
+        limits,
+        Arc::clone(done),
+    );
     if let Err(error) = started {
         scheduler.lost_helper();
         tracing::error!("cannot start a script thread: {error}");

@@ -19,12 +19,12 @@ use tokio::{
 use super::{
     RunningShard, StartError,
     recovery::Recovery,
-    sockets::{self, Socket},
+    sockets::{self, BoundSocket},
 };
 use crate::{
     clock::Clock,
     cluster::{
-        Belonging,
+        ClusterFile,
         group_dirs::{self, GroupDirs},
         is_removed,
         link::{LinkSettings, Links},
@@ -56,9 +56,9 @@ impl ClusterNode {
     pub(super) fn start(
         recovery: &Recovery<'_>,
         clock: Clock,
-        listener: Option<(Socket, Vec<ConfiguredSecret>)>,
+        listener: Option<(BoundSocket, Vec<ConfiguredSecret>)>,
         addresses: &[(&'static str, SocketAddr)],
-        belonging: Option<&Belonging>,
+        cluster_file: Option<&ClusterFile>,
     ) -> Result<(RunningShard, Self), StartError> {
         let config = recovery.config;
         let info = node_info(config, listener.as_ref().map(|it| it.0.addr), addresses);
@@ -67,7 +67,7 @@ impl ClusterNode {
         let (member, groups) = recovery.run(|disk, node, progress| {
             let settings = MemberConfig {
                 stored_groups,
-                ..member_config(config, node, info, belonging)
+                ..member_config(config, node, info, cluster_file)
             };
             let groups = GroupDirs::new(&config.data_dir, settings.clone());
             Ok((Member::open(disk, settings, clock.now(), progress)?, groups))
@@ -174,18 +174,18 @@ fn member_config(
     config: &Config,
     node: NodeConfig,
     info: NodeInfo,
-    belonging: Option<&Belonging>,
+    cluster_file: Option<&ClusterFile>,
 ) -> MemberConfig {
     let mut join = config.cluster_peers(&info.address);
-    if let Some(belonging) = belonging.filter(|_| join.is_empty()) {
-        join.clone_from(&belonging.peers);
+    if let Some(cluster_file) = cluster_file.filter(|_| join.is_empty()) {
+        join.clone_from(&cluster_file.peers);
     }
     let [seed, ..] = random::seed();
     let is_alone = config.cluster_listen.is_none();
     let node = share_caches(node, &info);
     MemberConfig {
         init: config.cluster_init || is_alone,
-        has_belonged: belonging.is_some() && !is_alone,
+        has_belonged: cluster_file.is_some() && !is_alone,
         implied_version: is_alone.then_some(CLUSTER_VERSION),
         join,
         seed,
@@ -244,7 +244,7 @@ fn node_info(
 pub(super) fn check_alone(config: &Config) -> Result<(), DataDirError> {
     let groups = group_dirs::stored(&config.data_dir)?.len();
     let has_peers =
-        || Ok(Belonging::read(&config.data_dir)?.is_some_and(|it| !it.peers.is_empty()));
+        || Ok(ClusterFile::read(&config.data_dir)?.is_some_and(|it| !it.peers.is_empty()));
     let problem = if config.shards == 1 && groups <= 1 {
         // Recovery refuses the log of a cluster.
         return Ok(());

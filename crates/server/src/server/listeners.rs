@@ -7,7 +7,7 @@ use tanda_session::amaquet::{AmaquetConfig, Dialect};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tokio::{sync::watch, task::JoinSet};
 
-use super::sockets::{self, Socket, SocketPair, Sockets};
+use super::sockets::{self, BoundSocket, SocketPair, Sockets};
 use crate::{
     client::LocalClient,
     clock::{Clock, ClockWatcher},
@@ -54,7 +54,7 @@ pub(super) struct Listeners<'a> {
 /// What the messaging protocols share.
 #[derive(Clone)]
 struct Messaging {
-    commons: SharedContext,
+    context: SharedContext,
     limit: Arc<ConnectionLimit>,
 }
 
@@ -63,7 +63,7 @@ impl Listeners<'_> {
         let deps = self.deps;
         let config = &*deps.config;
         let messaging = Messaging {
-            commons: deps.shared_context(),
+            context: deps.shared_context(),
             limit: ConnectionLimit::new(settings::count(config.limits_connections_max)),
         };
         deps.shard
@@ -103,7 +103,7 @@ impl Listeners<'_> {
             hosts: config.http_hosts.clone(),
             origins: config.firemq_ws_origins.clone(),
             config: fire,
-            commons: messaging.commons.clone(),
+            context: messaging.context.clone(),
             connection_limit: Arc::clone(&messaging.limit),
         });
         self.open_http(http, &messaging, over_web);
@@ -112,10 +112,13 @@ impl Listeners<'_> {
     /// Both dialects count against the same limits.
     fn open_amaquet(&mut self, own: SocketPair, native: SocketPair, messaging: &Messaging) {
         let deps = self.deps;
-        let facts = Arc::new(protocols::Facts::new(deps.clock.clone(), &messaging.limit));
+        let facts = Arc::new(protocols::ServerStatistics::new(
+            deps.clock.clone(),
+            &messaging.limit,
+        ));
         let shared = Arc::default();
         let mut patient = messaging.clone();
-        patient.commons.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
+        patient.context.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
         for (sockets, dialect, node) in [
             (own, Dialect::Tanda, Arc::clone(&deps.node_key)),
             (
@@ -177,7 +180,7 @@ impl Listeners<'_> {
         protocol: impl Fn(SocketAddr) -> F,
     ) {
         for socket in sockets.into_iter().flatten() {
-            let Messaging { commons, limit } = messaging.clone();
+            let Messaging { context, limit } = messaging.clone();
             let config = self.deps.listener(&socket, limit, "limits.connections_max");
             let (gate, mut stop) = (self.deps.gate.clone(), self.deps.stop.clone());
             let protocol = protocol(socket.addr);
@@ -186,7 +189,7 @@ impl Listeners<'_> {
                     vhost = gate.fila_vhost() => vhost,
                     () = stop_requested(&mut stop) => return,
                 };
-                let service = Arc::new(commons.service(protocol(fila_vhost)));
+                let service = Arc::new(context.service(protocol(fila_vhost)));
                 let accepting = AcceptLoop::new(config, service, socket.listener);
                 accepting.run(stop, GRACE).await;
             });
@@ -227,8 +230,8 @@ impl ListenerDeps {
             client: self.client.clone(),
             clock: self.clock.clone(),
             config: Arc::clone(&self.config),
-            audit: Arc::clone(&messaging.commons.audit),
-            registry: Arc::clone(&messaging.commons.registry),
+            audit: Arc::clone(&messaging.context.audit),
+            registry: Arc::clone(&messaging.context.registry),
             messaging_limit: Arc::clone(&messaging.limit),
             gate: self.gate.clone(),
             http_limits: limits,
@@ -240,7 +243,7 @@ impl ListenerDeps {
 
     fn listener(
         &self,
-        socket: &Socket,
+        socket: &BoundSocket,
         connection_limit: Arc<ConnectionLimit>,
         limit_option: &'static str,
     ) -> ListenerConfig {

@@ -13,7 +13,7 @@ use crate::config::{Config, default_listener};
 const BACKLOG: u32 = 4096;
 
 /// A protocol's plaintext and TLS sockets; `None` if disabled.
-pub(super) type SocketPair = [Option<Socket>; 2];
+pub(super) type SocketPair = [Option<BoundSocket>; 2];
 
 /// The name of the listener for other nodes.
 pub(crate) const CLUSTER: &str = "cluster";
@@ -23,11 +23,11 @@ pub(crate) const AMAQUET_NATIVE: &str = "amaquet-native";
 pub(super) struct Sockets {
     /// In the order Fila, AMQP, FireMQ, Amaquet, its published dialect, HTTP.
     pub(super) clients: [SocketPair; 6],
-    pub(super) cluster: Option<Socket>,
+    pub(super) cluster: Option<BoundSocket>,
 }
 
 /// A bound listening socket.
-pub(crate) struct Socket {
+pub(crate) struct BoundSocket {
     pub(super) name: &'static str,
     pub(super) tls: bool,
     pub(crate) listener: TcpListener,
@@ -42,10 +42,10 @@ impl Sockets {
     fn bind_with_default(config: &Config, default: Option<SocketAddr>) -> Result<Self, StartError> {
         let [fila, amqp, firemq, amaquet, native, http] = configured(config).map(bind);
         let mut clients = [fila?, amqp?, firemq?, amaquet?, native?, http?];
-        let cluster = Socket::bind(CLUSTER, config.cluster_listen)?;
+        let cluster = BoundSocket::bind(CLUSTER, config.cluster_listen)?;
         // The default listener comes last, because a configured one may have its port.
         let [.., [native, _], _] = &mut clients;
-        match Socket::bind(AMAQUET_NATIVE, default) {
+        match BoundSocket::bind(AMAQUET_NATIVE, default) {
             Ok(None) => {}
             Ok(socket) => *native = socket,
             Err(error) => tracing::warn!("{}", default_listener_warning(&error)),
@@ -99,10 +99,13 @@ pub(crate) fn default_listener_warning(error: &StartError) -> String {
 }
 
 fn bind([(plain, addr), (tls, tls_addr)]: [Configured; 2]) -> Result<SocketPair, StartError> {
-    Ok([Socket::bind(plain, addr)?, Socket::bind(tls, tls_addr)?])
+    Ok([
+        BoundSocket::bind(plain, addr)?,
+        BoundSocket::bind(tls, tls_addr)?,
+    ])
 }
 
-impl Socket {
+impl BoundSocket {
     fn bind(name: &'static str, addr: Option<SocketAddr>) -> Result<Option<Self>, StartError> {
         let Some(addr) = addr else {
             return Ok(None);

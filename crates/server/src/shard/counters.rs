@@ -18,7 +18,7 @@ pub(crate) struct NodeCounters(Mutex<BTreeMap<GroupId, GroupCounters>>);
 
 /// The sums of [`NodeCounters`].
 #[derive(Debug, Default)]
-pub(crate) struct NodeTotals {
+pub(crate) struct CounterTotals {
     /// Only the totals are meaningful, not the rates.
     pub(crate) messages: BrokerReadings,
     pub(crate) read_errors: u64,
@@ -51,8 +51,8 @@ impl NodeCounters {
         lock(&self.0).entry(group).or_default().clone()
     }
 
-    pub(crate) fn totals(&self) -> NodeTotals {
-        let mut sum = NodeTotals::default();
+    pub(crate) fn totals(&self) -> CounterTotals {
+        let mut sum = CounterTotals::default();
         for (group, counters) in lock(&self.0).iter() {
             let it = lock(&counters.0);
             for readings in it.engine.iter().chain([&it.ended_engines]) {

@@ -20,7 +20,7 @@ use super::{
     inbox::{Wait, Want},
     memory_report::MemoryReport,
     outboxes::Outboxes,
-    pace::{Pace, Round},
+    pace::{FlushPace, Round},
     store_report::StoreReport,
     sync::{Finished, Worker},
     watches::Watches,
@@ -51,7 +51,7 @@ pub(super) struct Driver<D: Disk> {
     /// No requests are taken while more than this many bytes await a flush.
     backlog_bytes_max: usize,
     flushing: bool,
-    pace: Pace,
+    pace: FlushPace,
     /// The requester of the backup in progress.
     backup: Option<BackupReply<D>>,
     /// The node has more work to do immediately.
@@ -85,7 +85,7 @@ impl<D: Disk> Driver<D> {
             released: Vec::new(),
             backlog_bytes_max,
             flushing: false,
-            pace: Pace::new(),
+            pace: FlushPace::new(),
             backup: None,
             busy: true,
             follows_up: false,

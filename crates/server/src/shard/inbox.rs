@@ -193,9 +193,9 @@ impl<O, Q> Inbox<O, Q> {
             let bytes = request.weight_bytes();
             let admission = admission(&request);
             let fits = match admission {
-                Admission::Always => true,
-                Admission::Bookkeeping => state.load().bookkeeping < self.limits.requests_max,
-                Admission::Ordinary => {
+                RequestClass::Always => true,
+                RequestClass::Bookkeeping => state.load().bookkeeping < self.limits.requests_max,
+                RequestClass::Ordinary => {
                     !full && state.load_for(&request).has_capacity(bytes, &self.limits)
                 }
             };
@@ -203,7 +203,7 @@ impl<O, Q> Inbox<O, Q> {
                 state.waiting_load.add(admission, bytes, &self.limits);
                 state.waiting.requests.push_back(request);
             } else {
-                full |= admission == Admission::Ordinary;
+                full |= admission == RequestClass::Ordinary;
                 refused.push(request);
             }
         }
@@ -327,7 +327,7 @@ impl<O, Q> Inbox<O, Q> {
             load.add(admission(request), request.weight_bytes(), &self.limits);
         }
         for bytes in deferred.split_bytes() {
-            load.add(Admission::Ordinary, bytes, &self.limits);
+            load.add(RequestClass::Ordinary, bytes, &self.limits);
         }
         load
     }
@@ -404,10 +404,10 @@ impl Load {
         }
     }
 
-    fn add(&mut self, admission: Admission, bytes: usize, limits: &InboxLimits) {
+    fn add(&mut self, admission: RequestClass, bytes: usize, limits: &InboxLimits) {
         match admission {
-            Admission::Ordinary => self.ordinary += 1,
-            Admission::Always | Admission::Bookkeeping => self.bookkeeping += 1,
+            RequestClass::Ordinary => self.ordinary += 1,
+            RequestClass::Always | RequestClass::Bookkeeping => self.bookkeeping += 1,
         }
         if is_large(bytes, limits) {
             self.large_bytes += bytes;
@@ -437,7 +437,7 @@ const fn is_large(bytes: usize, limits: &InboxLimits) -> bool {
 
 /// How a request is treated when the inbox is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Admission {
+enum RequestClass {
     /// Never rejected: there are at most two per connection, and a few per queue.
     Always,
     /// Rarely rejected: the connection merges rejected ones and sends them again.
@@ -446,7 +446,7 @@ enum Admission {
     Ordinary,
 }
 
-const fn admission(request: &Request) -> Admission {
+const fn admission(request: &Request) -> RequestClass {
     match request {
         Request::Conn(
             _,
@@ -458,20 +458,20 @@ const fn admission(request: &Request) -> Admission {
             | ConnRequest::Detach,
         )
         | Request::Kv(_, KvInput::Undelivered(..))
-        | Request::ScriptDone { .. } => Admission::Always,
+        | Request::ScriptDone { .. } => RequestClass::Always,
         Request::Conn(
             _,
             ConnRequest::Drained(_) | ConnRequest::Pool(..) | ConnRequest::CancelWait(_),
         )
         | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
         | Request::Watch(_, WatchRequest::Stop | WatchRequest::Drained(_)) => {
-            Admission::Bookkeeping
+            RequestClass::Bookkeeping
         }
         Request::Queue(..)
         | Request::Sub(_, SubRequest::Subscribe(_))
         | Request::Kv(_, KvInput::Command(_))
         | Request::Watch(_, WatchRequest::Start(_))
-        | Request::Admin { .. } => Admission::Ordinary,
+        | Request::Admin { .. } => RequestClass::Ordinary,
     }
 }
 

@@ -10,13 +10,13 @@ use super::{deferred::Handler, dispatch::SLICE_TIME};
 use crate::disk::RealDisk;
 
 /// Passes one slice of requests to a member that leads.
-pub(super) struct Dispatch<'a> {
+pub(super) struct MemberDispatch<'a> {
     pub(super) member: &'a mut Member<RealDisk>,
     pub(super) now: Millis,
     pub(super) began: Instant,
 }
 
-impl Dispatch<'_> {
+impl MemberDispatch<'_> {
     /// Other nodes' inboxes do not count what is deferred here, so the leader refuses the excess.
     pub(super) fn next_request(&mut self, overloaded: &[VhostId]) -> Option<Request> {
         loop {
@@ -32,7 +32,7 @@ impl Dispatch<'_> {
     }
 }
 
-impl Handler for Dispatch<'_> {
+impl Handler for MemberDispatch<'_> {
     fn items_within(&mut self, batch: &PublishBatch, items: &[PublishItem], steps: usize) -> usize {
         let node = self.member.node_mut();
         node.map_or(items.len(), |node| node.items_within(batch, items, steps))

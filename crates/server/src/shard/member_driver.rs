@@ -26,10 +26,10 @@ use super::{
     dispatch::handle_slice,
     driver::Helpers,
     inbox::{Wait, Want},
-    member_dispatch::Dispatch,
+    member_dispatch::MemberDispatch,
     members::{MemberHandle, Members},
     memory_report::MemoryReport,
-    meta_parts::MetaParts,
+    meta_context::MetaContext,
     outboxes::Outboxes,
     script_done,
     store_report::StoreReport,
@@ -46,7 +46,7 @@ const MEMORY_EVERY_MS: u64 = 20;
 
 /// What all members of a node share.
 #[derive(Clone)]
-pub(super) struct NodeParts {
+pub(super) struct NodeContext {
     /// Queues a packet without blocking.
     pub(super) send: Arc<dyn Fn(Packet) + Send + Sync>,
     pub(super) members: Arc<Members>,
@@ -60,12 +60,12 @@ pub(super) struct NodeParts {
     pub(super) script_limits: tanda_script::Limits,
 }
 
-pub(super) enum Part {
-    Meta(Box<MetaParts>),
+pub(super) enum MemberKind {
+    Meta(Box<MetaContext>),
     Replica(GroupId),
 }
 
-impl Part {
+impl MemberKind {
     const fn group(&self) -> GroupId {
         match self {
             Self::Meta(_) => GroupId::META,
@@ -76,8 +76,8 @@ impl Part {
 
 pub(super) struct MemberDriver {
     member: Member<RealDisk>,
-    node: NodeParts,
-    part: Part,
+    node: NodeContext,
+    kind: MemberKind,
     handle: Arc<MemberHandle>,
     /// The node's alarms for the meta group. A replica has its own, and reports them to that group.
     alarms: watch::Sender<Alarms>,
@@ -114,21 +114,21 @@ struct EngineWork {
 impl MemberDriver {
     pub(super) fn new(
         member: Member<RealDisk>,
-        node: NodeParts,
-        part: Part,
+        node: NodeContext,
+        kind: MemberKind,
         handle: Arc<MemberHandle>,
         helpers: Helpers<RealDisk>,
     ) -> Self {
         Self {
             engine: EngineWork::new(&member, &handle.inbox),
-            alarms: match part {
-                Part::Meta(_) => node.alarms.clone(),
-                Part::Replica(_) => watch::Sender::default(),
+            alarms: match kind {
+                MemberKind::Meta(_) => node.alarms.clone(),
+                MemberKind::Replica(_) => watch::Sender::default(),
             },
-            counters: node.counters.of(part.group()),
+            counters: node.counters.of(kind.group()),
             member,
             node,
-            part,
+            kind,
             handle,
             handoffs: Vec::new(),
             memory_at: Millis(0),
@@ -164,7 +164,7 @@ impl MemberDriver {
             self.release();
             self.report(now);
         }
-        if let Part::Meta(it) = self.part {
+        if let MemberKind::Meta(it) = self.kind {
             it.replicas.stop();
         }
     }
@@ -179,7 +179,7 @@ impl MemberDriver {
     }
 
     const fn group(&self) -> GroupId {
-        self.part.group()
+        self.kind.group()
     }
 
     fn is_finished(&mut self) -> bool {
@@ -271,7 +271,7 @@ impl MemberDriver {
         self.share_memory(now);
         if let Some(node) = self.member.node_mut() {
             note_memory(node, &self.helpers.scripts, &self.node.connection_bytes);
-            let mut dispatch = Dispatch {
+            let mut dispatch = MemberDispatch {
                 member: &mut self.member,
                 now,
                 began,
@@ -336,7 +336,7 @@ impl MemberDriver {
         let deferred = &mut self.engine.deferred;
         self.member
             .drain_released_with(&mut self.released, |events| deferred.join(events));
-        if let Part::Meta(it) = &mut self.part {
+        if let MemberKind::Meta(it) = &mut self.kind {
             it.publish(&mut self.member);
         }
         self.member.drain_packets(&mut self.packets);
@@ -357,9 +357,9 @@ impl MemberDriver {
             alarms.send_modify(|alarms| alarms.peer_disk = of_peers.disk);
         }
         for notice in self.member.take_notices() {
-            match self.part {
-                Part::Meta(_) => tracing::warn!("{notice}"),
-                Part::Replica(group) => tracing::warn!(%group, "{notice}"),
+            match self.kind {
+                MemberKind::Meta(_) => tracing::warn!("{notice}"),
+                MemberKind::Replica(group) => tracing::warn!(%group, "{notice}"),
             }
         }
         let Some(node) = self.member.node_mut() else {

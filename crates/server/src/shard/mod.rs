@@ -24,7 +24,7 @@ mod member_dispatch;
 mod member_driver;
 mod members;
 mod memory_report;
-mod meta_parts;
+mod meta_context;
 mod monitor;
 mod outboxes;
 mod pace;
@@ -63,7 +63,7 @@ use tokio::{
 
 pub(crate) use self::{
     broadcaster::{BroadcastGuard, Broadcaster},
-    counters::{Monotonic, NodeTotals},
+    counters::{CounterTotals, Monotonic},
     inbox::InboxLimits,
     mailbox::Mailbox,
     monitor::NodeMonitor,
@@ -73,9 +73,9 @@ use self::{
     driver::{Driver, Helpers},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
-    member_driver::{MemberDriver, NodeParts, Part},
+    member_driver::{MemberDriver, MemberKind, NodeContext},
     members::Members,
-    meta_parts::{MetaParts, tables_of},
+    meta_context::{MetaContext, tables_of},
     replicas::Replicas,
     sync::{Finished, Worker},
     watches::Watches,
@@ -90,7 +90,7 @@ use crate::{
     },
     disk::RealDisk,
     random,
-    script::{Done, ScriptHost},
+    script::{JobCallback, ScriptHost},
     users::Principals,
 };
 
@@ -217,7 +217,7 @@ impl Shard {
         shard.transfers = Some(Arc::new(Transfers::new(Arc::clone(&send), cluster.clone())));
         shard.rpc = Some(Arc::new(Rpc::new(Arc::clone(&send), cluster.clone())));
         shard.cluster = Some(cluster);
-        let node = NodeParts {
+        let node = NodeContext {
             send,
             members: Arc::clone(&shard.members),
             counters: Arc::clone(&shard.counters),
@@ -228,7 +228,7 @@ impl Shard {
             limits,
             script_limits,
         };
-        let part = Part::Meta(Box::new(MetaParts {
+        let kind = MemberKind::Meta(Box::new(MetaContext {
             watches,
             relay,
             lease: Arc::clone(shard.lease.insert(Arc::default())),
@@ -238,7 +238,7 @@ impl Shard {
         }));
         let handle = shard.members.add(GroupId::META, Arc::clone(&shard.inbox));
         let threads = Threads::spawn(&shard.inbox, script_limits, move |_, helpers| {
-            MemberDriver::new(member, node, part, handle, helpers).run();
+            MemberDriver::new(member, node, kind, handle, helpers).run();
         })?;
         Ok((shard, threads))
     }
@@ -468,7 +468,7 @@ impl Threads {
 }
 
 /// Sends script results to the shard as requests that are never rejected.
-fn script_done<D: Disk + 'static>(inbox: &Arc<ShardInbox<D>>) -> Done {
+fn script_done<D: Disk + 'static>(inbox: &Arc<ShardInbox<D>>) -> JobCallback {
     let inbox = Arc::clone(inbox);
     Arc::new(move |job, outcome| {
         let job = Box::new(job);

@@ -7,7 +7,7 @@ use tanda_session::quota::Ledger;
 use tanda_wal::Disk as _;
 use tokio::{sync::oneshot, time::timeout};
 
-use super::{Control, NodeTotals, Shard, ShardInbox, ShardStatus};
+use super::{Control, CounterTotals, Shard, ShardInbox, ShardStatus};
 use crate::{alarms::Alarms, disk::RealDisk};
 
 /// Longer than any call to a healthy disk.
@@ -60,7 +60,7 @@ impl NodeMonitor {
     }
 
     /// What this node of a cluster has counted since its start.
-    pub(crate) fn totals(&self) -> NodeTotals {
+    pub(crate) fn totals(&self) -> CounterTotals {
         self.shard.counters.totals()
     }
 

@@ -12,13 +12,13 @@ use super::mailbox::Mailbox;
 /// its task woken, once per batch.
 #[derive(Debug)]
 pub(super) struct Outboxes {
-    by_conn: HashMap<ConnId, Outbox, RandomState>,
+    by_conn: HashMap<ConnId, PendingEvents, RandomState>,
     /// Connections with gathered events.
     touched: Vec<ConnId>,
 }
 
 #[derive(Debug)]
-struct Outbox {
+struct PendingEvents {
     mailbox: Arc<Mailbox>,
     gathered: Vec<Event>,
 }
@@ -36,7 +36,8 @@ impl Default for Outboxes {
 impl Outboxes {
     pub(super) fn open(&mut self, conn: ConnId, mailbox: Arc<Mailbox>) {
         let gathered = Vec::new();
-        self.by_conn.insert(conn, Outbox { mailbox, gathered });
+        self.by_conn
+            .insert(conn, PendingEvents { mailbox, gathered });
     }
 
     /// Removes a connection. Returns the requests that give its unread list items, locks and popped

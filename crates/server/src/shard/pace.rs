@@ -32,7 +32,7 @@ pub(super) enum Round {
 
 /// The moving average of flush times.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct FlushPace {
     average: Duration,
     /// Every flush time, in seconds.
     pub(super) histogram: Histogram,
@@ -43,7 +43,7 @@ pub(super) fn histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.000_125, 2.0, 17))
 }
 
-impl Pace {
+impl FlushPace {
     /// Assumes a slow disk until measurements show otherwise.
     pub(super) fn new() -> Self {
         Self {
@@ -79,15 +79,15 @@ mod tests {
 
     const SHORT: Round = Round::Took(Duration::from_micros(20));
 
-    fn of_flushes_of(micros: u64) -> Pace {
-        let mut pace = Pace::new();
+    fn of_flushes_of(micros: u64) -> FlushPace {
+        let mut pace = FlushPace::new();
         (0..100).for_each(|_| pace.note(Duration::from_micros(micros)));
         pace
     }
 
     #[test]
     fn others_never_wait_for_a_disk_that_is_slow_or_unknown() {
-        for pace in [Pace::new(), of_flushes_of(600)] {
+        for pace in [FlushPace::new(), of_flushes_of(600)] {
             assert!(!pace.flushes_inline(SHORT, 4096));
             assert!(pace.flushes_inline(Round::Single, 4096));
         }

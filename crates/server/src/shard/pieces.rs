@@ -40,7 +40,7 @@ enum Rest {
 struct PendingReply {
     reply: ReplyTo,
     /// One per piece; `None` until its reply arrives.
-    parts: Vec<Option<Part>>,
+    parts: Vec<Option<PieceReply>>,
     answered: usize,
     reasons: Reasons,
     /// The items that other groups must get, by their index in the whole batch.
@@ -52,7 +52,7 @@ struct PendingReply {
 }
 
 #[derive(Debug)]
-enum Part {
+enum PieceReply {
     Published(Vec<PublishResult>),
     Settled(Vec<SettleResult>),
     Failed,
@@ -135,11 +135,13 @@ impl Pieces {
     fn on_answer(&mut self, event: Event) -> Option<PendingReply> {
         let (token, part) = match event {
             Event::Queue(token, QueueEvent::Published(results)) => {
-                (token, Part::Published(results))
+                (token, PieceReply::Published(results))
             }
-            Event::Queue(token, QueueEvent::Settled(results)) => (token, Part::Settled(results)),
-            Event::StorageFailed { token } => (token, Part::Failed),
-            Event::Unavailable { token, outcome } => (token, Part::Unavailable(outcome)),
+            Event::Queue(token, QueueEvent::Settled(results)) => {
+                (token, PieceReply::Settled(results))
+            }
+            Event::StorageFailed { token } => (token, PieceReply::Failed),
+            Event::Unavailable { token, outcome } => (token, PieceReply::Unavailable(outcome)),
             Event::Queue(token, QueueEvent::Reasons(reasons)) => {
                 let owed = self.owed.get_mut(&self.out.get(&token)?.0)?;
                 owed.reasons.add_limits_of(reasons);
@@ -243,7 +245,8 @@ impl PendingReply {
     fn answer(self) -> Event {
         let token = self.reply.token;
         let (mut published, mut settled) = (Vec::new(), Vec::new());
-        let is_untouched = |part: &_| matches!(part, Some(Part::Unavailable(Outcome::NotExecuted)));
+        let is_untouched =
+            |part: &_| matches!(part, Some(PieceReply::Unavailable(Outcome::NotExecuted)));
         let outcome = if self.parts.iter().all(is_untouched) {
             Outcome::NotExecuted
         } else {
@@ -251,10 +254,10 @@ impl PendingReply {
         };
         for part in self.parts {
             match part {
-                Some(Part::Unavailable(_)) => return Event::Unavailable { token, outcome },
-                Some(Part::Published(results)) => published.extend(results),
-                Some(Part::Settled(results)) => settled.extend(results),
-                Some(Part::Failed) | None => return Event::StorageFailed { token },
+                Some(PieceReply::Unavailable(_)) => return Event::Unavailable { token, outcome },
+                Some(PieceReply::Published(results)) => published.extend(results),
+                Some(PieceReply::Settled(results)) => settled.extend(results),
+                Some(PieceReply::Failed) | None => return Event::StorageFailed { token },
             }
         }
         if settled.is_empty() {

@@ -16,7 +16,7 @@ use tanda_engine::GroupId;
 use super::{
     ShardInbox, Threads,
     guard::abort_on_panic,
-    member_driver::{MemberDriver, NodeParts, Part},
+    member_driver::{MemberDriver, MemberKind, NodeContext},
     members::MemberHandle,
     sync::Finished,
 };
@@ -25,7 +25,7 @@ use crate::disk::RealDisk;
 
 /// Owned by the thread of the meta group's member, which never waits for a disk.
 pub(super) struct Replicas {
-    node: NodeParts,
+    node: NodeContext,
     dirs: Arc<GroupDirs>,
     /// The newest thread of each group. It first waits for the one before.
     threads: BTreeMap<GroupId, JoinHandle<()>>,
@@ -33,7 +33,7 @@ pub(super) struct Replicas {
 }
 
 impl Replicas {
-    pub(super) fn new(node: NodeParts, dirs: GroupDirs) -> Self {
+    pub(super) fn new(node: NodeContext, dirs: GroupDirs) -> Self {
         Self {
             node,
             dirs: Arc::new(dirs),
@@ -90,7 +90,7 @@ impl Replicas {
 }
 
 fn run(
-    node: &NodeParts,
+    node: &NodeContext,
     dirs: &GroupDirs,
     spec: &ReplicaSpec,
     handle: Arc<MemberHandle>,
@@ -99,8 +99,8 @@ fn run(
     let started = Threads::helpers(&handle.inbox, node.script_limits);
     let (helpers, threads) = started.map_err(|error| no_thread(&error))?;
     handle.is_open.store(true, Ordering::Release);
-    let part = Part::Replica(spec.group);
-    MemberDriver::new(member, node.clone(), part, handle, helpers).run();
+    let kind = MemberKind::Replica(spec.group);
+    MemberDriver::new(member, node.clone(), kind, handle, helpers).run();
     threads.join();
     drop(dir);
     Ok(())
@@ -113,7 +113,7 @@ fn no_thread(error: &io::Error) -> ReplicaFailure {
     }
 }
 
-fn report(node: &NodeParts, group: GroupId, failure: ReplicaFailure) {
+fn report(node: &NodeContext, group: GroupId, failure: ReplicaFailure) {
     node.members.remove(group);
     if let Some(meta) = node.members.inbox(GroupId::META) {
         meta.finished(Finished::ReplicaFailed(group, failure));

@@ -16,7 +16,7 @@ use super::{
     authenticated::Credential,
     identity::UserIdentity,
     password,
-    password_checks::{Attempt, Outcome, PasswordChecks},
+    password_checks::{CheckOutcome, PasswordAttempt, PasswordChecks},
 };
 use crate::clock::Clock;
 
@@ -173,7 +173,7 @@ impl Authenticator {
         for _ in 0..CHECKS_MAX {
             let user = find();
             let stored = user.as_ref().and_then(|it| it.password.clone());
-            let attempt = Attempt {
+            let attempt = PasswordAttempt {
                 name: name.to_owned(),
                 user,
                 password: secret.to_vec(),
@@ -184,7 +184,8 @@ impl Authenticator {
             if user.as_ref().and_then(|it| it.password.as_ref()) != stored.as_ref() {
                 continue;
             }
-            let (Outcome::Right { upgraded }, Some(user), Some(stored)) = (outcome, user, stored)
+            let (CheckOutcome::Right { upgraded }, Some(user), Some(stored)) =
+                (outcome, user, stored)
             else {
                 return Err(LoginError::Refused);
             };

@@ -46,7 +46,7 @@ const RABBIT_SHA512: &str = "rabbit-sha512:";
 const RABBIT_SALT_BYTES: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum PasswordMatch {
     Wrong,
     Right,
     /// Correct, but the hash is outdated and should be upgraded.
@@ -88,38 +88,38 @@ fn compute(phc: &Phc<'_>, params: Params, password: &[u8]) -> Option<Output> {
 }
 
 /// Checks a password against a hash. Takes the same time if there is no hash.
-pub(crate) fn verify(hash: Option<&str>, password: &[u8]) -> Verdict {
+pub(crate) fn verify(hash: Option<&str>, password: &[u8]) -> PasswordMatch {
     let Some(hash) = hash.filter(|_| password.len() <= PASSWORD_BYTES_MAX) else {
         // Run only for its timing.
-        let _: Verdict = verify_argon2(DUMMY_HASH, password);
-        return Verdict::Wrong;
+        let _: PasswordMatch = verify_argon2(DUMMY_HASH, password);
+        return PasswordMatch::Wrong;
     };
     let Some(is_right) = verify_rabbit(hash, password) else {
         return verify_argon2(hash, password);
     };
     // Take as long as any other check, or timing would reveal which users have such hashes.
     let unknown = verify_argon2(DUMMY_HASH, password);
-    if is_right && unknown == Verdict::Wrong {
-        Verdict::RightButOutdated
+    if is_right && unknown == PasswordMatch::Wrong {
+        PasswordMatch::RightButOutdated
     } else {
-        Verdict::Wrong
+        PasswordMatch::Wrong
     }
 }
 
-fn verify_argon2(stored: &str, password: &[u8]) -> Verdict {
+fn verify_argon2(stored: &str, password: &[u8]) -> PasswordMatch {
     let (hash, _) = split(stored);
     let Some((phc, params)) = read_argon2(hash) else {
-        return Verdict::Wrong;
+        return PasswordMatch::Wrong;
     };
     // Outputs are compared in constant time.
     if compute(&phc, params.clone(), password).is_none_or(|found| phc.hash != Some(found)) {
-        return Verdict::Wrong;
+        return PasswordMatch::Wrong;
     }
     let ours = (MEMORY_KIB, PASSES, LANES);
     if (params.m_cost(), params.t_cost(), params.p_cost()) == ours {
-        Verdict::Right
+        PasswordMatch::Right
     } else {
-        Verdict::RightButOutdated
+        PasswordMatch::RightButOutdated
     }
 }
 
@@ -241,8 +241,11 @@ mod tests {
             let params = Params::new(50, 1, lanes, Some(len)).unwrap();
             let argon2 = Argon2::new(Algorithm::Argon2id, version, params);
             let theirs = argon2.hash_password(b"secret", &salt).unwrap().to_string();
-            assert_eq!(verify(Some(&theirs), b"secret"), Verdict::RightButOutdated);
-            assert_eq!(verify(Some(&theirs), b"Secret"), Verdict::Wrong);
+            assert_eq!(
+                verify(Some(&theirs), b"secret"),
+                PasswordMatch::RightButOutdated
+            );
+            assert_eq!(verify(Some(&theirs), b"Secret"), PasswordMatch::Wrong);
         }
     }
 
@@ -257,10 +260,10 @@ mod tests {
             "{first}"
         );
         assert_ne!(first, hash(b"secret").unwrap());
-        assert_eq!(verify(Some(&first), b"secret"), Verdict::Right);
-        assert_eq!(verify(Some(&first), b"Secret"), Verdict::Wrong);
-        assert_eq!(verify(None, b"secret"), Verdict::Wrong);
-        assert_eq!(verify(Some("nonsense"), b"secret"), Verdict::Wrong);
+        assert_eq!(verify(Some(&first), b"secret"), PasswordMatch::Right);
+        assert_eq!(verify(Some(&first), b"Secret"), PasswordMatch::Wrong);
+        assert_eq!(verify(None, b"secret"), PasswordMatch::Wrong);
+        assert_eq!(verify(Some("nonsense"), b"secret"), PasswordMatch::Wrong);
         assert_eq!(hash(&[b'x'; PASSWORD_BYTES_MAX + 1]), None);
     }
 
@@ -272,12 +275,15 @@ mod tests {
     #[test]
     fn rabbitmq_hashes_verify_and_count_as_outdated() {
         let stored = import("rabbit_password_hashing_sha256", TEST12).unwrap();
-        assert_eq!(verify(Some(&stored), b"test12"), Verdict::RightButOutdated);
-        assert_eq!(verify(Some(&stored), b"test13"), Verdict::Wrong);
+        assert_eq!(
+            verify(Some(&stored), b"test12"),
+            PasswordMatch::RightButOutdated
+        );
+        assert_eq!(verify(Some(&stored), b"test13"), PasswordMatch::Wrong);
         assert_eq!(export(&stored), ("rabbit_password_hashing_sha256", TEST12));
         // The new hash recognizes the old one.
         let upgraded = upgrade_hash(b"test12", &stored).unwrap();
-        assert_eq!(verify(Some(&upgraded), b"test12"), Verdict::Right);
+        assert_eq!(verify(Some(&upgraded), b"test12"), PasswordMatch::Right);
         assert!(is_rehash_of(&upgraded, &stored) && is_rehash_of(&stored, &stored));
         assert!(!is_rehash_of(&upgraded, &stored[1..]) && !is_rehash_of(&stored, &upgraded));
         let (algorithm, exported) = export(&upgraded);
@@ -288,8 +294,11 @@ mod tests {
         base64::encode(&mut text, &salted);
         let text = String::from_utf8(text).unwrap();
         let stored = import("rabbit_password_hashing_sha512", &text).unwrap();
-        assert_eq!(verify(Some(&stored), b"pw"), Verdict::RightButOutdated);
-        assert_eq!(verify(Some(&stored), b""), Verdict::Wrong);
+        assert_eq!(
+            verify(Some(&stored), b"pw"),
+            PasswordMatch::RightButOutdated
+        );
+        assert_eq!(verify(Some(&stored), b""), PasswordMatch::Wrong);
     }
 
     #[test]

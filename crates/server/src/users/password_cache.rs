@@ -24,13 +24,13 @@ type Fingerprint = [u8; 32];
 
 /// What the outcome of a check depends on.
 #[derive(Clone, Copy)]
-pub(super) struct Entry<'a> {
+pub(super) struct PasswordCacheKey<'a> {
     pub(super) name: &'a str,
     pub(super) hash: Option<&'a str>,
     pub(super) password: &'a [u8],
 }
 
-impl<'a> Entry<'a> {
+impl<'a> PasswordCacheKey<'a> {
     pub(super) const fn of_name(name: &'a str) -> Self {
         Self {
             name,
@@ -65,7 +65,7 @@ impl PasswordCache {
         }
     }
 
-    fn fingerprint(&self, entry: Entry<'_>) -> Fingerprint {
+    fn fingerprint(&self, entry: PasswordCacheKey<'_>) -> Fingerprint {
         let hash = entry.hash.unwrap_or_default().as_bytes();
         let mut digest = Sha256::new();
         for part in self.salt {
@@ -79,7 +79,7 @@ impl PasswordCache {
     }
 
     /// Whether the entry is cached, which extends its life.
-    pub(super) fn has(&self, entry: Entry<'_>, now: Instant) -> bool {
+    pub(super) fn has(&self, entry: PasswordCacheKey<'_>, now: Instant) -> bool {
         let fingerprint = self.fingerprint(entry);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.rotate(now);
@@ -91,14 +91,14 @@ impl PasswordCache {
     }
 
     /// Like [`Self::has`], without extending the entry's life.
-    pub(super) fn peek(&self, entry: Entry<'_>, now: Instant) -> bool {
+    pub(super) fn peek(&self, entry: PasswordCacheKey<'_>, now: Instant) -> bool {
         let fingerprint = self.fingerprint(entry);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.rotate(now);
         state.young.contains(&fingerprint) || state.old.contains(&fingerprint)
     }
 
-    pub(super) fn add(&self, entry: Entry<'_>, now: Instant) {
+    pub(super) fn add(&self, entry: PasswordCacheKey<'_>, now: Instant) {
         let fingerprint = self.fingerprint(entry);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.rotate(now);
@@ -131,8 +131,8 @@ impl State {
 mod tests {
     use super::*;
 
-    fn anna<'a>(hash: &'a str, password: &'a [u8]) -> Entry<'a> {
-        Entry {
+    fn anna<'a>(hash: &'a str, password: &'a [u8]) -> PasswordCacheKey<'a> {
+        PasswordCacheKey {
             name: "anna",
             hash: Some(hash),
             password,
@@ -149,14 +149,14 @@ mod tests {
         assert!(!password_cache.has(anna("$1", b"pw2"), start));
         assert!(!password_cache.has(anna("$2", b"pw"), start));
         assert!(!password_cache.has(
-            Entry {
+            PasswordCacheKey {
                 name: "berta",
                 ..entry
             },
             start
         ));
         assert!(!password_cache.has(
-            Entry {
+            PasswordCacheKey {
                 hash: None,
                 ..entry
             },

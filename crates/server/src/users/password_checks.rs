@@ -22,8 +22,8 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::sleep};
 
 use super::{
     KeyedSemaphore,
-    password::{self, Verdict},
-    password_cache::{Entry, PasswordCache},
+    password::{self, PasswordMatch},
+    password_cache::{PasswordCache, PasswordCacheKey},
     tenant_of,
 };
 
@@ -52,7 +52,7 @@ enum Class {
 }
 
 /// A password to check.
-pub(super) struct Attempt {
+pub(super) struct PasswordAttempt {
     pub(super) name: String,
     /// `None` if no user has the name.
     pub(super) user: Option<Arc<User>>,
@@ -60,7 +60,7 @@ pub(super) struct Attempt {
     pub(super) address: Option<IpAddr>,
 }
 
-pub(super) enum Outcome {
+pub(super) enum CheckOutcome {
     Wrong,
     /// `upgraded` replaces an outdated hash.
     Right {
@@ -84,7 +84,7 @@ impl PasswordChecks {
     }
 
     /// `None` if the check could not run.
-    pub(super) async fn check(self: &Arc<Self>, attempt: Attempt) -> Option<Outcome> {
+    pub(super) async fn check(self: &Arc<Self>, attempt: PasswordAttempt) -> Option<CheckOutcome> {
         if let Some(outcome) = self.cached(&attempt) {
             return Some(self.without_hashing(outcome).await);
         }
@@ -103,7 +103,7 @@ impl PasswordChecks {
             // The hash would only hide that the user is unknown, and a wait as long does that too.
             drop(self.threads.acquire().await);
             self.remember_wrong(&attempt);
-            return Some(self.without_hashing(Outcome::Wrong).await);
+            return Some(self.without_hashing(CheckOutcome::Wrong).await);
         }
         let class = match &attempt.user {
             None => Class::UnknownUser,
@@ -144,33 +144,35 @@ impl PasswordChecks {
         running.await.ok()
     }
 
-    fn verify(&self, attempt: &Attempt) -> Outcome {
+    fn verify(&self, attempt: &PasswordAttempt) -> CheckOutcome {
         let (entry, started) = (attempt.entry(), Instant::now());
         let verdict = password::verify(entry.hash, entry.password);
         let micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.hash_micros.store(micros, Ordering::Relaxed);
-        if verdict == Verdict::Wrong {
+        if verdict == PasswordMatch::Wrong {
             self.remember_wrong(attempt);
-            return Outcome::Wrong;
+            return CheckOutcome::Wrong;
         }
         self.right.add(entry, Instant::now());
-        let outdated = entry.hash.filter(|_| verdict == Verdict::RightButOutdated);
-        Outcome::Right {
+        let outdated = entry
+            .hash
+            .filter(|_| verdict == PasswordMatch::RightButOutdated);
+        CheckOutcome::Right {
             upgraded: outdated.and_then(|old| password::upgrade_hash(entry.password, old)),
         }
     }
 
-    fn cached(&self, attempt: &Attempt) -> Option<Outcome> {
+    fn cached(&self, attempt: &PasswordAttempt) -> Option<CheckOutcome> {
         let (entry, now) = (attempt.entry(), Instant::now());
         if self.right.has(entry, now) {
-            return Some(Outcome::Right { upgraded: None });
+            return Some(CheckOutcome::Right { upgraded: None });
         }
-        self.wrong.has(entry, now).then_some(Outcome::Wrong)
+        self.wrong.has(entry, now).then_some(CheckOutcome::Wrong)
     }
 
     /// Delays a refusal as long as a hash would, which also paces clients that retry at once.
-    async fn without_hashing(&self, outcome: Outcome) -> Outcome {
-        if matches!(outcome, Outcome::Wrong) {
+    async fn without_hashing(&self, outcome: CheckOutcome) -> CheckOutcome {
+        if matches!(outcome, CheckOutcome::Wrong) {
             sleep(Duration::from_micros(
                 self.hash_micros.load(Ordering::Relaxed),
             ))
@@ -179,23 +181,24 @@ impl PasswordChecks {
         outcome
     }
 
-    fn remember_wrong(&self, attempt: &Attempt) {
+    fn remember_wrong(&self, attempt: &PasswordAttempt) {
         self.wrong.add(attempt.entry(), Instant::now());
         if attempt.user.is_some() {
             self.failing
-                .add(Entry::of_name(&attempt.name), Instant::now());
+                .add(PasswordCacheKey::of_name(&attempt.name), Instant::now());
         }
     }
 
     fn is_failing(&self, name: &str) -> bool {
-        self.failing.peek(Entry::of_name(name), Instant::now())
+        self.failing
+            .peek(PasswordCacheKey::of_name(name), Instant::now())
     }
 }
 
-impl Attempt {
-    fn entry(&self) -> Entry<'_> {
+impl PasswordAttempt {
+    fn entry(&self) -> PasswordCacheKey<'_> {
         let hash = self.user.as_ref().and_then(|it| it.password.as_ref());
-        Entry {
+        PasswordCacheKey {
             name: &self.name,
             hash: hash.map(PasswordHash::reveal),
             password: &self.password,
@@ -213,7 +216,7 @@ mod tests {
     const FLOOD: usize = 50;
 
     /// The stored hash is malformed, so the check fails at once.
-    fn attempt(name: &str, vhost: &str, password: usize) -> Attempt {
+    fn attempt(name: &str, vhost: &str, password: usize) -> PasswordAttempt {
         let permissions = VhostPermissions {
             configure: "".into(),
             write: "".into(),
@@ -228,7 +231,7 @@ mod tests {
             permissions: [(vhost.into(), permissions)].into(),
             topics: [].into(),
         };
-        Attempt {
+        PasswordAttempt {
             name: name.to_owned(),
             user: Some(Arc::new(user)),
             password: password.to_string().into(),
@@ -239,8 +242,8 @@ mod tests {
     /// Queues the flood and then `last`, and counts the flood's checks up to the turn of `last`.
     async fn first_round(
         checks: &Arc<PasswordChecks>,
-        flood: impl Fn(usize) -> Attempt,
-        last: impl Fn() -> Attempt,
+        flood: impl Fn(usize) -> PasswordAttempt,
+        last: impl Fn() -> PasswordAttempt,
     ) -> usize {
         let (thread, mut tasks) = (checks.threads.acquire().await, JoinSet::new());
         for attempt in (0..FLOOD).map(&flood).chain([last()]) {
@@ -264,7 +267,7 @@ mod tests {
         let one_user = |n| attempt("noisy", "a", n);
         let other_user = || attempt("quiet", "a", 0);
         assert!(first_round(&PasswordChecks::new(1), one_user, other_user).await <= 3);
-        let other_address = || Attempt {
+        let other_address = || PasswordAttempt {
             address: Some([127, 0, 0, 2].into()),
             ..one_user(FLOOD)
         };
@@ -294,14 +297,14 @@ mod tests {
         checks.hash_micros.store(0, Ordering::Relaxed);
         assert!(matches!(
             checks.check(attempt("stale", "a", 0)).await,
-            Some(Outcome::Wrong)
+            Some(CheckOutcome::Wrong)
         ));
-        let unknown = Attempt {
+        let unknown = PasswordAttempt {
             user: None,
             ..attempt("unknown", "a", 0)
         };
         let (outcome, ()) = tokio::join!(checks.check(unknown), async { drop(thread) });
-        assert!(matches!(outcome, Some(Outcome::Wrong)));
+        assert!(matches!(outcome, Some(CheckOutcome::Wrong)));
         assert_eq!(checks.hash_micros.load(Ordering::Relaxed), 0);
     }
 }

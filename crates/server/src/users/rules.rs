@@ -6,7 +6,7 @@ use tanda_engine::{ApiKeyTable, PasswordHash, UserTable};
 
 use super::{
     GUEST,
-    password::{self, Verdict},
+    password::{self, PasswordMatch},
 };
 use crate::config::{Authenticate, Config};
 
@@ -113,5 +113,5 @@ fn refuses_local_default_login(config: &Config) -> When {
 
 fn has_default_password(users: &UserTable) -> bool {
     let hash = users.find(GUEST).and_then(|user| user.password.as_ref());
-    password::verify(hash.map(PasswordHash::reveal), GUEST.as_bytes()) != Verdict::Wrong
+    password::verify(hash.map(PasswordHash::reveal), GUEST.as_bytes()) != PasswordMatch::Wrong
 }

@@ -42,7 +42,7 @@ pub(super) struct Acceptor<R> {
     log: FailureLog,
 }
 
-type Stream = TlsStream<BufReader<Socket>>;
+type LinkStream = TlsStream<BufReader<Socket>>;
 
 impl<R: Receiver> Acceptor<R> {
     pub(super) fn new(settings: LinkSettings, receiver: R) -> io::Result<Self> {
@@ -69,7 +69,7 @@ impl<R: Receiver> Acceptor<R> {
         }
     }
 
-    async fn authenticate(&self, socket: Socket) -> Result<(Stream, Lane), Failure> {
+    async fn authenticate(&self, socket: Socket) -> Result<(LinkStream, Lane), Failure> {
         let greet = async {
             let socket = BufReader::with_capacity(READ_BYTES, socket);
             let mut stream = self.tls.accept(socket).await?;

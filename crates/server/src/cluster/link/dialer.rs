@@ -41,7 +41,7 @@ pub(super) struct Dialer {
 }
 
 /// The task of one outgoing link.
-pub(super) struct Outgoing {
+pub(super) struct OutgoingLink {
     pub(super) dialer: Arc<Dialer>,
     pub(super) destination: Destination,
     pub(super) filled: Arc<Notify>,
@@ -116,7 +116,7 @@ impl Dialer {
     }
 }
 
-impl Outgoing {
+impl OutgoingLink {
     /// Runs until the link has had no packets for a while.
     pub(super) async fn run(self) {
         let (dialer, to) = (&*self.dialer, &self.destination);

@@ -29,7 +29,7 @@ use tokio::{
 
 use self::{
     acceptor::Acceptor,
-    dialer::{Dialer, Outgoing},
+    dialer::{Dialer, OutgoingLink},
 };
 pub(crate) use self::{acceptor::Receiver, settings::LinkSettings};
 use crate::{
@@ -76,7 +76,7 @@ impl Links {
         let (dialer, handle) = (Arc::clone(&self.dialer), self.handle.clone());
         move |packet| {
             if let Some((destination, filled)) = dialer.outbox.push(packet) {
-                let link = Outgoing {
+                let link = OutgoingLink {
                     dialer: Arc::clone(&dialer),
                     destination,
                     filled,

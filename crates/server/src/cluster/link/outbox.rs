@@ -26,12 +26,12 @@ pub(super) struct Outbox(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     /// A queue exists exactly as long as its task.
-    queues: BTreeMap<Destination, Queue>,
+    queues: BTreeMap<Destination, PacketQueue>,
     is_closed: bool,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct PacketQueue {
     packets: Vec<Bytes>,
     bytes: usize,
     filled: Arc<Notify>,
@@ -93,7 +93,7 @@ impl Outbox {
     }
 }
 
-impl Queue {
+impl PacketQueue {
     /// The last packet may exceed the budget; otherwise small packets could keep a large one out.
     fn push(&mut self, lane: Lane, packet: Bytes) {
         if self.bytes >= budget_bytes(lane) {

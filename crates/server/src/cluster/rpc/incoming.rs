@@ -6,16 +6,16 @@ use bytes::Bytes;
 use tokio::{sync::SemaphorePermit, time::timeout};
 
 use super::{
-    CALL_TIMEOUT, Channel, PART_BYTES, REPLY_BYTES_MAX, Rpc,
-    packet::{Part, Request, Step},
+    CALL_TIMEOUT, CallChannel, PART_BYTES, REPLY_BYTES_MAX, Rpc,
+    packet::{ReplyChunk, Request, Step},
 };
 
-pub(crate) struct Incoming {
-    pub(super) channel: Channel,
+pub(crate) struct IncomingCall {
+    pub(super) channel: CallChannel,
     pub(crate) request: Request,
 }
 
-impl Incoming {
+impl IncomingCall {
     /// Runs `work` and serves its result, until the caller closes the call or has timed out.
     pub(crate) async fn answer(self, work: impl Future<Output = Result<Bytes, String>>) {
         drop(timeout(CALL_TIMEOUT, self.serve(work)).await);
@@ -68,10 +68,10 @@ fn reserve(rpc: &Rpc, bytes: usize) -> Result<SemaphorePermit<'_>, String> {
     permit.ok_or_else(|| "it is sending too many long replies; try again".to_owned())
 }
 
-fn part(reply: &Bytes, number: usize) -> Part {
+fn part(reply: &Bytes, number: usize) -> ReplyChunk {
     let start = number.saturating_mul(PART_BYTES).min(reply.len());
     let end = reply.len().min(start + PART_BYTES);
-    Part {
+    ReplyChunk {
         number,
         is_last: end == reply.len(),
         bytes: reply.slice(start..end),

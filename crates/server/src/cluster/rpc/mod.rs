@@ -26,10 +26,10 @@ use tokio::{
 };
 
 pub(crate) use self::{
-    incoming::Incoming,
+    incoming::IncomingCall,
     packet::{Request, RpcPacket},
 };
-use self::{outgoing::Outgoing, packet::Step};
+use self::{outgoing::OutgoingCall, packet::Step};
 use crate::random;
 
 /// The first cluster version that has calls.
@@ -47,7 +47,7 @@ const QUEUED_MAX: usize = 4;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The other node, and the ID of the call.
-type Key = (NodeId, u128);
+type CallKey = (NodeId, u128);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CallError {
@@ -67,16 +67,16 @@ pub(crate) struct Rpc {
 
 #[derive(Default)]
 struct State {
-    open: BTreeMap<Key, mpsc::Sender<Step>>,
+    open: BTreeMap<CallKey, mpsc::Sender<Step>>,
     /// The nodes that have sent no packet since a call to them timed out.
     silent: BTreeSet<NodeId>,
-    listener: Option<mpsc::Sender<Incoming>>,
+    listener: Option<mpsc::Sender<IncomingCall>>,
 }
 
 /// This node's end of one call.
-struct Channel {
+struct CallChannel {
     rpc: Arc<Rpc>,
-    key: Key,
+    key: CallKey,
     steps: mpsc::Receiver<Step>,
 }
 
@@ -98,7 +98,7 @@ impl Rpc {
     }
 
     /// The calls of other nodes. Earlier requests are dropped, and their callers repeat them.
-    pub(crate) fn listen(&self) -> mpsc::Receiver<Incoming> {
+    pub(crate) fn listen(&self) -> mpsc::Receiver<IncomingCall> {
         let (sender, receiver) = mpsc::channel(OPEN_MAX);
         self.state().listener = Some(sender);
         receiver
@@ -118,7 +118,7 @@ impl Rpc {
             self.send(key, Step::Fetch(0));
             return Err(CallError::Unreachable);
         }
-        let call = Outgoing(self.open(key, &request).map_err(CallError::Failed)?);
+        let call = OutgoingCall(self.open(key, &request).map_err(CallError::Failed)?);
         let reply = timeout(CALL_TIMEOUT, call.run(request)).await;
         if reply == Ok(Err(CallError::Unreachable)) {
             self.state().silent.insert(node);
@@ -146,7 +146,7 @@ impl Rpc {
         drop(state);
         match packet.step {
             Step::Request(request) => match self.open(key, &request) {
-                Ok(channel) => drop(listener.try_send(Incoming { channel, request })),
+                Ok(channel) => drop(listener.try_send(IncomingCall { channel, request })),
                 Err(problem) => self.send(key, Step::Failed(problem)),
             },
             Step::Fetch(_) => {
@@ -157,7 +157,7 @@ impl Rpc {
         }
     }
 
-    fn open(self: &Arc<Self>, key: Key, request: &Request) -> Result<Channel, String> {
+    fn open(self: &Arc<Self>, key: CallKey, request: &Request) -> Result<CallChannel, String> {
         let bytes = request.method.len() + request.body.len();
         if bytes > REQUEST_BYTES_MAX {
             return Err(format!(
@@ -171,11 +171,11 @@ impl Rpc {
         let (sender, steps) = mpsc::channel(QUEUED_MAX);
         open.insert(key, sender);
         let rpc = Arc::clone(self);
-        Ok(Channel { rpc, key, steps })
+        Ok(CallChannel { rpc, key, steps })
     }
 
     /// Every packet of a call leaves the node here.
-    fn send(&self, (to, id): Key, step: Step) {
+    fn send(&self, (to, id): CallKey, step: Step) {
         let view = self.view();
         if let Some((node, from)) = view.node(to).zip(view.own_id) {
             let packet = RpcPacket {
@@ -207,13 +207,13 @@ impl fmt::Debug for Rpc {
     }
 }
 
-impl Channel {
+impl CallChannel {
     fn send(&self, step: Step) {
         self.rpc.send(self.key, step);
     }
 }
 
-impl Drop for Channel {
+impl Drop for CallChannel {
     fn drop(&mut self) {
         self.rpc.state().open.remove(&self.key);
     }

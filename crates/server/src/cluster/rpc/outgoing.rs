@@ -6,8 +6,8 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    CallError, Channel, REPLY_BYTES_MAX,
-    packet::{Part, Request, Step},
+    CallChannel, CallError, REPLY_BYTES_MAX,
+    packet::{ReplyChunk, Request, Step},
 };
 
 const REPEAT_AFTER: Duration = Duration::from_millis(250);
@@ -17,9 +17,9 @@ const UNANSWERED_MAX: u32 = 8;
 /// The same for a node whose heartbeats are missing too.
 const UNANSWERED_IF_UNREACHABLE_MAX: u32 = 2;
 
-pub(super) struct Outgoing(pub(super) Channel);
+pub(super) struct OutgoingCall(pub(super) CallChannel);
 
-impl Outgoing {
+impl OutgoingCall {
     pub(super) async fn run(mut self, request: Request) -> Result<Bytes, CallError> {
         let (mut reply, mut number, mut step) = (Vec::new(), 0, Step::Request(request));
         loop {
@@ -38,7 +38,7 @@ impl Outgoing {
     }
 
     /// Repeats `step` until the part with this number arrives.
-    async fn fetch(&mut self, step: &Step, number: usize) -> Result<Part, CallError> {
+    async fn fetch(&mut self, step: &Step, number: usize) -> Result<ReplyChunk, CallError> {
         let mut unanswered = 0;
         while unanswered < self.unanswered_max() {
             self.0.send(step.clone());
@@ -64,7 +64,7 @@ impl Outgoing {
     }
 }
 
-impl Drop for Outgoing {
+impl Drop for OutgoingCall {
     fn drop(&mut self) {
         self.0.send(Step::Close);
     }

@@ -29,7 +29,7 @@ pub(super) enum Step {
     Close,
     /// The reply is not ready yet.
     Pending,
-    Part(Part),
+    Part(ReplyChunk),
     Failed(String),
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Request {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Part {
+pub(super) struct ReplyChunk {
     pub(super) number: usize,
     pub(super) is_last: bool,
     pub(super) bytes: Bytes,

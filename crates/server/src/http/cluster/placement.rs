@@ -16,8 +16,8 @@ use tokio::time::sleep;
 use super::{PATH, changes, quorum};
 use crate::{
     http::{
-        ApiState, auth::AuthContext, body::Json, census::sees_all_queues, problem::Problem,
-        routes::Routes,
+        ApiState, auth::AuthContext, body::Json, problem::Problem, routes::Routes,
+        scan::sees_all_queues,
     },
     listing,
 };
@@ -38,7 +38,7 @@ pub(super) fn routes(routes: &mut Routes) {
 /// Only the meta group answers, so the list includes the queues that have no leader.
 async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, Problem> {
     auth.require_monitoring("GetClusterStatus")?;
-    let GroupReply::QueuesByGroup(census) = state.client.ask(GroupRequest::QueuesByGroup).await?
+    let GroupReply::QueuesByGroup(scan) = state.client.ask(GroupRequest::QueuesByGroup).await?
     else {
         return Err(Problem::stopped());
     };
@@ -46,7 +46,7 @@ async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, P
     for vhost in listing::vhosts(&state.client).await? {
         for (name, group) in listing::homes(&state.client, vhost.id).await? {
             if sees_all_queues(principal) || principal.has_any_permission(&vhost.name, &name) {
-                let moving = census
+                let moving = scan
                     .moves
                     .iter()
                     .find(|it| *it.vhost == vhost.name && it.queue == name);
@@ -105,12 +105,12 @@ async fn move_queue(
 /// Waits until a queue is not moving, and returns the node that leads it.
 async fn leader_after_move(state: &ApiState, vhost: &VhostInfo, name: &str) -> Option<NodeId> {
     for _ in 0..MOVE_POLLS_MAX {
-        let GroupReply::QueuesByGroup(census) =
+        let GroupReply::QueuesByGroup(scan) =
             state.client.ask(GroupRequest::QueuesByGroup).await.ok()?
         else {
             return None;
         };
-        if !census
+        if !scan
             .moves
             .iter()
             .any(|it| *it.vhost == vhost.name && *it.queue == *name)

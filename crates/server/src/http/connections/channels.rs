@@ -20,7 +20,7 @@ use super::{
     clients::Client,
     consumers::ConsumerRow,
     find::find,
-    list::{Kind, ListRows, Listed},
+    list::{ListKind, ListRows, Listed},
     names::Names,
     respond_with_item,
     row::ConnectionRow,
@@ -58,7 +58,7 @@ async fn list(
     query: RawQuery,
 ) -> Listed {
     let selection = visible_in(&state, &auth, vhost).await?;
-    let list = ListRows::new(Kind::Channels, selection, query);
+    let list = ListRows::new(ListKind::Channels, selection, query);
     list.respond(&state, &auth.principal, Nodes::All).await
 }
 
@@ -69,7 +69,7 @@ async fn list_of_connection(
     query: RawQuery,
 ) -> Result<Response, Problem> {
     let found = find(&state, &auth, &name).await?;
-    let list = ListRows::new(Kind::Channels, found.selection, query);
+    let list = ListRows::new(ListKind::Channels, found.selection, query);
     let (missing, response) = list.respond(&state, &auth.principal, found.node).await?;
     missing.check(&format!("the channels of {name:?} are unknown"))?;
     Ok(response)

@@ -58,21 +58,21 @@ impl ListLimit {
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(super) enum ListKind {
     Connections,
     Channels,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::http) struct ListRows {
-    kind: Kind,
+    kind: ListKind,
     selection: Selection,
     query: Option<String>,
     spread: Spread,
 }
 
 impl ListRows {
-    pub(super) fn new(kind: Kind, selection: Selection, query: RawQuery) -> Self {
+    pub(super) fn new(kind: ListKind, selection: Selection, query: RawQuery) -> Self {
         Self {
             kind,
             selection,
@@ -110,8 +110,8 @@ impl Call for ListRows {
             let rows = entries.map(|it| ConnectionRow::new(it, &names, &clock));
             let rows: Vec<_> = rows.collect();
             match self.kind {
-                Kind::Connections => Part::of(pages, &rows, |it| it.connected_at, self.spread),
-                Kind::Channels => {
+                ListKind::Connections => Part::of(pages, &rows, |it| it.connected_at, self.spread),
+                ListKind::Channels => {
                     let rows: Vec<_> = rows.iter().flat_map(channels_of).collect();
                     Part::of(pages, &rows, ChannelRow::connected_at, self.spread)
                 }

@@ -34,7 +34,7 @@ pub(super) use self::{
 };
 use self::{
     find::find,
-    list::{Kind, Listed},
+    list::{ListKind, Listed},
     selection::{Access, Selection},
 };
 use super::{
@@ -83,7 +83,7 @@ async fn list(
     query: RawQuery,
 ) -> Listed {
     let selection = visible_in(&state, &auth, vhost).await?;
-    let list = ListRows::new(Kind::Connections, selection, query);
+    let list = ListRows::new(ListKind::Connections, selection, query);
     list.respond(&state, &auth.principal, Nodes::All).await
 }
 
@@ -95,7 +95,7 @@ async fn list_of_user(
 ) -> Listed {
     let mut selection = visible(&auth)?;
     selection.user = Some(user);
-    let list = ListRows::new(Kind::Connections, selection, query);
+    let list = ListRows::new(ListKind::Connections, selection, query);
     list.respond(&state, &auth.principal, Nodes::All).await
 }
 

@@ -21,7 +21,7 @@ use tanda_api::{
 };
 use tanda_engine::{Content, GetError, GetSpec, Settlement, Take, WallOffset};
 
-use super::{QueuePath, Source, view};
+use super::{QueuePath, ReadableQueue, view};
 use crate::{
     client::{ClientError, LocalConsumer},
     http::{
@@ -49,7 +49,7 @@ pub(super) async fn get(
     path: QueuePath,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let queue = Source::open(&state, &auth, path, "get").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "get").await?;
     let options = Options::read(&object(&body)?)?;
     let (mut consumer, offset) = (state.client.consumer(), state.clock.engine_wall_offset());
     let messages = fetch(&mut consumer, &queue, &options, offset).await?;
@@ -112,7 +112,7 @@ fn number(field: &Field<Value>, key: &str) -> Result<Option<usize>, Problem> {
 
 async fn fetch(
     consumer: &mut LocalConsumer,
-    queue: &Source,
+    queue: &ReadableQueue,
     options: &Options,
     offset: WallOffset,
 ) -> Result<Vec<Got>, Problem> {

@@ -69,10 +69,10 @@ impl Default for Browsing {
     }
 }
 
-type QueuePath = Path<Names>;
+type QueuePath = Path<QueuePathSegments>;
 
 #[derive(Deserialize)]
-struct Names {
+struct QueuePathSegments {
     /// `None` = the virtual host that Fila serves.
     vhost: Option<String>,
     name: String,
@@ -80,18 +80,18 @@ struct Names {
 
 /// A queue that the caller may consume from. It need not exist.
 #[derive(Clone, Debug)]
-struct Source {
+struct ReadableQueue {
     vhost: VhostId,
     vhost_name: String,
     name: String,
 }
 
-impl Source {
+impl ReadableQueue {
     /// Checks the permission first, so that other callers cannot learn what exists.
     async fn open(
         state: &ApiState,
         auth: &AuthContext,
-        Path(Names { vhost, name }): QueuePath,
+        Path(QueuePathSegments { vhost, name }): QueuePath,
         action: &str,
     ) -> Result<Self, Problem> {
         let vhost_name = vhost.unwrap_or_else(|| state.config.fila_vhost.clone());
@@ -152,7 +152,7 @@ async fn purge(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<StatusCode, Problem> {
-    let queue = Source::open(&state, &auth, path, "purge").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "purge").await?;
     let request = admin_call::PurgeQueue {
         vhost: queue.vhost,
         name: queue.name.clone(),

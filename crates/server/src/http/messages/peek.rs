@@ -10,7 +10,7 @@ use tanda_engine::{
     manage::browse::{MessageState, Peek, Peeked},
 };
 
-use super::{QueuePath, Source, filter, view};
+use super::{QueuePath, ReadableQueue, filter, view};
 use crate::http::{
     ApiState,
     auth::AuthContext,
@@ -57,7 +57,7 @@ pub(super) async fn peek(
     path: QueuePath,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
 ) -> Result<Json<Page>, Problem> {
-    let queue = Source::open(&state, &auth, path, "peek").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;
     let options = Options::read(query)?;
     let request = Peek {

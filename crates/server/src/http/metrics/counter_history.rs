@@ -19,7 +19,7 @@ pub(crate) struct CounterHistory(BTreeMap<(&'static str, Labels), Series>);
 
 /// Where a value was counted. A counter restarts when this changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Source {
+pub(super) struct CounterOrigin {
     pub(super) queue: QueueId,
     pub(super) group: GroupId,
     pub(super) leader: Option<NodeId>,
@@ -27,7 +27,7 @@ pub(super) struct Source {
 
 #[derive(Debug, Default)]
 struct Series {
-    source: Source,
+    source: CounterOrigin,
     counter: Monotonic,
     /// `None` during a scrape that has the series.
     scraped_at: Option<Instant>,
@@ -39,7 +39,7 @@ impl CounterHistory {
         &mut self,
         family: &Family,
         labels: &Labels,
-        reading: Option<(Source, u64)>,
+        reading: Option<(CounterOrigin, u64)>,
     ) -> Option<u64> {
         let key = (family.name, labels.clone());
         if reading.is_none_or(|it| it.1 == 0) && !self.0.contains_key(&key) {
@@ -61,7 +61,7 @@ impl CounterHistory {
         &mut self,
         family: &mut Family,
         labels: Labels,
-        reading: Option<(Source, u64)>,
+        reading: Option<(CounterOrigin, u64)>,
     ) {
         if let Some(total) = self.total(family, &labels, reading) {
             family.add(labels, total as f64);
@@ -93,9 +93,9 @@ mod tests {
         );
         let on = |node, value| {
             Some((
-                Source {
+                CounterOrigin {
                     leader: Some(NodeId(node)),
-                    ..Source::default()
+                    ..CounterOrigin::default()
                 },
                 value,
             ))

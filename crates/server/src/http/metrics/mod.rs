@@ -24,7 +24,7 @@ use tokio::{
 pub(crate) use self::counter_history::CounterHistory;
 use self::{families::Families, queues::TopQueues};
 use super::{
-    ApiState, auth::AuthContext, census, nodes, parameters, problem::Problem, routes::Routes,
+    ApiState, auth::AuthContext, nodes, parameters, problem::Problem, routes::Routes, scan,
 };
 use crate::{listing, settings};
 
@@ -134,7 +134,7 @@ async fn engine(
 async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, Problem> {
     let vhosts = listing::vhosts(&state.client).await?;
     let queues_max = settings::count(state.config.metrics_queues_max);
-    let mut top = census::with_queues(state, &auth.principal, vhosts, move |rows| {
+    let mut top = scan::with_queues(state, &auth.principal, vhosts, move |rows| {
         TopQueues::select(rows, queues_max)
     })
     .await?;

@@ -8,12 +8,12 @@ use tanda_engine::manage::monitor::{
 };
 
 use super::{
-    counter_history::{CounterHistory, Source},
+    counter_history::{CounterHistory, CounterOrigin},
     families::{Families, Labels},
 };
 use crate::{
     client::{ClientError, LocalClient},
-    http::census::QueueRow,
+    http::scan::QueueRow,
 };
 
 /// The queues that have series of their own.
@@ -32,7 +32,7 @@ struct Listed {
     sample: QueueSample,
     served: Served,
     /// `None` if the counters are unknown, or cannot be attributed to one leader.
-    source: Option<Source>,
+    source: Option<CounterOrigin>,
 }
 
 /// A name, its help text, and its value.
@@ -280,7 +280,7 @@ impl Listed {
             vhost: row.vhost.to_owned(),
             sample: row.sample.clone(),
             served: Served::default(),
-            source: (!row.is_unavailable).then_some(Source {
+            source: (!row.is_unavailable).then_some(CounterOrigin {
                 queue,
                 group,
                 leader,
@@ -288,7 +288,7 @@ impl Listed {
         }
     }
 
-    fn reading(&self, value: u64) -> Option<(Source, u64)> {
+    fn reading(&self, value: u64) -> Option<(CounterOrigin, u64)> {
         self.source.map(|it| (it, value))
     }
 

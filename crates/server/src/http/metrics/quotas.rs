@@ -4,7 +4,7 @@ use tanda_api::quota::{LimitUse, Quota};
 use tanda_engine::Resource;
 
 use super::{
-    counter_history::{CounterHistory, Source},
+    counter_history::{CounterHistory, CounterOrigin},
     families::{Families, Labels},
 };
 
@@ -64,7 +64,7 @@ fn add_refusals(out: &mut Families, history: &mut CounterHistory, limits: &[(&Qu
         history.add(
             family,
             labels(quota, limit),
-            Some((Source::default(), limit.refusals)),
+            Some((CounterOrigin::default(), limit.refusals)),
         );
     }
 }

@@ -39,7 +39,7 @@ use crate::{
     listing,
 };
 
-type Names = Path<(String, String)>;
+type ExchangePath = Path<(String, String)>;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/exchanges", "/api/exchanges/{vhost}"] {
@@ -97,7 +97,7 @@ async fn list(
 async fn one(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Names,
+    Path((vhost, name)): ExchangePath,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let columns = Columns::read(&Query::read(query.as_deref())?);
@@ -117,7 +117,7 @@ async fn one(
 async fn put(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Names,
+    Path((vhost, name)): ExchangePath,
     body: Bytes,
 ) -> Result<StatusCode, Problem> {
     let scope = Scope::new(auth, "DeclareExchange", &vhost, &name);
@@ -154,7 +154,7 @@ async fn put(
 async fn remove(
     State(state): State<Arc<ApiState>>,
     auth: AuthContext,
-    Path((vhost, name)): Names,
+    Path((vhost, name)): ExchangePath,
     RawQuery(query): RawQuery,
 ) -> Result<StatusCode, Problem> {
     let scope = Scope::new(auth, "DeleteExchange", &vhost, &name);

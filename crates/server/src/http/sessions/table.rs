@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use tanda_engine::Millis;
 
-use crate::http::credential::Credential;
+use crate::http::credential::SessionCredential;
 
 pub(in crate::http) const LIFETIME_SECONDS: u64 = 12 * 60 * 60;
 const SESSIONS_MAX: usize = 4_096;
@@ -40,7 +40,7 @@ pub(in crate::http) struct Record {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::http) struct Login {
-    pub(in crate::http) credential: Credential,
+    pub(in crate::http) credential: SessionCredential,
     /// Whether the session is valid only for clients on the broker's machine.
     pub(in crate::http) is_loopback_only: bool,
 }
@@ -127,7 +127,7 @@ mod tests {
 
     fn record(token: u8) -> Record {
         let login = Login {
-            credential: Credential::Key(ApiKeyId(1)),
+            credential: SessionCredential::Key(ApiKeyId(1)),
             is_loopback_only: false,
         };
         Record::new([token; 32], login)

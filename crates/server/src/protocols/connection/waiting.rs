@@ -21,7 +21,7 @@ pub(super) struct Woken {
     /// Events or a broadcast arrived.
     pub(super) mail: bool,
     /// The login check has finished.
-    pub(super) login: Option<login::Answer>,
+    pub(super) login: Option<login::LoginResult>,
     pub(super) timer: bool,
 }
 

@@ -5,7 +5,7 @@ use tanda_session::login::{Password, Permission};
 
 use super::*;
 use crate::users::Renewal;
-use crate::users::password::Verdict;
+use crate::users::password::PasswordMatch;
 use crate::users::rules::When;
 
 /// An authenticator and the tables that a test can change.
@@ -160,7 +160,7 @@ async fn an_outdated_hash_is_upgraded_at_login() {
     let Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap();
     assert_eq!((user.as_str(), from.reveal()), ("anna", old));
     let verdict = password::verify(Some(to.reveal()), b"test12");
-    assert_eq!(verdict, Verdict::Right);
+    assert_eq!(verdict, PasswordMatch::Right);
 }
 
 #[tokio::test]

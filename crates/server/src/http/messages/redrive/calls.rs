@@ -7,7 +7,7 @@ use tanda_api::redrive::Job;
 use tanda_engine::VhostId;
 use tokio::time::sleep;
 
-use super::jobs::{Entry, check_conflict};
+use super::jobs::{JobEntry, check_conflict};
 use crate::{
     http::{
         ApiState,
@@ -94,7 +94,7 @@ pub(super) async fn register(
     state: &ApiState,
     vhost: VhostId,
     job: Job,
-) -> Result<(Arc<Entry>, Missing), Problem> {
+) -> Result<(Arc<JobEntry>, Missing), Problem> {
     let mut attempts = 1;
     loop {
         check_others(state, vhost, &job).await?;

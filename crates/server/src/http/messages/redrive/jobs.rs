@@ -18,26 +18,26 @@ const KEPT_MS: u64 = 10 * 60 * 1000;
 const NODE_SEPARATOR: &str = "-n";
 
 #[derive(Debug, Default)]
-pub(in crate::http::messages) struct Jobs(Mutex<Table>);
+pub(in crate::http::messages) struct Jobs(Mutex<JobTable>);
 
 #[derive(Debug, Default)]
-struct Table {
+struct JobTable {
     /// Oldest first.
-    entries: Vec<Arc<Entry>>,
+    entries: Vec<Arc<JobEntry>>,
     started: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct JobEntry {
     vhost: VhostId,
     pub(super) status: watch::Sender<Job>,
     pub(super) cancelled: Notify,
 }
 
 /// A registered job that has not started. Dropping it withdraws the job.
-pub(super) struct Reservation<'a> {
+pub(super) struct ReservedJob<'a> {
     jobs: &'a Jobs,
-    entry: Arc<Entry>,
+    entry: Arc<JobEntry>,
     is_kept: bool,
 }
 
@@ -62,7 +62,7 @@ pub(super) fn check_conflict(running: &[Job], new: &Job) -> Result<(), Problem> 
 
 impl Jobs {
     /// Registers a job and gives it an ID.
-    pub(super) fn reserve(&self, vhost: VhostId, mut job: Job) -> Result<Reservation<'_>, Problem> {
+    pub(super) fn reserve(&self, vhost: VhostId, mut job: Job) -> Result<ReservedJob<'_>, Problem> {
         let mut table = self.table(Millis(job.started_at_ms));
         table.check_room(vhost, &job)?;
         table.started += 1;
@@ -71,22 +71,23 @@ impl Jobs {
         if let Some(node) = peers::id_of(&job.node) {
             job.id = format!("{}{NODE_SEPARATOR}{node}", job.id);
         }
-        let entry = Arc::new(Entry {
+        let entry = Arc::new(JobEntry {
             vhost,
             status: watch::Sender::new(job),
             cancelled: Notify::new(),
         });
         table.entries.push(Arc::clone(&entry));
-        Ok(Reservation {
+        Ok(ReservedJob {
             jobs: self,
             entry,
             is_kept: false,
         })
     }
 
-    pub(super) fn of(&self, vhost: VhostId, queue: &str, now: Millis) -> Vec<Arc<Entry>> {
+    pub(super) fn of(&self, vhost: VhostId, queue: &str, now: Millis) -> Vec<Arc<JobEntry>> {
         let table = self.table(now);
-        let is_of_queue = |it: &&Arc<Entry>| it.vhost == vhost && it.status.borrow().queue == queue;
+        let is_of_queue =
+            |it: &&Arc<JobEntry>| it.vhost == vhost && it.status.borrow().queue == queue;
         table.entries.iter().filter(is_of_queue).cloned().collect()
     }
 
@@ -104,7 +105,7 @@ impl Jobs {
     }
 
     /// The table, without the jobs that are no longer kept.
-    fn table(&self, now: Millis) -> MutexGuard<'_, Table> {
+    fn table(&self, now: Millis) -> MutexGuard<'_, JobTable> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut ended = UsageByVhost::default();
         for it in &table.entries {
@@ -122,7 +123,7 @@ impl Jobs {
     }
 }
 
-impl Table {
+impl JobTable {
     fn check_room(&self, vhost: VhostId, new: &Job) -> Result<(), Problem> {
         let running = self.entries.iter().filter(|it| it.is_running());
         let in_vhost = running.clone().filter(|it| it.vhost == vhost);
@@ -145,14 +146,14 @@ impl Table {
     }
 }
 
-impl Reservation<'_> {
-    pub(super) fn keep(mut self) -> Arc<Entry> {
+impl ReservedJob<'_> {
+    pub(super) fn keep(mut self) -> Arc<JobEntry> {
         self.is_kept = true;
         Arc::clone(&self.entry)
     }
 }
 
-impl Drop for Reservation<'_> {
+impl Drop for ReservedJob<'_> {
     fn drop(&mut self) {
         if !self.is_kept {
             let mut table = self.jobs.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -163,7 +164,7 @@ impl Drop for Reservation<'_> {
     }
 }
 
-impl Entry {
+impl JobEntry {
     pub(super) fn job(&self) -> Job {
         self.status.borrow().clone()
     }
@@ -184,7 +185,7 @@ impl Entry {
 mod tests {
     use super::*;
 
-    fn add(jobs: &Jobs, vhost: u32, queue: &str) -> Option<Arc<Entry>> {
+    fn add(jobs: &Jobs, vhost: u32, queue: &str) -> Option<Arc<JobEntry>> {
         let job = Job {
             queue: queue.to_owned(),
             state: State::Running,
@@ -192,7 +193,7 @@ mod tests {
         };
         jobs.reserve(VhostId(vhost), job)
             .ok()
-            .map(Reservation::keep)
+            .map(ReservedJob::keep)
     }
 
     #[test]

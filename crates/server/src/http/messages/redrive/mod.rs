@@ -24,7 +24,7 @@ use tanda_engine::{
 };
 
 use self::{calls::Action, runner::Runner};
-use super::{QueuePath, Source, filter};
+use super::{QueuePath, ReadableQueue, filter};
 use crate::http::{
     ApiState,
     auth::AuthContext,
@@ -45,7 +45,7 @@ pub(super) async fn start(
     path: QueuePath,
     body: Bytes,
 ) -> Result<(StatusCode, (Missing, Json<Job>)), Problem> {
-    let queue = Source::open(&state, &auth, path, "redrive").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
     let start = read(&body)?;
     if let Some(to) = &start.to {
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
@@ -123,7 +123,7 @@ pub(super) async fn list(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<List>), Problem> {
-    let queue = Source::open(&state, &auth, path, "redrives").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "redrives").await?;
     let call = ListRedrives::OfQueue(queue.vhost, queue.name);
     let (redrives, missing) = call.on(&state, Nodes::All).await?;
     let missing_nodes = missing.nodes();
@@ -140,7 +140,7 @@ pub(super) async fn show(
     path: QueuePath,
     Path(job): Path<JobPath>,
 ) -> Result<Json<Job>, Problem> {
-    let queue = Source::open(&state, &auth, path, "redrives").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "redrives").await?;
     Ok(Json(find(&state, &queue, &job.id, Action::Show).await?))
 }
 
@@ -151,7 +151,7 @@ pub(super) async fn cancel(
     path: QueuePath,
     Path(job): Path<JobPath>,
 ) -> Result<Json<Job>, Problem> {
-    let queue = Source::open(&state, &auth, path, "cancel redrive").await?;
+    let queue = ReadableQueue::open(&state, &auth, path, "cancel redrive").await?;
     find(&state, &queue, &job.id, Action::Show).await?;
     let audit = auth.audit_attempt("cancel redrive", &queue.audit_name());
     let job = find(&state, &queue, &job.id, Action::Cancel).await?;
@@ -159,7 +159,12 @@ pub(super) async fn cancel(
     Ok(Json(job))
 }
 
-async fn find(state: &ApiState, queue: &Source, id: &str, action: Action) -> Result<Job, Problem> {
+async fn find(
+    state: &ApiState,
+    queue: &ReadableQueue,
+    id: &str,
+    action: Action,
+) -> Result<Job, Problem> {
     let call = FindRedrive {
         vhost: queue.vhost,
         queue: queue.name.clone(),

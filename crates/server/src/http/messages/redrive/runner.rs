@@ -10,10 +10,10 @@ use tanda_engine::{
 };
 use tokio::time::{Instant, sleep_until};
 
-use super::{jobs::Entry, tally::Tally};
+use super::{jobs::JobEntry, tally::Tally};
 use crate::{
     client::ClientError,
-    http::{ApiState, messages::Source, principal::Principal, problem::Problem},
+    http::{ApiState, messages::ReadableQueue, principal::Principal, problem::Problem},
 };
 
 /// A job with a rate spreads each second's messages over this many steps.
@@ -27,8 +27,8 @@ const CHECKED_DESTINATIONS_MAX: usize = 256;
 pub(super) struct Runner {
     pub(super) state: Arc<ApiState>,
     pub(super) principal: Principal,
-    pub(super) queue: Source,
-    pub(super) entry: Arc<Entry>,
+    pub(super) queue: ReadableQueue,
+    pub(super) entry: Arc<JobEntry>,
     /// The work that remains.
     pub(super) step: RedriveStep,
     /// Messages per second.
@@ -76,7 +76,7 @@ impl Runner {
 
     /// A job may outlast the permissions that it started with.
     fn renew_permissions(&mut self) -> Result<(), String> {
-        let Source {
+        let ReadableQueue {
             vhost_name, name, ..
         } = &self.queue;
         let renewed = self.principal.renew(&self.state);

@@ -1,34 +1,34 @@
-//! Walks over all queues for lists, totals and metrics.
+//! Scans all queues for lists, totals and metrics.
 //!
 //! Each slice is one request to the shard, so deliveries continue in between. The results are
-//! processed on a thread that may block, and only a few walks run at a time.
+//! processed on a thread that may block, and only a few scans run at a time.
 
-mod walk;
+mod groups;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_engine::{ClusterView, VhostInfo, manage::monitor::QueueSample};
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
-pub(super) use self::walk::{Walk, has_directory};
+pub(super) use self::groups::{QueueScan, has_directory};
 use super::{ApiState, principal::Principal, problem::Problem};
 
-/// Concurrent walks of each class of callers. A walk holds a sample of every queue.
-const WALKS_MAX: usize = 2;
+/// Concurrent scans of each class of callers. A scan holds a sample of every queue.
+const SCANS_MAX: usize = 2;
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Limits concurrent walks. Monitoring has its own share, so that tenants cannot delay a scrape.
+/// Limits concurrent scans. Monitoring has its own share, so that tenants cannot delay a scrape.
 #[derive(Debug)]
-pub(super) struct Census {
+pub(super) struct ScanLimiter {
     monitoring: Arc<Semaphore>,
     tenants: Arc<Semaphore>,
 }
 
-impl Default for Census {
+impl Default for ScanLimiter {
     fn default() -> Self {
         Self {
-            monitoring: Arc::new(Semaphore::new(WALKS_MAX)),
-            tenants: Arc::new(Semaphore::new(WALKS_MAX)),
+            monitoring: Arc::new(Semaphore::new(SCANS_MAX)),
+            tenants: Arc::new(Semaphore::new(SCANS_MAX)),
         }
     }
 }
@@ -51,26 +51,25 @@ pub(super) async fn with_queues<T: Send + 'static>(
     vhosts: Vec<VhostInfo>,
     work: impl FnOnce(Vec<QueueRow<'_>>) -> T + Send + 'static,
 ) -> Result<T, Problem> {
-    let census = &state.census;
-    let walks = if principal.can_monitor() {
-        &census.monitoring
+    let scans = if principal.can_monitor() {
+        &state.scan_limiter.monitoring
     } else {
-        &census.tenants
+        &state.scan_limiter.tenants
     };
-    let permit = timeout(WAIT_MAX, Arc::clone(walks).acquire_owned()).await;
+    let permit = timeout(WAIT_MAX, Arc::clone(scans).acquire_owned()).await;
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
-    let mut walk = Walk::begin(&state.client).await;
+    let mut scan = QueueScan::begin(&state.client).await;
     let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
     let (slices, unavailable) = if vhosts.is_empty() {
         (Vec::new(), Vec::new())
     } else {
         (
-            walk.sample(only).await?,
-            walk.unavailable_queues(only).await?,
+            scan.sample(only).await?,
+            scan.unavailable_queues(only).await?,
         )
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
-    let view = walk.view;
+    let view = scan.view;
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);

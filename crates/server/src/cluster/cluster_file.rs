@@ -11,13 +11,13 @@ const NAME: &str = "cluster";
 const HEADER: &str = "tanda cluster member, version 1";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Belonging {
+pub(crate) struct ClusterFile {
     pub(super) cluster_id: u128,
     /// The addresses of the other members.
     pub(crate) peers: Vec<String>,
 }
 
-impl Belonging {
+impl ClusterFile {
     pub(super) fn of(view: &ClusterView) -> Self {
         let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
         Self {
@@ -56,7 +56,7 @@ impl Belonging {
     }
 }
 
-impl fmt::Display for Belonging {
+impl fmt::Display for ClusterFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEADER}\ncluster {:032x}", self.cluster_id)?;
         self.peers
@@ -73,17 +73,20 @@ mod tests {
     fn the_format_is_stable_and_anything_else_is_damage() {
         let text = "tanda cluster member, version 1\ncluster 000000000000000000000000000000ff\n\
                     peer a:1\npeer [::1]:2\n";
-        let parsed = Belonging::parse(text).unwrap();
+        let parsed = ClusterFile::parse(text).unwrap();
         assert_eq!((parsed.cluster_id, parsed.peers.len()), (255, 2));
         assert_eq!(parsed.to_string(), text);
-        assert_eq!(Belonging::parse(&text.replace('\n', "\r\n")), Some(parsed));
+        assert_eq!(
+            ClusterFile::parse(&text.replace('\n', "\r\n")),
+            Some(parsed)
+        );
         for (from, to) in [
             ("1\ncl", "2\ncl"),
             ("ff", "fg"),
             ("peer a", "pear a"),
             (text, ""),
         ] {
-            assert_eq!(Belonging::parse(&text.replace(from, to)), None, "{to}");
+            assert_eq!(ClusterFile::parse(&text.replace(from, to)), None, "{to}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One walk over the groups. The meta group describes the queues of a group that does not answer.
+//! One scan over the groups. The meta group describes the queues of a group that does not answer.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 /// Longer than the election after a leader has failed, and well within a scrape's 10 seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(in crate::http) struct Walk<'a> {
+pub(in crate::http) struct QueueScan<'a> {
     client: &'a LocalClient,
     /// The view at the start; `None` on a single node.
     pub(in crate::http) view: Option<Arc<ClusterView>>,
@@ -27,7 +27,7 @@ pub(in crate::http) struct Walk<'a> {
     unavailable: BTreeSet<GroupId>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> QueueScan<'a> {
     pub(in crate::http) async fn begin(client: &'a LocalClient) -> Self {
         let view = quorum::settled_view(client).await;
         let unavailable = view.iter().flat_map(|it| without_leader(it)).collect();
@@ -57,7 +57,7 @@ impl<'a> Walk<'a> {
         if self.queues_by_group().await? == before {
             return Ok(slices);
         }
-        // A queue may have moved to a group that the walk had passed.
+        // A queue may have moved to a group that the scan had passed.
         drop(slices);
         self.visit(request).await
     }

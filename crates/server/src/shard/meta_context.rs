@@ -13,7 +13,7 @@ use super::{
 use crate::disk::RealDisk;
 
 /// What only the member of the meta group has, which serves the node's connections.
-pub(super) struct MetaParts {
+pub(super) struct MetaContext {
     pub(super) watches: Watches,
     pub(super) lease: Arc<SharedLease>,
     pub(super) relay: Arc<Relay>,
@@ -22,7 +22,7 @@ pub(super) struct MetaParts {
     pub(super) replicas: Replicas,
 }
 
-impl MetaParts {
+impl MetaContext {
     pub(super) fn publish(&mut self, member: &mut Member<RealDisk>) {
         self.watches.publish(tables_of(member));
         self.lease.store(&member.lease());
