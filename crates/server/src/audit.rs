@@ -1,12 +1,9 @@
 //! The audit log: changes to credentials and denied requests. Its lines start with `audit:`, have
 //! the target `audit`, ignore `log.level` and never contain secrets.
 
-use std::{
-    net::SocketAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
+use parking_lot::Mutex;
 use tanda_session::audit::{AuditEvent, AuditOutcome};
 use tokio::time::Instant;
 
@@ -33,7 +30,7 @@ impl Audit {
     /// Logs an event, unless it is a denial over the rate limit.
     pub(crate) fn note(&self, peer: Option<SocketAddr>, event: &AuditEvent) {
         let untold = if event.is_denial() {
-            let mut denials = self.denials.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut denials = self.denials.lock();
             let Some(untold) = denials.note(Instant::now()) else {
                 return;
             };

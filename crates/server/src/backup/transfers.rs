@@ -1,11 +1,8 @@
 //! Routes the packets of the backups that this node reads from other nodes, or sends to them.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use parking_lot::Mutex;
 use tanda_cluster::{BackupPacket, BackupStep, Packet};
 use tanda_engine::{ClusterView, GroupId, NodeId};
 use tokio::sync::{mpsc, watch};
@@ -50,13 +47,13 @@ impl Transfers {
         if packet.cluster_id != view.cluster_id || view.node(packet.from).is_none() {
             return;
         }
-        let known = self.lock().get(&key).cloned();
+        let known = self.open.lock().get(&key).cloned();
         if let Some(sender) = known {
             drop(sender.try_send(packet.step));
         } else if let BackupStep::Fetch(group, number) = packet.step {
             let problem = if number > 0 {
                 "it has ended the backup, or has restarted"
-            } else if self.lock().len() >= OPEN_MAX {
+            } else if self.open.lock().len() >= OPEN_MAX {
                 "it has too many backups in progress"
             } else {
                 tokio::spawn(export::run(self.open(key), shard.clone(), group));
@@ -68,7 +65,7 @@ impl Transfers {
 
     pub(super) fn open(self: &Arc<Self>, key: TransferKey) -> TransferChannel {
         let (sender, steps) = mpsc::channel(QUEUED_MAX);
-        self.lock().insert(key, sender);
+        self.open.lock().insert(key, sender);
         TransferChannel {
             transfers: Arc::clone(self),
             key,
@@ -92,10 +89,6 @@ impl Transfers {
     pub(super) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.view.borrow())
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<TransferKey, mpsc::Sender<BackupStep>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for Transfers {
@@ -112,6 +105,6 @@ impl TransferChannel {
 
 impl Drop for TransferChannel {
     fn drop(&mut self) {
-        self.transfers.lock().remove(&self.key);
+        self.transfers.open.lock().remove(&self.key);
     }
 }

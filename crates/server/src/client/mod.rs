@@ -7,12 +7,9 @@
 mod connection;
 mod consumer;
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, ClusterView, Event, KvError, KvInput, KvReply, KvRequest,
     Outcome, PublishBatch, PublishResult, QueueEvent, QueueRequest, Reasons, ReplyTo, Request,
@@ -114,7 +111,7 @@ impl LocalClient {
     pub(crate) async fn serve(self) {
         loop {
             let events = self.connection.receive().await;
-            let mut pending = self.pending();
+            let mut pending = self.pending.lock();
             for mut event in events {
                 event.convert_to_wall_time(self.clock.engine_wall_offset());
                 self.notify_connections(&event);
@@ -218,12 +215,12 @@ impl LocalClient {
             },
             Err(error) => error,
         };
-        self.pending().answers.remove(&token);
+        self.pending.lock().answers.remove(&token);
         Err(error)
     }
 
     fn register(&self, answer: oneshot::Sender<Event>) -> Option<u32> {
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         if pending.answers.len() >= REQUESTS_MAX {
             return None;
         }
@@ -231,10 +228,6 @@ impl LocalClient {
         pending.next_token = token.wrapping_add(1);
         pending.answers.insert(token, answer);
         Some(token)
-    }
-
-    fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

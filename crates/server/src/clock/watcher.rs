@@ -2,10 +2,11 @@
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use tanda_engine::{ClusterView, Millis, WallOffset};
 use tanda_node::ClockAnchor;
 use tanda_text::durations::rough;
@@ -93,12 +94,12 @@ impl ClockWatcher {
     /// Stores the last anchor.
     pub(crate) fn stop(&self) {
         self.store();
-        *lock(&self.data_dir) = None;
+        *self.data_dir.lock() = None;
     }
 
     /// What an operator should know about the clocks.
     pub(crate) fn warnings(&self, cluster: Option<&ClusterView>) -> Vec<String> {
-        let change = lock(&self.change).clone();
+        let change = self.change.lock().clone();
         let recent = change.filter(|(at, _)| at.elapsed() < REPORTED_FOR);
         let texts = recent.map(|(_, text)| text).into_iter();
         texts.chain(cluster.and_then(skew_warning)).collect()
@@ -117,14 +118,14 @@ impl ClockWatcher {
                 rough(change.0.unsigned_abs())
             );
             tracing::warn!("{warning}");
-            *lock(&self.change) = Some((Instant::now(), warning));
+            *self.change.lock() = Some((Instant::now(), warning));
         }
         offset
     }
 
     /// A full disk must not stop the broker, and the previous anchor stays valid until a reboot.
     fn store(&self) {
-        if let Some(dir) = &*lock(&self.data_dir)
+        if let Some(dir) = &*self.data_dir.lock()
             && let Err(error) = anchor_file::write(dir, &self.clock.compare())
         {
             let dir = dir.display();
@@ -150,8 +151,4 @@ fn skew_warning(view: &ClusterView) -> Option<String> {
             },
         )
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

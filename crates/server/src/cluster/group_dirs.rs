@@ -6,12 +6,13 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tanda_cluster::{Member, MemberConfig, OpenError, ReplicaSpec};
 use tanda_engine::{GroupId, Millis};
 
@@ -74,18 +75,14 @@ impl GroupDirs {
 
     fn disk(&self, group: GroupId, dir: &DataDir) -> Result<Arc<RealDisk>, DataDirError> {
         let disk = Arc::new(dir.shard()?);
-        self.disks().insert(group, Arc::downgrade(&disk));
+        self.disks.lock().insert(group, Arc::downgrade(&disk));
         Ok(disk)
-    }
-
-    fn disks(&self) -> MutexGuard<'_, BTreeMap<GroupId, Weak<RealDisk>>> {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until no backup reads the stopped replica, or the node stops. Renames the directory
     /// first, so that a crash leaves no part of a replica.
     pub(crate) fn delete(&self, group: GroupId, is_stopping: &AtomicBool) -> io::Result<()> {
-        let disk = self.disks().remove(&group).unwrap_or_default();
+        let disk = self.disks.lock().remove(&group).unwrap_or_default();
         while disk.strong_count() > 0 && !is_stopping.load(Ordering::Acquire) {
             std::thread::sleep(BACKUP_POLL);
         }

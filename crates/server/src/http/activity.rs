@@ -6,7 +6,7 @@
 use std::{
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
@@ -15,6 +15,7 @@ use std::{
 
 use axum::body::{Body, Bytes};
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::listen::{Busy, ConnectionSlot};
@@ -50,7 +51,7 @@ impl Activity {
     /// Marks the broker as working on a request. Returns false if the connection was already
     /// evicted.
     pub(super) fn on_work(&self) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.deadline = None;
         if state.busy.is_none() {
             state.busy = self.slot.begin();
@@ -61,7 +62,7 @@ impl Activity {
     /// Awaits a queue in which so many requests can wait that they fill the listener. Meanwhile the
     /// connection can be evicted, and then the result is `None`.
     pub(super) async fn evictable<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
-        self.state().busy = None;
+        self.state.lock().busy = None;
         let result = wait.await;
         self.on_work().then_some(result)
     }
@@ -70,7 +71,7 @@ impl Activity {
     pub(super) async fn stalled(&self) {
         loop {
             let now = Instant::now();
-            let deadline = self.state().deadline.unwrap_or(now + STALL_TIMEOUT);
+            let deadline = self.state.lock().deadline.unwrap_or(now + STALL_TIMEOUT);
             if deadline <= now {
                 return;
             }
@@ -81,18 +82,14 @@ impl Activity {
     /// The connection waits for its client and can be evicted.
     fn on_wait(&self) {
         self.start_deadline();
-        self.state().busy = None;
+        self.state.lock().busy = None;
     }
 
     fn start_deadline(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.deadline = state
             .deadline
             .or_else(|| Some(Instant::now() + STALL_TIMEOUT));
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,12 +1,9 @@
 //! The broker's recent rates and depths, for charts. Documented in `docs/monitoring.md`.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use axum::extract::State;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::{self, Sample};
 use tanda_engine::{
@@ -86,7 +83,7 @@ impl Call for ReadHistory {
         };
         Ok(NodeHistory {
             started_at_ms: clock.wall_now().0.saturating_sub(clock.uptime_ms()),
-            samples: state.history.samples().iter().map(in_wall_time).collect(),
+            samples: state.history.0.lock().iter().map(in_wall_time).collect(),
         })
     }
 }
@@ -104,7 +101,7 @@ pub(super) async fn record(state: Arc<ApiState>) {
         let totals = state.registry.totals();
         // An overloaded shard or an unavailable group leaves a gap.
         if let Some(sample) = sample(&state.client, state.clock.now(), totals.connections).await {
-            let mut samples = state.history.samples();
+            let mut samples = state.history.0.lock();
             if samples.len() == SAMPLES_MAX {
                 samples.pop_front();
             }
@@ -116,7 +113,7 @@ pub(super) async fn record(state: Arc<ApiState>) {
 impl History {
     /// A connection counter's value in `totals`, and its rate since the last sample but one.
     pub(super) fn rated(&self, now: Millis, totals: &Totals, of: fn(&Totals) -> u64) -> (u64, f64) {
-        let samples = self.samples();
+        let samples = self.0.lock();
         let rate = samples
             .iter()
             .rev()
@@ -127,10 +124,6 @@ impl History {
                 of(totals).saturating_sub(of(before)) as f64 * 1000.0 / span_ms as f64
             });
         (of(totals), rate.unwrap_or_default())
-    }
-
-    fn samples(&self) -> MutexGuard<'_, VecDeque<(Sample, Totals)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

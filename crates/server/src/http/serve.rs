@@ -5,7 +5,7 @@ use std::{
     fmt,
     pin::Pin,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -26,6 +26,7 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
+use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
@@ -122,7 +123,7 @@ impl HttpService {
             return match endpoint.handshake(&mut request, slot, stop) {
                 Err(problem) => problem.into_response(),
                 Ok((response, upgraded)) => {
-                    *conn.upgraded.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgraded);
+                    *conn.upgraded.lock() = Some(upgraded);
                     response.map(|()| Body::empty())
                 }
             };
@@ -210,11 +211,7 @@ impl Service for HttpService {
             tracing::debug!(%error, "an HTTP connection failed");
             return;
         }
-        let upgraded = conn
-            .upgraded
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let upgraded = conn.upgraded.lock().take();
         if let Some(connection) = upgraded {
             connection.await;
         }

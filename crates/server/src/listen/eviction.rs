@@ -5,9 +5,11 @@
 //! evicted.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc,
     atomic::{AtomicU64, Ordering},
 };
+
+use parking_lot::Mutex;
 
 use crate::connection_limit::Permit;
 
@@ -63,12 +65,12 @@ impl ConnectionSlot {
 
     /// Takes the connection's permit, because it is being evicted or has one from another limit.
     pub(crate) fn take_permit(&self) -> Option<Permit> {
-        let mut permit = self.permit.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut permit = self.permit.lock();
         permit.take()
     }
 
     fn has_permit(&self) -> bool {
-        let permit = self.permit.lock().unwrap_or_else(PoisonError::into_inner);
+        let permit = self.permit.lock();
         permit.is_some()
     }
 

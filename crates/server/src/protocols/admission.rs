@@ -5,12 +5,9 @@
 //! granted at once. The others are granted in order of arrival, a few at a time. The oldest can
 //! always grow, so partly received requests never wait for each other.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tanda_session::Buffers;
 use tokio::time::Instant;
 
@@ -109,10 +106,6 @@ impl Admission {
             }
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Reservation {
@@ -150,7 +143,7 @@ impl Reservation {
     /// Since when the peer has sent nothing, if stalled peers keep others from reading.
     pub(super) fn obstructs_since(&self) -> Option<Instant> {
         self.stage().filter(|it| *it == Stage::Stalled)?;
-        let ledger = self.admission.lock();
+        let ledger = self.admission.ledger.lock();
         let obstructs = !ledger.waiting.is_empty() && self.admission.is_stalled(&ledger);
         obstructs.then_some(self.progress_at)
     }
@@ -184,7 +177,7 @@ impl Reservation {
             return;
         }
         let (admission, before) = (&*self.admission, self.claim);
-        let mut ledger = admission.lock();
+        let mut ledger = admission.ledger.lock();
         before.inspect(|claim| ledger.remove(claim));
         // A connection that has completed a request goes behind those that wait.
         let kept = before.filter(|_| !has_shrunk);
@@ -220,7 +213,7 @@ impl Reservation {
 
     fn release(&mut self) {
         if let Some(claim) = self.claim.take() {
-            let mut ledger = self.admission.lock();
+            let mut ledger = self.admission.ledger.lock();
             ledger.remove(&claim);
             self.admission.wake(&ledger);
         }

@@ -5,10 +5,11 @@
 //! when there are thousands. The engine bounds the deliveries, so they never close a connection.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::admission::Admission;
@@ -81,11 +82,7 @@ impl Share {
 
     /// Logs a rate-limited warning that connections are being closed.
     pub(super) fn warn_closed(&self) {
-        let mut ended = self.memory.ended.lock();
-        let ended = ended
-            .as_mut()
-            .unwrap_or_else(|poisoned| PoisonError::get_mut(poisoned));
-        if let Some(ended) = ended.note(Instant::now()) {
+        if let Some(ended) = self.memory.ended.lock().note(Instant::now()) {
             let bytes_max = self.memory.bytes_max;
             tracing::warn!(
                 ended,

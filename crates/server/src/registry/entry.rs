@@ -2,13 +2,13 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
 };
 
+use parking_lot::Mutex;
 use tanda_engine::{ConnId, Meter, Millis};
 use tanda_session::status::{ChannelStatus, Status};
 
-use super::lock;
 use crate::{listen::TlsDetails, shard::Mailbox};
 
 #[derive(Debug)]
@@ -78,11 +78,11 @@ impl Entry {
 
     /// The latest published state. Its counters are at most a second old.
     pub(crate) fn status(&self) -> Arc<Snapshot> {
-        Arc::clone(&lock(&self.snapshot))
+        Arc::clone(&self.snapshot.lock())
     }
 
     pub(super) fn publish(&self, snapshot: Snapshot) {
-        *lock(&self.snapshot) = Arc::new(snapshot);
+        *self.snapshot.lock() = Arc::new(snapshot);
     }
 
     pub(super) fn request_close(&self, reason: &str) {

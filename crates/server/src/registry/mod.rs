@@ -6,11 +6,9 @@
 mod entry;
 mod presence;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use tanda_engine::ConnId;
 use tanda_session::status::Summary;
 
@@ -41,16 +39,16 @@ pub(crate) struct Totals {
 
 impl Registry {
     pub(crate) fn find(&self, conn: ConnId) -> Option<Arc<Entry>> {
-        lock(&self.entries).get(&conn).cloned()
+        self.entries.lock().get(&conn).cloned()
     }
 
     /// The oldest first.
     pub(crate) fn entries(&self) -> Vec<Arc<Entry>> {
-        lock(&self.entries).values().cloned().collect()
+        self.entries.lock().values().cloned().collect()
     }
 
     pub(crate) fn totals(&self) -> Totals {
-        *lock(&self.totals)
+        *self.totals.lock()
     }
 
     /// Removes a connection and asks its task to close it.
@@ -60,16 +58,16 @@ impl Registry {
     }
 
     fn insert(&self, entry: Arc<Entry>) {
-        lock(&self.entries).insert(entry.conn, entry);
+        self.entries.lock().insert(entry.conn, entry);
     }
 
     fn remove(&self, conn: ConnId) {
-        lock(&self.entries).remove(&conn);
+        self.entries.lock().remove(&conn);
     }
 
     /// Counts a change of a connection's summary, where `None` is not open.
     fn count(&self, before: Option<Summary>, after: Option<Summary>) {
-        let mut totals = lock(&self.totals);
+        let mut totals = self.totals.lock();
         totals.connections_opened += u64::from(before.is_none());
         totals.connections_closed += u64::from(after.is_none());
         totals.connections = totals.connections_opened - totals.connections_closed;
@@ -86,11 +84,6 @@ impl Registry {
         totals.channels_opened += u64::from(opened);
         totals.channels_closed = totals.channels_opened - totals.channels;
     }
-}
-
-/// Ignores poisoning, because every critical section here leaves consistent state.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,18 +4,13 @@
 //! One task watches for these changes, so that a connection only waits on its mailbox. Waiting on
 //! four more channels cost a tenth of an Amaquet command's CPU time.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use tanda_engine::{ClusterView, ConnId};
 use tokio::sync::watch;
 
-use super::{
-    Shard,
-    mailbox::{Mailbox, lock},
-};
+use super::{Shard, mailbox::Mailbox};
 
 /// The set of connections to wake. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +28,7 @@ pub(crate) struct BroadcastGuard {
 impl Broadcaster {
     /// Subscribes a connection. It must check for earlier changes itself.
     pub(crate) fn listen(&self, conn: ConnId, mailbox: Arc<Mailbox>) -> BroadcastGuard {
-        lock(&self.mailboxes).insert(conn, mailbox);
+        self.mailboxes.lock().insert(conn, mailbox);
         BroadcastGuard {
             broadcaster: self.clone(),
             conn,
@@ -62,7 +57,7 @@ impl Broadcaster {
     }
 
     fn wake_all(&self) {
-        for mailbox in lock(&self.mailboxes).values() {
+        for mailbox in self.mailboxes.lock().values() {
             mailbox.call();
         }
     }
@@ -80,6 +75,6 @@ async fn leader_or_state_changed(
 
 impl Drop for BroadcastGuard {
     fn drop(&mut self) {
-        lock(&self.broadcaster.mailboxes).remove(&self.conn);
+        self.broadcaster.mailboxes.lock().remove(&self.conn);
     }
 }

@@ -1,11 +1,9 @@
 //! A node's counters for the life of its process. Engines, logs and replicas count from zero, and
 //! end with a change of leader or a move.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use tanda_cluster::Member;
 use tanda_engine::{GroupId, manage::monitor::BrokerReadings};
 use tanda_node::Node;
@@ -48,13 +46,13 @@ pub(crate) struct Monotonic {
 
 impl NodeCounters {
     pub(super) fn of(&self, group: GroupId) -> GroupCounters {
-        lock(&self.0).entry(group).or_default().clone()
+        self.0.lock().entry(group).or_default().clone()
     }
 
     pub(crate) fn totals(&self) -> CounterTotals {
         let mut sum = CounterTotals::default();
-        for (group, counters) in lock(&self.0).iter() {
-            let it = lock(&counters.0);
+        for (group, counters) in self.0.lock().iter() {
+            let it = counters.0.lock();
             for readings in it.engine.iter().chain([&it.ended_engines]) {
                 sum.messages.add_group(*group, readings);
             }
@@ -69,7 +67,7 @@ impl NodeCounters {
 impl GroupCounters {
     /// Call it in every round. Two engines always have a round without one between them.
     pub(super) fn follow(&self, group: GroupId, member: &Member<RealDisk>) {
-        let (mut it, node) = (lock(&self.0), member.node());
+        let (mut it, node) = (self.0.lock(), member.node());
         if let Some(node) = node {
             it.engine = Some(node.engine().readings());
         } else if let Some(last) = it.engine.take() {
@@ -89,8 +87,4 @@ impl Monotonic {
         let added = value.checked_sub(self.last).unwrap_or(value);
         (self.total, self.last) = (self.total.saturating_add(added), value);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

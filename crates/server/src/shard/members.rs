@@ -3,11 +3,12 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, PoisonError, RwLock, RwLockReadGuard,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
+use parking_lot::RwLock;
 use tanda_cluster::Handoff;
 use tanda_engine::GroupId;
 
@@ -39,14 +40,14 @@ impl Members {
             is_open: AtomicBool::new(group.is_meta()),
             memory_bytes: AtomicU64::new(0),
         });
-        let mut handles = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut handles = self.0.write();
         handles.insert(group, Arc::clone(&handle));
         handle
     }
 
     /// Stops a member. Nothing that it sends afterwards reaches the others.
     pub(super) fn remove(&self, group: GroupId) {
-        let mut handles = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut handles = self.0.write();
         if let Some(handle) = handles.remove(&group) {
             handle.inbox.stop();
         }
@@ -54,7 +55,7 @@ impl Members {
 
     /// The inbox of a group's member, if that runs.
     pub(super) fn inbox(&self, group: GroupId) -> Option<Arc<ShardInbox<RealDisk>>> {
-        let handles = self.handles();
+        let handles = self.0.read();
         let handle = handles
             .get(&group)
             .filter(|it| it.is_open.load(Ordering::Acquire))?;
@@ -63,7 +64,7 @@ impl Members {
 
     /// The inboxes of the data groups' members that run.
     pub(super) fn replicas(&self) -> Vec<Arc<ShardInbox<RealDisk>>> {
-        let groups: Vec<_> = self.handles().keys().copied().collect();
+        let groups: Vec<_> = self.0.read().keys().copied().collect();
         let groups = groups.into_iter().filter(|it| !it.is_meta());
         groups.filter_map(|it| self.inbox(it)).collect()
     }
@@ -77,7 +78,7 @@ impl Members {
         if handoffs.is_empty() {
             return;
         }
-        let handles = self.handles();
+        let handles = self.0.read();
         if handles.get(&group).is_some_and(|it| Arc::ptr_eq(it, from)) {
             for (id, handle) in handles.iter() {
                 let own: Vec<_> = handoffs.extract_if(.., |it| it.to == *id).collect();
@@ -91,14 +92,10 @@ impl Members {
 
     /// The memory use of all members but that of `group`.
     pub(super) fn memory_beside(&self, group: GroupId) -> u64 {
-        let handles = self.handles();
+        let handles = self.0.read();
         let others = handles.iter().filter(|it| *it.0 != group);
         others
             .map(|it| it.1.memory_bytes.load(Ordering::Relaxed))
             .sum()
-    }
-
-    fn handles(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<MemberHandle>>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 }

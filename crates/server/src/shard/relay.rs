@@ -1,15 +1,11 @@
 //! Applies the node's routes to its packets, and relays those of other nodes.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex},
-};
+use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tanda_cluster::{Packet, Routes};
 use tanda_engine::ClusterView;
-
-use super::mailbox::lock;
 
 pub(super) struct Relay {
     /// Queues a packet on its direct link.
@@ -26,7 +22,7 @@ impl Relay {
     }
 
     pub(super) fn on_view(&self, view: &Arc<ClusterView>) {
-        let before = std::mem::replace(&mut *lock(&self.view), Arc::clone(view));
+        let before = std::mem::replace(&mut *self.view.lock(), Arc::clone(view));
         for (id, relay) in view.relays.iter().filter(|it| !before.relays.contains(it)) {
             tracing::warn!("the link to node {id} is down, so node {relay} relays its packets");
         }
@@ -49,7 +45,7 @@ impl Relay {
     }
 
     fn view(&self) -> Arc<ClusterView> {
-        Arc::clone(&lock(&self.view))
+        Arc::clone(&self.view.lock())
     }
 }
 

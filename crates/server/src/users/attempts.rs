@@ -1,10 +1,8 @@
 //! Counts authentication attempts.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use tanda_api::broker::AuthAttempts;
 
 /// The attempts since startup, by protocol.
@@ -13,7 +11,7 @@ pub(crate) struct Attempts(Mutex<BTreeMap<&'static str, AuthAttempts>>);
 
 impl Attempts {
     pub(crate) fn count<T, E>(&self, protocol: &'static str, outcome: &Result<T, E>) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let counts = all.entry(protocol).or_insert_with(|| AuthAttempts {
             // RabbitMQ writes `amqp091`.
             protocol: protocol.to_ascii_lowercase().replace([' ', '-'], ""),
@@ -25,12 +23,12 @@ impl Attempts {
     }
 
     pub(crate) fn list(&self) -> Vec<AuthAttempts> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         all.values().cloned().collect()
     }
 
     pub(crate) fn reset(&self) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.clear();
     }
 }

@@ -3,9 +3,10 @@
 use std::{
     collections::HashMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
+use parking_lot::Mutex;
 use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
 use tanda_session::login::{Authentication, Identity, Login, LoginError, Proof};
 use tokio::sync::{mpsc, watch};
@@ -232,10 +233,7 @@ impl Authenticator {
 
     /// A user's compiled permissions, shared by all of that user's connections.
     pub(crate) fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
-        let mut identities = self
-            .identities
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut identities = self.identities.lock();
         if let Some(known) = identities.get(&user.id)
             && Arc::ptr_eq(known.user(), user)
         {

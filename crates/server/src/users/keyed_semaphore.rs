@@ -3,9 +3,10 @@
 use std::{
     collections::HashMap,
     hash::Hash,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 #[derive(Debug)]
@@ -30,12 +31,12 @@ impl<K: Eq + Hash> KeyedSemaphore<K> {
 
     /// Whether [`Self::acquire`] would wait.
     pub(crate) fn is_exhausted(&self, key: &K) -> bool {
-        let semaphore = self.lock().get(key).and_then(Weak::upgrade);
+        let semaphore = self.by_key.lock().get(key).and_then(Weak::upgrade);
         semaphore.is_some_and(|it| it.available_permits() == 0)
     }
 
     fn semaphore(&self, key: K) -> Arc<Semaphore> {
-        let mut all = self.lock();
+        let mut all = self.by_key.lock();
         if let Some(known) = all.get(&key).and_then(Weak::upgrade) {
             return known;
         }
@@ -48,10 +49,6 @@ impl<K: Eq + Hash> KeyedSemaphore<K> {
         let created = Arc::new(Semaphore::new(self.permits));
         all.insert(key, Arc::downgrade(&created));
         created
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<K, Weak<Semaphore>>> {
-        self.by_key.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -66,7 +63,7 @@ mod tests {
         for key in 1..1_000 {
             drop(semaphore.acquire(key).await);
         }
-        assert!(semaphore.lock().len() < 10);
+        assert!(semaphore.by_key.lock().len() < 10);
         assert!(semaphore.is_exhausted(&0));
         drop(held);
         assert!(!semaphore.is_exhausted(&0));

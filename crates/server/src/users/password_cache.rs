@@ -7,10 +7,10 @@
 use std::{
     collections::HashSet,
     mem,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::random;
@@ -81,7 +81,7 @@ impl PasswordCache {
     /// Whether the entry is cached, which extends its life.
     pub(super) fn has(&self, entry: PasswordCacheKey<'_>, now: Instant) -> bool {
         let fingerprint = self.fingerprint(entry);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.rotate(now);
         let is_old = state.old.remove(&fingerprint);
         if is_old {
@@ -93,14 +93,14 @@ impl PasswordCache {
     /// Like [`Self::has`], without extending the entry's life.
     pub(super) fn peek(&self, entry: PasswordCacheKey<'_>, now: Instant) -> bool {
         let fingerprint = self.fingerprint(entry);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.rotate(now);
         state.young.contains(&fingerprint) || state.old.contains(&fingerprint)
     }
 
     pub(super) fn add(&self, entry: PasswordCacheKey<'_>, now: Instant) {
         let fingerprint = self.fingerprint(entry);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.rotate(now);
         state.add(fingerprint, now);
     }
@@ -176,7 +176,7 @@ mod tests {
         for n in 0..GENERATION_MAX * 3 {
             password_cache.add(anna("$1", n.to_string().as_bytes()), start);
         }
-        let state = password_cache.state.lock().unwrap();
+        let state = password_cache.state.lock();
         assert!(state.young.len() + state.old.len() <= GENERATION_MAX * 2);
     }
 }

@@ -4,9 +4,10 @@ use std::{
     collections::HashMap,
     io,
     mem::{self, Discriminant},
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
+
+use parking_lot::Mutex;
 
 use super::codec::Refusal;
 
@@ -59,7 +60,7 @@ type Peers = Vec<(String, Instant)>;
 impl FailureLog {
     /// Whether to log this failure.
     pub(super) fn is_due(&self, peer: &str, failure: &Failure, now: Instant) -> bool {
-        let mut kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.0.lock();
         let peers = kinds.entry(mem::discriminant(failure)).or_default();
         peers.retain(|(_, at)| now.duration_since(*at) < REPEAT_AFTER);
         let is_due = peers.len() < PEERS_MAX && peers.iter().all(|(it, _)| it != peer);

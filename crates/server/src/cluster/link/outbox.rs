@@ -1,12 +1,9 @@
 //! The packets that wait to be sent, in one bounded queue per peer and lane.
 
-use std::{
-    collections::BTreeMap,
-    mem,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, mem, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tanda_cluster::{Lane, Packet};
 use tokio::sync::Notify;
 
@@ -43,7 +40,7 @@ impl Outbox {
     pub(super) fn push(&self, packet: Packet) -> Option<(Destination, Arc<Notify>)> {
         let Packet { to, lane, bytes } = packet;
         let destination = Destination { address: to, lane };
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if state.is_closed {
             return None;
         }
@@ -58,7 +55,7 @@ impl Outbox {
 
     /// Takes all queued packets. `None` if there are none and the outbox is closed.
     pub(super) fn take(&self, destination: &Destination) -> Option<Vec<Bytes>> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let queue = state.queues.get_mut(destination)?;
         queue.bytes = 0;
         let packets = mem::take(&mut queue.packets);
@@ -67,7 +64,7 @@ impl Outbox {
 
     /// Removes a queue if it is empty, and returns whether it was. Its task must then end.
     pub(super) fn remove_if_empty(&self, destination: &Destination) -> bool {
-        let queues = &mut self.state().queues;
+        let queues = &mut self.0.lock().queues;
         let is_empty = queues.get(destination).is_none_or(|it| it.bytes == 0);
         if is_empty {
             queues.remove(destination);
@@ -77,7 +74,7 @@ impl Outbox {
 
     /// Drops later packets, and wakes the tasks so that they end once their queues are empty.
     pub(super) fn close(&self) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.is_closed = true;
         for queue in state.queues.values() {
             queue.filled.notify_one();
@@ -85,11 +82,7 @@ impl Outbox {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.state().queues.is_empty()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().queues.is_empty()
     }
 }
 

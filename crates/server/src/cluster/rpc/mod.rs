@@ -13,11 +13,12 @@ mod tests;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tanda_cluster::Packet;
 use tanda_engine::{ClusterView, NodeId};
 use tokio::{
@@ -100,7 +101,7 @@ impl Rpc {
     /// The calls of other nodes. Earlier requests are dropped, and their callers repeat them.
     pub(crate) fn listen(&self) -> mpsc::Receiver<IncomingCall> {
         let (sender, receiver) = mpsc::channel(OPEN_MAX);
-        self.state().listener = Some(sender);
+        self.state.lock().listener = Some(sender);
         receiver
     }
 
@@ -113,7 +114,7 @@ impl Rpc {
             return Err(CallError::NotFinalized);
         }
         let key = (node, random::u128());
-        if !self.is_reachable(node) && self.state().silent.contains(&node) {
+        if !self.is_reachable(node) && self.state.lock().silent.contains(&node) {
             // The node refuses this step if it is back, which ends its silence.
             self.send(key, Step::Fetch(0));
             return Err(CallError::Unreachable);
@@ -121,7 +122,7 @@ impl Rpc {
         let call = OutgoingCall(self.open(key, &request).map_err(CallError::Failed)?);
         let reply = timeout(CALL_TIMEOUT, call.run(request)).await;
         if reply == Ok(Err(CallError::Unreachable)) {
-            self.state().silent.insert(node);
+            self.state.lock().silent.insert(node);
         }
         reply.unwrap_or_else(|_| {
             let text = format!("it took more than {} s", CALL_TIMEOUT.as_secs());
@@ -135,7 +136,7 @@ impl Rpc {
         if packet.cluster_id != view.cluster_id || view.node(packet.from).is_none() {
             return;
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.silent.remove(&packet.from);
         if let Some(call) = state.open.get(&key) {
             return drop(call.try_send(packet.step));
@@ -164,7 +165,7 @@ impl Rpc {
                 "the request has {bytes} bytes, but the maximum is {REQUEST_BYTES_MAX}"
             ));
         }
-        let open = &mut self.state().open;
+        let open = &mut self.state.lock().open;
         if open.range((key.0, 0)..=(key.0, u128::MAX)).count() >= OPEN_MAX {
             return Err(format!("{OPEN_MAX} calls are in progress; try again"));
         }
@@ -195,10 +196,6 @@ impl Rpc {
     fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.view.borrow())
     }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for Rpc {
@@ -215,6 +212,6 @@ impl CallChannel {
 
 impl Drop for CallChannel {
     fn drop(&mut self) {
-        self.rpc.state().open.remove(&self.key);
+        self.rpc.state.lock().open.remove(&self.key);
     }
 }

@@ -97,7 +97,7 @@ async fn a_request_runs_once_although_packets_are_lost_and_repeated() {
     }
     sleep(CALL_TIMEOUT).await;
     assert_eq!(pair.runs.load(Relaxed), 3);
-    assert!(pair.nodes.iter().all(|it| it.state().open.is_empty()));
+    assert!(pair.nodes.iter().all(|it| it.state.lock().open.is_empty()));
     assert_eq!(pair.nodes[1].kept_bytes.available_permits(), KEPT_BYTES_MAX);
 }
 

@@ -1,7 +1,6 @@
 //! One node's table of browser sessions.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tanda_engine::Millis;
 
@@ -63,7 +62,7 @@ impl Table {
             expires_at: now.after_ms(record.remaining_ms.min(LIFETIME_SECONDS * 1000)),
             record: record.clone(),
         };
-        let mut sessions = self.lock();
+        let mut sessions = self.0.lock();
         sessions.retain(|it| it.expires_at > now);
         if let Some(index) = sessions
             .iter()
@@ -90,20 +89,16 @@ impl Table {
     }
 
     pub(super) fn find(&self, token: TokenHash, now: Millis) -> Option<Record> {
-        let sessions = self.lock();
+        let sessions = self.0.lock();
         sessions.iter().find(|it| it.record.token == token)?.at(now)
     }
 
     pub(super) fn records(&self, now: Millis) -> Vec<Record> {
-        self.lock().iter().filter_map(|it| it.at(now)).collect()
+        self.0.lock().iter().filter_map(|it| it.at(now)).collect()
     }
 
     pub(super) fn remove(&self, token: TokenHash) {
-        self.lock().retain(|it| it.record.token != token);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Session>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().retain(|it| it.record.token != token);
     }
 }
 
@@ -156,7 +151,7 @@ mod tests {
     fn an_account_over_its_limit_loses_its_oldest_session() {
         let table = Table::default();
         (0..=32).for_each(|token| table.merge(&record(token), Millis(0)));
-        assert_eq!(table.lock().len(), PER_ACCOUNT_MAX);
+        assert_eq!(table.0.lock().len(), PER_ACCOUNT_MAX);
         assert!(!is_valid(&table, 0, 0) && is_valid(&table, 1, 0));
     }
 

@@ -1,8 +1,9 @@
 //! This node's running and recently ended redrive jobs. They are kept in memory only.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use tanda_api::redrive::{Job, State};
 use tanda_engine::{Millis, NodeId, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
@@ -106,7 +107,7 @@ impl Jobs {
 
     /// The table, without the jobs that are no longer kept.
     fn table(&self, now: Millis) -> MutexGuard<'_, JobTable> {
-        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.0.lock();
         let mut ended = UsageByVhost::default();
         for it in &table.entries {
             ended.add(it.vhost, usize::from(!it.is_running()));
@@ -156,7 +157,7 @@ impl ReservedJob<'_> {
 impl Drop for ReservedJob<'_> {
     fn drop(&mut self) {
         if !self.is_kept {
-            let mut table = self.jobs.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut table = self.jobs.0.lock();
             table.entries.retain(|it| !Arc::ptr_eq(it, &self.entry));
             // A cancellation may already wait for the job.
             (self.entry.status).send_modify(|it| it.state = State::Cancelled);
