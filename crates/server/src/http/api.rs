@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    extract::State,
     http::{Method, StatusCode, Uri},
     middleware,
     routing::get,
@@ -14,7 +13,7 @@ use tanda_api::queue::{CheckScripts, ScriptsChecked};
 use tanda_engine::{CheckScriptsError, admin_call};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::{AuthContext, OPEN_PATH, authenticate},
     backup::backup,
     body::{Json, fields},
@@ -26,8 +25,6 @@ use super::{
     routes::Routes,
     routing, store, throttles, ui, users, vhosts,
 };
-
-type Answer<T> = Result<Json<T>, Problem>;
 
 /// The functions that add each module's routes.
 const MODULES: &[fn(&mut Routes)] = &[
@@ -96,7 +93,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
 /// Loads scripts as a queue would, and reports why one is invalid, which the messaging protocols
 /// cannot.
 async fn check_scripts(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     _asking: AuthContext,
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {

@@ -22,7 +22,7 @@ use tanda_session::{
 use tanda_wire::base64;
 
 use super::{
-    ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
+    Api, ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
     problem::Problem, tenant_requests,
 };
 use crate::{audit::Attempt, config::Config, users::GUEST};
@@ -36,7 +36,7 @@ pub(super) struct Peer(pub(super) Option<SocketAddr>);
 
 /// Adds an [`AuthContext`] to the request, or rejects it.
 pub(super) async fn authenticate(
-    State(state): State<Arc<ApiState>>,
+    State(state): Api,
     Extension(Peer(peer)): Extension<Peer>,
     Extension(activity): Extension<Arc<Activity>>,
     mut request: Request,
@@ -295,6 +295,10 @@ impl AuthContext {
     ) -> Result<(), Problem> {
         let may = self.principal.has_permission(permission, vhost, queue);
         self.check(may, action, queue)
+    }
+
+    pub(super) fn require_management(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_manage(), action, "")
     }
 
     /// Requires read access to the whole broker.

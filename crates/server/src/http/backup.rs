@@ -6,14 +6,12 @@
 use std::{
     convert::Infallible,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use axum::{
     body::{Body, Bytes},
-    extract::State,
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -25,7 +23,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{ApiState, auth::AuthContext, cluster, problem::Problem};
+use super::{Api, auth::AuthContext, cluster, problem::Problem};
 use crate::backup::Backup;
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
@@ -33,10 +31,7 @@ const AHEAD: usize = 4;
 /// How long a client may read nothing.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn backup(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Result<Response, Problem> {
+pub(super) async fn backup(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     auth.require_superadmin("backup")?;
     let answer = state
         .client

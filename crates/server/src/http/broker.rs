@@ -1,16 +1,11 @@
 //! Broker-wide information that RabbitMQ's tools read: the version, feature flags and login counts.
 
-use std::sync::Arc;
-
-use axum::{
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{extract::Path, http::StatusCode};
 use serde_json::Value;
 use tanda_api::broker::{AuthAttempts, FeatureFlag};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad},
     cluster,
@@ -32,8 +27,6 @@ const FEATURE_FLAGS: [(&str, &str); 3] = [
     ),
 ];
 
-type Answer<T> = Result<Json<T>, Problem>;
-
 pub(super) fn routes(routes: &mut Routes) {
     routes.get("/api/version", "Show the RabbitMQ version", version);
     routes.get("/api/extensions", "List UI extensions", nothing);
@@ -50,13 +43,13 @@ pub(super) fn routes(routes: &mut Routes) {
 
 /// The version of RabbitMQ whose behaviour Tanda follows.
 async fn version(auth: AuthContext) -> Answer<&'static str> {
-    auth.check(auth.principal.can_manage(), "GetVersion", "")?;
+    auth.require_management("GetVersion")?;
     Ok(Json(RABBITMQ_VERSION))
 }
 
 /// Tanda has no plugins and has deprecated nothing.
 async fn nothing(auth: AuthContext) -> Answer<Vec<Value>> {
-    auth.check(auth.principal.can_manage(), "ListFeatures", "")?;
+    auth.require_management("ListFeatures")?;
     Ok(Json(Vec::new()))
 }
 
@@ -73,7 +66,7 @@ async fn feature_flags(auth: AuthContext) -> Answer<Vec<FeatureFlag>> {
     Ok(Json(flags.into()))
 }
 
-async fn enable(auth: AuthContext, Path(name): Path<String>) -> Result<StatusCode, Problem> {
+async fn enable(auth: AuthContext, Path(name): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("EnableFeatureFlag")?;
     if FEATURE_FLAGS.iter().any(|(known, _)| *known == name) {
         return Ok(StatusCode::NO_CONTENT);
@@ -84,7 +77,7 @@ async fn enable(auth: AuthContext, Path(name): Path<String>) -> Result<StatusCod
 }
 
 async fn attempts(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(node): Path<String>,
 ) -> Answer<Vec<AuthAttempts>> {
@@ -93,11 +86,7 @@ async fn attempts(
     Ok(Json(state.authenticator.attempts.list()))
 }
 
-async fn reset_attempts(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(node): Path<String>,
-) -> Result<StatusCode, Problem> {
+async fn reset_attempts(state: Api, auth: AuthContext, Path(node): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("ResetAuthAttempts")?;
     check_node(&state, &node)?;
     state.authenticator.attempts.reset();

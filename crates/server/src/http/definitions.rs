@@ -1,10 +1,8 @@
 //! Export and import of definitions, for the whole broker or one virtual host.
 
-use std::sync::Arc;
-
 use axum::{
     body::Bytes,
-    extract::{FromRequest, Path, Request, State},
+    extract::{FromRequest, Path, Request},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -16,7 +14,7 @@ use tanda_engine::{VhostInfo, admin_call};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad},
     problem::Problem,
@@ -59,11 +57,7 @@ pub(super) fn routes(routes: &mut Routes) {
     }
 }
 
-async fn export(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    vhost: Option<Path<String>>,
-) -> Result<Json<Export>, Problem> {
+async fn export(state: Api, auth: AuthContext, vhost: Option<Path<String>>) -> Answer<Export> {
     auth.require_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?;
     let document = match &vhost {
@@ -78,7 +72,7 @@ async fn export(
 }
 
 async fn import(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     request: Request,
@@ -105,7 +99,7 @@ async fn import(
 }
 
 async fn dry_run(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     request: Request,

@@ -7,16 +7,16 @@
 //! A browser also sends stored credentials with every request, so a request that changes something
 //! must not come from a page of another origin.
 
-use std::{net::IpAddr, sync::Arc};
+use std::net::IpAddr;
 
 use axum::{
-    extract::{Request, State},
+    extract::Request,
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::Next,
     response::Response,
 };
 
-use super::{ApiState, problem::Problem};
+use super::{Api, problem::Problem};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
@@ -35,7 +35,7 @@ impl UnknownHost {
 
 /// Refuses cross-site writes, and marks a request with an [`UnknownHost`].
 pub(super) async fn guard(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {

@@ -1,34 +1,28 @@
 //! `GET /api/tanda/health`. It needs no login, but names a queue only to a caller who may see it.
 
-use std::sync::Arc;
-
-use axum::{
-    extract::{Extension, State},
-    http::HeaderMap,
-};
+use axum::{extract::Extension, http::HeaderMap};
 use tanda_api::health::{Health, Status};
 use tanda_engine::{Caller, ClusterView};
 use tanda_session::fila::Authentication;
 
 use super::{
-    ApiState, alerts,
+    Answer, Api, ApiState, alerts,
     auth::{AuthContext, Peer},
     body::Json,
     cluster::{availability::Outage, quorum},
     guard::UnknownHost,
     login,
     principal::Principal,
-    problem::Problem,
 };
 use crate::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
 
 pub(super) async fn health(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     Extension(Peer(peer)): Extension<Peer>,
     unknown_host: Option<Extension<UnknownHost>>,
     auth: AuthContext,
     headers: HeaderMap,
-) -> Result<Json<Health>, Problem> {
+) -> Answer<Health> {
     // On this path, a request without credentials passes as `Anyone` even if it needs a login.
     let authentication = state.authenticator.authentication();
     let is_open = authentication == Authentication::Off && unknown_host.is_none();

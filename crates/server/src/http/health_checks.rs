@@ -1,17 +1,15 @@
 //! Health checks with the paths and responses of RabbitMQ's management API: 200 if healthy,
 //! otherwise 503 with the reason. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Path, State},
+    extract::Path,
     http::StatusCode,
     response::{IntoResponse, Response},
 };
 use tanda_api::health::{Alarm, Check, CheckDetails, ExpiringCertificate, Status};
 
 use super::{
-    ApiState,
+    Api, ApiState,
     auth::AuthContext,
     body::Json,
     cluster::{self, availability::peer_alarms, quorum},
@@ -20,7 +18,7 @@ use super::{
     pagination::bad_query,
     problem::Problem,
     queue_list::timestamp,
-    routes::Routes,
+    routes::{Route, Routes},
     vhosts,
 };
 use crate::listing;
@@ -28,71 +26,34 @@ use crate::listing;
 type Checked = Result<Response, Problem>;
 
 pub(super) fn routes(routes: &mut Routes) {
-    let path = |check: &str| format!("/api/health/checks/{check}");
-    routes
-        .get(&path("alarms"), "Check for alarms", alarms)
-        .error_object()
-        .returns::<Check>();
-    routes
-        .get(
-            &path("local-alarms"),
-            "Check for alarms on this node",
-            local_alarms,
-        )
-        .error_object()
-        .returns::<Check>();
-    routes
-        .get(&path("port-listener/{port}"), "Check a port", port_listener)
-        .error_object()
-        .returns::<Check>();
-    routes
-        .get(
-            &path("protocol-listener/{protocol}"),
-            "Check a protocol",
-            protocol_listener,
-        )
-        .error_object()
-        .returns::<Check>();
-    routes
-        .get(
-            &path("virtual-hosts"),
-            "Check the virtual hosts",
-            virtual_hosts,
-        )
-        .error_object()
-        .returns::<Check>();
-    routes
-        .get(
-            &path("node-is-quorum-critical"),
-            "Check the quorum",
-            quorum_critical,
-        )
-        .error_object()
-        .returns::<Check>();
-    let expiration = path("certificate-expiration/{within}/{unit}");
-    routes
-        .get(
-            &expiration,
-            "Check the TLS certificate",
-            certificate_expiration,
-        )
-        .returns::<Check>();
-    for path in ["/api/healthchecks/node", "/api/healthchecks/node/{name}"] {
-        routes.get(path, "Check the node", node).returns::<Check>();
-    }
-    routes
-        .get(
-            "/api/aliveness-test/{vhost}",
-            "Check that the broker responds",
-            aliveness,
-        )
-        .error_object()
-        .returns::<Check>();
+    routes.group(Route::returns::<Check>, |routes| {
+        routes.group(Route::error_object, routes_with_error_objects);
+        let path = "/api/health/checks/certificate-expiration/{within}/{unit}";
+        routes.get(path, "Check the TLS certificate", certificate_expiration);
+        routes.get("/api/healthchecks/node", "Check the node", node);
+        routes.get("/api/healthchecks/node/{name}", "Check the node", node);
+    });
+}
+
+fn routes_with_error_objects(routes: &mut Routes) {
+    routes.get("/api/health/checks/alarms", "Check for alarms", alarms);
+    let path = "/api/health/checks/local-alarms";
+    routes.get(path, "Check for alarms on this node", local_alarms);
+    let path = "/api/health/checks/port-listener/{port}";
+    routes.get(path, "Check a port", port_listener);
+    let path = "/api/health/checks/protocol-listener/{protocol}";
+    routes.get(path, "Check a protocol", protocol_listener);
+    let path = "/api/health/checks/virtual-hosts";
+    routes.get(path, "Check the virtual hosts", virtual_hosts);
+    let path = "/api/health/checks/node-is-quorum-critical";
+    routes.get(path, "Check the quorum", quorum_critical);
+    let path = "/api/aliveness-test/{vhost}";
+    routes.get(path, "Check that the broker responds", aliveness);
 }
 
 /// As in RabbitMQ, every management tag may run the checks.
 fn authorize(auth: &AuthContext) -> Result<(), Problem> {
-    auth.check(auth.principal.can_manage(), "health check", "")
+    auth.require_management("health check")
 }
 
 fn ok(reason: Option<&str>, details: Option<CheckDetails>) -> Response {
@@ -113,7 +74,7 @@ fn failed(reason: &str, details: impl Into<Option<CheckDetails>>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, Json(check)).into_response()
 }
 
-async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn alarms(state: Api, auth: AuthContext) -> Checked {
     authorize(&auth)?;
     let mut alarms = own_alarms(&state).await?;
     let view = cluster::view(&state).unwrap_or_default();
@@ -124,7 +85,7 @@ async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checke
     Ok(check_alarms(alarms))
 }
 
-async fn local_alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn local_alarms(state: Api, auth: AuthContext) -> Checked {
     authorize(&auth)?;
     own_alarms(&state).await.map(check_alarms)
 }
@@ -148,11 +109,7 @@ fn check_alarms(alarms: Vec<Alarm>) -> Response {
     failed(reason, CheckDetails::Alarms { alarms })
 }
 
-async fn port_listener(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(port): Path<String>,
-) -> Checked {
+async fn port_listener(state: Api, auth: AuthContext, Path(port): Path<String>) -> Checked {
     authorize(&auth)?;
     let Ok(port) = port.parse::<u16>() else {
         return Err(bad_query(format!("{port:?} is not a port number")));
@@ -168,11 +125,7 @@ async fn port_listener(
     Ok(failed("No active listener", more))
 }
 
-async fn protocol_listener(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(protocol): Path<String>,
-) -> Checked {
+async fn protocol_listener(state: Api, auth: AuthContext, Path(protocol): Path<String>) -> Checked {
     authorize(&auth)?;
     let wanted = match protocol.to_lowercase().as_str() {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" => "amqp".to_owned(),
@@ -191,7 +144,7 @@ async fn protocol_listener(
 }
 
 /// One shard serves all virtual hosts, so they are up if it responds.
-async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn virtual_hosts(state: Api, auth: AuthContext) -> Checked {
     authorize(&auth)?;
     let vhosts = listing::vhosts(&state.client).await?;
     let snapshot = state.status().await?;
@@ -206,7 +159,7 @@ async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) ->
     Ok(failed("Some virtual hosts are down", more))
 }
 
-async fn quorum_critical(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn quorum_critical(state: Api, auth: AuthContext) -> Checked {
     authorize(&auth)?;
     Ok(
         match cluster::view(&state).filter(|it| it.nodes.len() != 1) {
@@ -220,7 +173,7 @@ async fn quorum_critical(State(state): State<Arc<ApiState>>, auth: AuthContext) 
 }
 
 async fn certificate_expiration(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((within, unit)): Path<(String, String)>,
 ) -> Checked {
@@ -266,11 +219,7 @@ async fn certificate_expiration(
 }
 
 /// RabbitMQ's older check, which reports a failure with status 200.
-async fn node(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    name: Option<Path<String>>,
-) -> Checked {
+async fn node(state: Api, auth: AuthContext, name: Option<Path<String>>) -> Checked {
     authorize(&auth)?;
     let name = name.map_or_else(|| cluster::own_name(&state), |it| it.0);
     let status = nodes::status_of(&state, &name).await?;
@@ -289,11 +238,7 @@ async fn node(
 
 /// Checks that the virtual host exists and that the broker responds, which includes waiting for the
 /// disk.
-async fn aliveness(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    vhost: Path<String>,
-) -> Checked {
+async fn aliveness(state: Api, auth: AuthContext, vhost: Path<String>) -> Checked {
     vhosts::visible(&state, &auth, Some(vhost), "aliveness-test").await?;
     let snapshot = state.status().await?;
     if snapshot.failed.is_some() {

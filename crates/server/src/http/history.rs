@@ -2,7 +2,6 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use axum::extract::State;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::{self, Sample};
@@ -13,7 +12,7 @@ use tanda_engine::{
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
-    ApiState,
+    Api, ApiState,
     auth::AuthContext,
     body::Json,
     peers::{Call, Missing, Nodes},
@@ -32,7 +31,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn show(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
 ) -> Result<(Missing, Json<overview::History>), Problem> {
     auth.require_monitoring("history")?;

@@ -1,11 +1,9 @@
 //! Manages API keys. Fila manages keys too, but accepts no password, so this is how an
 //! administrator gets the first key.
 
-use std::sync::Arc;
-
 use axum::{
     body::Bytes,
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
 };
 use tanda_api::{
@@ -20,7 +18,7 @@ use tanda_engine::{
 use tanda_session::secret::Secret;
 
 use super::{
-    ApiState,
+    Answer, Api, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, text},
     pagination::{LIST_OPTIONS, Pages},
@@ -49,10 +47,10 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     RawQuery(query): RawQuery,
-) -> Result<Json<Listing<key::ApiKey>>, Problem> {
+) -> Answer<Listing<key::ApiKey>> {
     auth.require_superadmin("ListApiKeys")?;
     let pages = Pages::read(query.as_deref())?;
     let table = state.authenticator.newest().keys;
@@ -75,11 +73,7 @@ fn key_json(key: &ApiKey) -> key::ApiKey {
     }
 }
 
-async fn revoke(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(id): Path<String>,
-) -> Result<StatusCode, Problem> {
+async fn revoke(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("RevokeApiKey")?;
     let request = admin_call::RevokeApiKey { id };
     let revoked = state.client.ask(request).await?;
@@ -89,11 +83,11 @@ async fn revoke(
 }
 
 async fn set_grants(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(id): Path<String>,
     body: Bytes,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     auth.require_superadmin("SetAcl")?;
     let Field::Valid(grants) = object::<PutGrants>(&body)?.grants else {
         return Err(bad(GRANTS_EXPECTED));
@@ -106,7 +100,7 @@ async fn set_grants(
 }
 
 async fn create(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     body: Bytes,
 ) -> Result<(StatusCode, Json<CreatedKey>), Problem> {

@@ -1,18 +1,12 @@
 //! Reads and changes the limits of virtual hosts and users at RabbitMQ's paths, and those of API
 //! keys at equivalent ones.
 
-use std::sync::Arc;
-
-use axum::{
-    body::Bytes,
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{body::Bytes, extract::Path, http::StatusCode};
 use tanda_api::quota::{PutLimit, SubjectKind, SubjectLimits};
 use tanda_engine::{Quota, Subject, manage::quotas::ChangeQuota};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, refused},
     problem::Problem,
@@ -21,8 +15,6 @@ use super::{
 };
 use crate::definitions::limits::{self, Changes};
 
-type Shared = State<Arc<ApiState>>;
-type Done = Result<StatusCode, Problem>;
 /// The subject's name and the limit's.
 type LimitPath = Path<(String, String)>;
 
@@ -34,18 +26,18 @@ pub(super) fn routes(routes: &mut Routes) {
                 concat!("/{", $path, "}"),
             );
             for path in [all.to_owned(), format!("{all}{one}")] {
-                let list = |state: Shared, auth: AuthContext, name: Option<Path<String>>| {
+                let list = |state: Api, auth: AuthContext, name: Option<Path<String>>| {
                     list(state, auth, SubjectKind::$kind, name)
                 };
                 routes.get(&path, concat!("List ", $noun, " limits"), list);
             }
             let path = format!("{all}{one}/{{name}}");
-            let set = |state: Shared, auth: AuthContext, names: LimitPath, body: Bytes| {
+            let set = |state: Api, auth: AuthContext, names: LimitPath, body: Bytes| {
                 set(state, auth, SubjectKind::$kind, names, body)
             };
             let summary = concat!("Set one ", $noun, " limit");
             routes.put(&path, summary, set).body::<PutLimit>();
-            let clear = |state: Shared, auth: AuthContext, names: LimitPath| {
+            let clear = |state: Api, auth: AuthContext, names: LimitPath| {
                 clear(state, auth, SubjectKind::$kind, names)
             };
             routes.delete(&path, concat!("Clear one ", $noun, " limit"), clear);
@@ -78,15 +70,15 @@ pub(super) async fn change(
 }
 
 async fn list(
-    State(state): Shared,
+    state: Api,
     auth: AuthContext,
     kind: SubjectKind,
     name: Option<Path<String>>,
-) -> Result<Json<Vec<SubjectLimits>>, Problem> {
+) -> Answer<Vec<SubjectLimits>> {
     let selected = match name {
         Some(Path(name)) => Some(find_subject(&state, &auth, &kind, &name).await?),
         None if kind == SubjectKind::Vhost => {
-            auth.check(auth.principal.can_manage(), "ListLimits", "")?;
+            auth.require_management("ListLimits")?;
             None
         }
         None => {
@@ -112,12 +104,12 @@ async fn list(
 }
 
 async fn set(
-    State(state): Shared,
+    state: Api,
     auth: AuthContext,
     kind: SubjectKind,
     Path((name, limit)): LimitPath,
     body: Bytes,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("SetLimit")?;
     let subject = find_subject(&state, &auth, &kind, &name).await?;
     let resource = limits::resource(&limit).map_err(bad)?;
@@ -128,11 +120,11 @@ async fn set(
 }
 
 async fn clear(
-    State(state): Shared,
+    state: Api,
     auth: AuthContext,
     kind: SubjectKind,
     Path((name, limit)): LimitPath,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("ClearLimit")?;
     let subject = find_subject(&state, &auth, &kind, &name).await?;
     let resource = limits::resource(&limit).map_err(bad)?;

@@ -1,10 +1,10 @@
 //! Login and logout for the web UI, and what the caller may do. Documented in `docs/web-ui.md`.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::net::SocketAddr;
 
 use axum::{
     Extension,
-    extract::{Path, Request, State},
+    extract::{Path, Request},
     http::{HeaderMap, Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -13,7 +13,7 @@ use tanda_api::session::{Access, Account, AccountKind, Session};
 use tanda_engine::{Caller, Permission};
 
 use super::{
-    ApiState,
+    Api, ApiState,
     auth::{AuthContext, Peer},
     body::{Json, bad},
     cookie::{self, OverTls},
@@ -68,17 +68,14 @@ fn is_loopback(peer: Option<SocketAddr>) -> bool {
     peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
 }
 
-async fn show(
-    State(state): State<Arc<ApiState>>,
-    auth: Option<Extension<AuthContext>>,
-) -> (Missing, Json<Session>) {
+async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> (Missing, Json<Session>) {
     let account = auth.map(|auth| account(&state, &auth.principal));
     (Missing::until_finalized(&state), Json(Session { account }))
 }
 
 /// `authenticate` has checked the `Authorization` header, as for any other request.
 async fn log_in(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Extension(Peer(peer)): Extension<Peer>,
     Extension(tls): Extension<OverTls>,
@@ -118,7 +115,7 @@ async fn log_in(
 }
 
 async fn log_out(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: Option<Extension<AuthContext>>,
     Extension(tls): Extension<OverTls>,
     headers: HeaderMap,

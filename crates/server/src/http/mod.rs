@@ -66,3 +66,10 @@ pub(crate) use serve::{HttpService, UpgradeEndpoint, UpgradedConnection};
 pub(crate) use state::{ApiDeps, Listener};
 
 use state::ApiState;
+
+/// Extracts the API's state for a handler.
+type Api = axum::extract::State<std::sync::Arc<ApiState>>;
+/// A response with a JSON body.
+type Answer<T> = Result<body::Json<T>, Problem>;
+/// A response without a body.
+type EmptyAnswer = Result<axum::http::StatusCode, Problem>;

@@ -1,13 +1,11 @@
 //! `/api/tanda/node`: the internal metrics of one node.
 
-use std::sync::Arc;
-
-use axum::extract::{RawQuery, State};
+use axum::extract::RawQuery;
 use serde::{Deserialize, Serialize};
 use tanda_api::node::Metrics;
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::Json,
     cluster, json,
@@ -22,11 +20,7 @@ pub(super) fn routes(routes: &mut Routes) {
     route.query(&[("node", "The node's name; by default the node that answers")]);
 }
 
-async fn show(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    RawQuery(query): RawQuery,
-) -> Result<Json<Metrics>, Problem> {
+async fn show(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answer<Metrics> {
     auth.require_monitoring("node")?;
     let (query, own) = (Query::read(query.as_deref())?, cluster::own_name(&state));
     let Some(name) = query.text("node").filter(|it| *it != own) else {

@@ -1,9 +1,7 @@
 //! The nodes, with the fields that RabbitMQ's tools require. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
 };
 use serde::{Deserialize, Serialize};
@@ -15,7 +13,7 @@ use tanda_engine::NodeView;
 use tokio::task::spawn_blocking;
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::Json,
     cluster,
@@ -25,8 +23,6 @@ use super::{
     routes::Routes,
 };
 use crate::{definitions::RABBITMQ_VERSION, open_files, platform, shard::ShardStatus};
-
-type Answer<T> = Result<Json<T>, Problem>;
 
 /// Parts of an Erlang node's memory that Tanda does not have. Clients require them.
 const ERLANG_PARTS: &str = "allocated_unused atom code connection_channels connection_other \
@@ -45,7 +41,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     query: RawQuery,
 ) -> Result<(Missing, Json<Listing<Node>>), Problem> {
@@ -58,7 +54,7 @@ async fn list(
 }
 
 async fn one(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<(Missing, Json<Node>), Problem> {
@@ -73,11 +69,7 @@ async fn one(
     Ok((Missing::default(), Json(describe(&state, &status).await)))
 }
 
-async fn memory(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Answer<NodeMemory> {
+async fn memory(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<NodeMemory> {
     auth.require_monitoring("GetNode")?;
     let node = status_of(&state, &name).await?.node;
     let (counted, cache) = (node.memory_bytes, node.log.cached_bytes as u64);

@@ -1,8 +1,5 @@
 //! The overview of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
-
-use axum::extract::State;
 use tanda_api::{
     overview::{self, Context, ExchangeType, ObjectTotals, Overview, QueueTotals},
     rates::{ChurnRates, MessageStats, Rate},
@@ -13,7 +10,7 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState, Listener, auth::AuthContext, body::Json, cluster, node_totals::NodeTotals,
+    Api, ApiState, Listener, auth::AuthContext, body::Json, cluster, node_totals::NodeTotals,
     parameters, peers::Missing, principal::Principal, problem::Problem, queue_list::message_stats,
     routes::Routes, scan,
 };
@@ -25,10 +22,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .error_object();
 }
 
-async fn show(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Result<(Missing, Json<Overview>), Problem> {
+async fn show(state: Api, auth: AuthContext) -> Result<(Missing, Json<Overview>), Problem> {
     let principal = &auth.principal;
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| principal.can_see_vhost(&it.name));

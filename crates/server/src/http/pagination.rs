@@ -158,7 +158,7 @@ impl Pages {
                 order
             }
         };
-        let items = sorted_range(keyed.collect(), (page - 1) * size, size, order);
+        let items = sorted_range(keyed.collect(), (page - 1) * size, size, &order);
         Ok(Page {
             total_count: all.len(),
             filtered_count: filtered,
@@ -216,7 +216,7 @@ fn sorted_range<'a>(
     mut keyed: Vec<Keyed<'a>>,
     start: usize,
     len: usize,
-    order: impl Fn(&Keyed<'a>, &Keyed<'a>) -> Ordering + Copy,
+    order: &dyn Fn(&Keyed<'a>, &Keyed<'a>) -> Ordering,
 ) -> Vec<usize> {
     if start + len < keyed.len() {
         keyed.select_nth_unstable_by(start + len, order);

@@ -19,7 +19,7 @@ use tanda_api::{
 use tanda_engine::{PolicyKind, Resource, Subject, manage::policy::ClearParameter};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, refused},
     cluster::DEFAULT_NAME,
@@ -35,9 +35,6 @@ use crate::definitions::{
     policy::{OPERATOR_COMPONENT, to_parameter},
 };
 
-type Shared = State<Arc<ApiState>>;
-type Answer<T> = Result<Json<T>, Problem>;
-type Done = Result<StatusCode, Problem>;
 /// The component, virtual host and name.
 type ParameterPath = Path<(String, String, String)>;
 
@@ -81,7 +78,7 @@ const fn operator_policies(state: Arc<ApiState>, auth: AuthContext) -> Policies 
 }
 
 async fn list(
-    State(state): Shared,
+    State(state): Api,
     auth: AuthContext,
     Path(scope): Path<ParameterFilter>,
 ) -> Answer<Vec<Parameter>> {
@@ -103,7 +100,7 @@ async fn list(
 }
 
 async fn show(
-    State(state): Shared,
+    State(state): Api,
     auth: AuthContext,
     Path((component, vhost, name)): ParameterPath,
 ) -> Answer<Parameter> {
@@ -126,11 +123,11 @@ async fn show(
 }
 
 async fn set(
-    State(state): Shared,
+    State(state): Api,
     auth: AuthContext,
     Path((component, vhost, name)): ParameterPath,
     body: Bytes,
-) -> Done {
+) -> EmptyAnswer {
     auth.check(
         auth.principal.can_set_policies(Some(&vhost)),
         "SetParameter",
@@ -163,10 +160,10 @@ async fn set(
 }
 
 async fn clear(
-    State(state): Shared,
+    State(state): Api,
     auth: AuthContext,
     Path((component, vhost, name)): ParameterPath,
-) -> Done {
+) -> EmptyAnswer {
     auth.check(
         auth.principal.can_set_policies(Some(&vhost)),
         "ClearParameter",
@@ -196,7 +193,7 @@ async fn replace_limits(
     Ok(!before.0.is_empty())
 }
 
-async fn list_global(State(state): Shared, auth: AuthContext) -> Answer<Vec<GlobalParameter>> {
+async fn list_global(state: Api, auth: AuthContext) -> Answer<Vec<GlobalParameter>> {
     auth.check(
         auth.principal.can_set_policies(None),
         "ListGlobalParameters",
@@ -206,7 +203,7 @@ async fn list_global(State(state): Shared, auth: AuthContext) -> Answer<Vec<Glob
 }
 
 async fn show_global(
-    state: Shared,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<GlobalParameter> {
@@ -217,18 +214,18 @@ async fn show_global(
 }
 
 async fn set_global(
-    State(state): Shared,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,
-) -> Done {
+) -> EmptyAnswer {
     let body: GlobalParameter = object(&body)?;
     store(&state, &auth, name, &body.value)
         .await
         .map(put_status)
 }
 
-async fn clear_global(State(state): Shared, auth: AuthContext, Path(name): Path<String>) -> Done {
+async fn clear_global(state: Api, auth: AuthContext, Path(name): Path<String>) -> EmptyAnswer {
     authorize(&auth, "ClearGlobalParameter", &name)?;
     let key = global::key(name.clone());
     if !state.client.ask(ClearParameter { key }).await? {
@@ -248,13 +245,13 @@ pub(super) async fn cluster_name(state: &ApiState) -> Result<String, Problem> {
         .to_owned())
 }
 
-async fn show_cluster_name(State(state): Shared, auth: AuthContext) -> Answer<ClusterName> {
-    auth.check(auth.principal.can_manage(), "GetClusterName", "")?;
+async fn show_cluster_name(state: Api, auth: AuthContext) -> Answer<ClusterName> {
+    auth.require_management("GetClusterName")?;
     let name = cluster_name(&state).await?;
     Ok(Json(ClusterName { name }))
 }
 
-async fn set_cluster_name(State(state): Shared, auth: AuthContext, body: Bytes) -> Done {
+async fn set_cluster_name(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
     let body: ClusterName = object(&body)?;
     store(&state, &auth, CLUSTER_NAME.to_owned(), &body.name.into()).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -3,12 +3,7 @@
 
 use std::sync::Arc;
 
-use axum::{
-    body::Bytes,
-    extract::{Path, State},
-    http::StatusCode,
-    response::{IntoResponse, Response},
-};
+use axum::{body::Bytes, extract::Path, http::StatusCode};
 use tanda_api::{
     Field,
     user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
@@ -19,11 +14,11 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
-    routes::Routes,
+    routes::{Route, Routes},
     users::{find, no_user, no_vhost, put_status, users},
     vhosts,
 };
@@ -32,66 +27,48 @@ use crate::{
     users::{Pattern, PatternOf},
 };
 
-type Answer<T> = Result<Json<T>, Problem>;
-type Done = Result<Response, Problem>;
-
 pub(super) fn routes(routes: &mut Routes) {
-    let summary = "List permissions";
-    let path = "/api/permissions";
-    routes.get(path, summary, permissions).error_object();
-    let path = "/api/users/{name}/permissions";
-    routes
-        .get(path, summary, permissions_of_user)
-        .error_object();
-    let path = "/api/vhosts/{vhost}/permissions";
-    routes
-        .get(path, summary, permissions_of_vhost)
-        .error_object();
-    let path = "/api/permissions/{vhost}/{user}";
-    routes
-        .get(path, "Show permissions", permission)
-        .error_object();
-    routes
-        .put(path, "Set permissions", set_permission)
-        .error_object()
-        .body::<PutPermission>();
-    routes
-        .delete(path, "Clear permissions", clear_permission)
-        .error_object();
+    routes.group(Route::error_object, |routes| {
+        let summary = "List permissions";
+        let path = "/api/permissions";
+        routes.get(path, summary, permissions);
+        let path = "/api/users/{name}/permissions";
+        routes.get(path, summary, permissions_of_user);
+        let path = "/api/vhosts/{vhost}/permissions";
+        routes.get(path, summary, permissions_of_vhost);
+        let path = "/api/permissions/{vhost}/{user}";
+        routes.get(path, "Show permissions", permission);
+        routes
+            .put(path, "Set permissions", set_permission)
+            .body::<PutPermission>();
+        routes.delete(path, "Clear permissions", clear_permission);
 
-    let summary = "List topic permissions";
-    let path = "/api/topic-permissions";
-    routes.get(path, summary, topics).error_object();
-    let path = "/api/users/{name}/topic-permissions";
-    routes.get(path, summary, topics_of_user).error_object();
+        let summary = "List topic permissions";
+        let path = "/api/topic-permissions";
+        routes.get(path, summary, topics);
+        let path = "/api/users/{name}/topic-permissions";
+        routes.get(path, summary, topics_of_user);
+        let path = "/api/topic-permissions/{vhost}/{user}";
+        routes.get(path, summary, topics_of_both);
+        routes
+            .put(path, "Set a topic permission", set_topic)
+            .body::<PutTopicPermission>();
+        routes.delete(path, "Clear topic permissions", clear_topics);
+        let path = "/api/topic-permissions/{vhost}/{user}/{exchange}";
+        routes.delete(path, "Clear a topic permission", clear_topic);
+    });
     let path = "/api/vhosts/{vhost}/topic-permissions";
-    routes.get(path, summary, topics_of_vhost);
-    let path = "/api/topic-permissions/{vhost}/{user}";
-    routes.get(path, summary, topics_of_both).error_object();
-    routes
-        .put(path, "Set a topic permission", set_topic)
-        .error_object()
-        .body::<PutTopicPermission>();
-    routes
-        .delete(path, "Clear topic permissions", clear_topics)
-        .error_object();
-    let path = "/api/topic-permissions/{vhost}/{user}/{exchange}";
-    routes
-        .delete(path, "Clear a topic permission", clear_topic)
-        .error_object();
+    routes.get(path, "List topic permissions", topics_of_vhost);
 }
 
-async fn permissions(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Answer<Vec<Permission>> {
+async fn permissions(state: Api, auth: AuthContext) -> Answer<Vec<Permission>> {
     let users = users(&state, &auth)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     Ok(Json(all.collect()))
 }
 
 async fn permissions_of_user(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<Permission>> {
@@ -100,7 +77,7 @@ async fn permissions_of_user(
 }
 
 async fn permissions_of_vhost(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Vec<Permission>> {
@@ -111,7 +88,7 @@ async fn permissions_of_vhost(
 }
 
 async fn permission(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Permission> {
@@ -129,11 +106,11 @@ async fn permission(
 }
 
 async fn set_permission(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("SetPermissions")?;
     let body: PutPermission = object(&body)?;
     let new = NewVhostPermissions {
@@ -150,7 +127,7 @@ async fn set_permission(
         .contains_key(&*vhost);
     change(&state, admin_call::SetPermissions { new }, &user, &vhost).await?;
     auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
-    Ok(put_status(is_new).into_response())
+    Ok(put_status(is_new))
 }
 
 /// Gives a user every permission in a virtual host.
@@ -181,10 +158,10 @@ fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, 
 }
 
 async fn clear_permission(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("ClearPermissions")?;
     let request = admin_call::ClearPermissions {
         user: user.clone(),
@@ -192,13 +169,10 @@ async fn clear_permission(
     };
     change(&state, request, &user, &vhost).await?;
     auth.audit_success("ClearPermissions", &format!("{user} in {vhost}"));
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(StatusCode::NO_CONTENT)
 }
 
-async fn topics(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Answer<Vec<TopicPermission>> {
+async fn topics(state: Api, auth: AuthContext) -> Answer<Vec<TopicPermission>> {
     let users = users(&state, &auth)?;
     Ok(Json(
         users.iter().flat_map(|user| topics_json(user)).collect(),
@@ -206,7 +180,7 @@ async fn topics(
 }
 
 async fn topics_of_user(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<TopicPermission>> {
@@ -215,7 +189,7 @@ async fn topics_of_user(
 }
 
 async fn topics_of_vhost(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Vec<TopicPermission>> {
@@ -226,7 +200,7 @@ async fn topics_of_vhost(
 }
 
 async fn topics_of_both(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Vec<TopicPermission>> {
@@ -237,11 +211,11 @@ async fn topics_of_both(
 }
 
 async fn set_topic(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("SetTopicPermissions")?;
     let body: PutTopicPermission = object(&body)?;
     let new = NewTopicPermissions {
@@ -258,22 +232,22 @@ async fn set_topic(
     let request = admin_call::SetTopicPermissions { new };
     change(&state, request, &user, &vhost).await?;
     auth.audit_success("SetTopicPermissions", &format!("{user} in {vhost}"));
-    Ok(put_status(is_new).into_response())
+    Ok(put_status(is_new))
 }
 
 async fn clear_topics(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
-) -> Done {
+) -> EmptyAnswer {
     clear(&state, &auth, user, vhost, None).await
 }
 
 async fn clear_topic(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, user, exchange)): Path<(String, String, String)>,
-) -> Done {
+) -> EmptyAnswer {
     clear(&state, &auth, user, vhost, Some(exchange)).await
 }
 
@@ -283,7 +257,7 @@ async fn clear(
     user: String,
     vhost: String,
     exchange: Option<String>,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin("ClearTopicPermissions")?;
     let request = admin_call::ClearTopicPermissions {
         user: user.clone(),
@@ -292,7 +266,7 @@ async fn clear(
     };
     change(state, request, &user, &vhost).await?;
     auth.audit_success("ClearTopicPermissions", &format!("{user} in {vhost}"));
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn change(

@@ -16,7 +16,7 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState,
+    Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, refused},
     problem::Problem,
@@ -27,7 +27,6 @@ use super::{
 };
 use crate::definitions::policy::{self, preview::Proposal, store};
 
-type Shared = State<Arc<ApiState>>;
 /// The virtual host and the policy's name.
 type PolicyPath = Path<(String, String)>;
 
@@ -36,7 +35,7 @@ pub(super) fn routes(routes: &mut Routes) {
         ("policies", PolicyKind::Regular),
         ("operator-policies", PolicyKind::Operator),
     ] {
-        let of = move |State(state): Shared, auth| Policies { state, auth, kind };
+        let of = move |State(state): Api, auth| Policies { state, auth, kind };
         let list = move |state, auth, vhost: Option<Path<String>>| async move {
             of(state, auth).list(vhost).await.map(Json)
         };
@@ -174,7 +173,7 @@ impl Policies {
         vhost: &str,
         name: String,
         body: Map<String, Value>,
-    ) -> Result<StatusCode, Problem> {
+    ) -> EmptyAnswer {
         let (action, object) = self.authorize("Set", vhost, &name)?;
         let id = vhosts::find(&self.state, vhost).await?.id;
         let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
@@ -184,7 +183,7 @@ impl Policies {
         Ok(put_status(is_new))
     }
 
-    pub(super) async fn clear(&self, vhost: &str, name: String) -> Result<StatusCode, Problem> {
+    pub(super) async fn clear(&self, vhost: &str, name: String) -> EmptyAnswer {
         let (action, object) = self.authorize("Clear", vhost, &name)?;
         let request = ClearPolicy {
             vhost: vhosts::find(&self.state, vhost).await?.id,

@@ -1,13 +1,11 @@
 //! Probes for supervisors, load balancers and the CLI. They need no credentials, so they reveal no
 //! details.
 
-use std::sync::Arc;
-
-use axum::{Json, extract::State, http::StatusCode};
+use axum::{Json, http::StatusCode};
 use tanda_api::identity::Identity;
 
 use super::{
-    ApiState,
+    Api, ApiState,
     cluster::{self, availability::Outage, quorum},
 };
 
@@ -18,23 +16,23 @@ type ProbeResponse = (StatusCode, &'static str);
 
 /// Neither alarms nor a lost quorum fail this probe: a restart would not help, and consumers must
 /// be able to drain the broker.
-pub(super) async fn probe(State(state): State<Arc<ApiState>>) -> ProbeResponse {
+pub(super) async fn probe(state: Api) -> ProbeResponse {
     verdict(is_alive(&state).await)
 }
 
 /// Whether clients should be sent to this node, and a rolling restart may continue.
-pub(super) async fn readiness(State(state): State<Arc<ApiState>>) -> ProbeResponse {
+pub(super) async fn readiness(state: Api) -> ProbeResponse {
     let serves =
         cluster::view(&state).is_none_or(|it| it.has_caught_up && Outage::of(&it).is_none());
     verdict(serves && is_alive(&state).await)
 }
 
 /// Whether this node may be stopped now.
-pub(super) async fn stoppable(State(state): State<Arc<ApiState>>) -> ProbeResponse {
+pub(super) async fn stoppable(state: Api) -> ProbeResponse {
     verdict(cluster::view(&state).is_none_or(|it| quorum::may_stop(&it, state.clock.wall_now())))
 }
 
-pub(super) async fn identity(State(state): State<Arc<ApiState>>) -> Json<Identity> {
+pub(super) async fn identity(state: Api) -> Json<Identity> {
     Json(state.node.identity())
 }
 

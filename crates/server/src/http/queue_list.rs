@@ -2,12 +2,11 @@
 
 use std::{
     cmp::Ordering,
-    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     response::{IntoResponse, Response},
 };
 use tanda_api::{
@@ -21,7 +20,7 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState,
+    Api,
     auth::AuthContext,
     cluster,
     pagination::{LIST_OPTIONS, Pages, Row, SortKey},
@@ -45,7 +44,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
@@ -68,11 +67,7 @@ async fn list(
 }
 
 /// Every list has all fields. A virtual host named `detailed` keeps its path.
-async fn detailed(
-    state: State<Arc<ApiState>>,
-    auth: AuthContext,
-    query: RawQuery,
-) -> Result<Response, Problem> {
+async fn detailed(state: Api, auth: AuthContext, query: RawQuery) -> Result<Response, Problem> {
     let names = listing::vhosts(&state.client)
         .await?
         .into_iter()

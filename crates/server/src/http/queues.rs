@@ -1,10 +1,8 @@
 //! Endpoints for a single queue: Tanda's paths, for Fila's virtual host or any other, and
 //! RabbitMQ's paths. Documented in `docs/http-api.md`.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -21,7 +19,7 @@ use tanda_engine::{
 use tokio::task::spawn_blocking;
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad, refused},
     connections::consumers,
@@ -32,11 +30,10 @@ use super::{
     problem::Problem,
     routes::Routes,
     scan::{self, QueueRow, QueueScan},
-    users::no_vhost,
+    vhosts,
 };
 use crate::client::ClientError;
 
-type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
 type VhostAndQueue = (String, String);
 
@@ -134,11 +131,7 @@ impl<'a> QueueRef<'a> {
             "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
         };
-        let request = admin_call::OpenVhost {
-            name: vhost.to_owned(),
-        };
-        let found = state.client.ask(request).await?;
-        let vhost = found.ok().ok_or_else(|| no_vhost(vhost))?;
+        let vhost = vhosts::id_of(state, vhost).await?;
         Ok(Self {
             state,
             vhost,
@@ -199,7 +192,7 @@ impl<'a> QueueRef<'a> {
     }
 }
 
-async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
+async fn list(state: Api, auth: AuthContext) -> Answer<List> {
     let vhost = state.gate.fila_vhost().await;
     let is_complete = QueueScan::begin(&state.client).await.is_complete();
     let listed = match is_complete {
@@ -219,17 +212,13 @@ async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<L
     Ok(Json(json::queues(&queues)))
 }
 
-async fn inspect_root(
-    state: State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Answer<Details> {
+async fn inspect_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Details> {
     let vhost = state.config.fila_vhost.clone();
     inspect(state, auth, Path((vhost, name))).await
 }
 
 async fn explain_root(
-    state: State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
@@ -238,17 +227,13 @@ async fn explain_root(
     explain(state, auth, Path((vhost, name)), query).await
 }
 
-async fn purge_root(
-    state: State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Answer<Purged> {
+async fn purge_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Purged> {
     let vhost = state.config.fila_vhost.clone();
     purge(state, auth, Path((vhost, name))).await
 }
 
 async fn inspect(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
 ) -> Answer<Details> {
@@ -259,7 +244,7 @@ async fn inspect(
 }
 
 async fn stats(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
@@ -287,7 +272,7 @@ async fn stats(
 }
 
 async fn explain(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
@@ -320,7 +305,7 @@ async fn explain(
 }
 
 async fn purge(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
 ) -> Answer<Purged> {
@@ -345,7 +330,7 @@ async fn purge(
 
 /// One queue, with the fields of the list and its consumers.
 async fn one(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
@@ -363,7 +348,7 @@ async fn one(
 }
 
 async fn remove(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,

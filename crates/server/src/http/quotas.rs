@@ -1,8 +1,6 @@
 //! Reports each limit of a quota with the current use.
 
-use std::sync::Arc;
-
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use tanda_api::quota::{LimitUse, Quota, SubjectKind};
 use tanda_engine::{
     ApiKeyId, Resource, Subject,
@@ -10,7 +8,7 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::Json,
     keys::no_key,
@@ -82,19 +80,16 @@ pub(super) fn identify(subject: &Subject) -> (SubjectKind, String) {
     }
 }
 
-async fn list(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Result<Json<Vec<Quota>>, Problem> {
-    auth.check(auth.principal.can_manage(), "ListQuotas", "")?;
+async fn list(state: Api, auth: AuthContext) -> Answer<Vec<Quota>> {
+    auth.require_management("ListQuotas")?;
     visible(&state, &auth).await.map(Json)
 }
 
 async fn show(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((kind, name)): Path<(String, String)>,
-) -> Result<Json<Quota>, Problem> {
+) -> Answer<Quota> {
     let kind = serde_json::from_value(kind.into()).unwrap_or_default();
     let subject = Some(find_subject(&state, &auth, &kind, &name).await?);
     let found = state.client.ask(ListQuotas { subject }).await?.pop();

@@ -1,24 +1,28 @@
 //! The route table. The router and the OpenAPI document are both built from it, so they agree.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, pin::Pin, sync::Arc};
 
 use axum::{
     Router,
-    extract::DefaultBodyLimit,
+    extract::{DefaultBodyLimit, Request},
     handler::Handler,
     http::{Method, StatusCode},
     response::Response,
-    routing::{self, MethodRouter},
+    routing::{self, MethodFilter, MethodRouter},
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
-use super::{ApiState, body::Json, openapi, peers::Missing, problem::Problem};
+use super::{Api, ApiState, body::Json, openapi, peers::Missing, problem::Problem};
 
 /// Generates the schema of a body.
 pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
 
 /// A query parameter's name and description.
 pub(super) type Parameter = (&'static str, &'static str);
+
+/// One type for all handlers, so that axum's services are compiled once and not for each route.
+type ErasedHandler = Arc<dyn Fn(Request, Arc<ApiState>) -> ResponseFuture + Send + Sync>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 #[derive(Default)]
 pub(super) struct Routes(Vec<Route>);
@@ -50,23 +54,48 @@ macro_rules! methods {
             H: Handler<T, Arc<ApiState>> + Signature<A>,
             T: 'static,
         {
-            self.0.push_mut(Route {
-                method: Method::$method,
-                path: path.to_owned(),
-                summary,
-                query: Vec::new(),
-                request: None,
-                response: H::RESPONSE,
-                may_be_partial: H::MAY_BE_PARTIAL,
-                has_rabbitmq_errors: path.starts_with("/api/") && !path.starts_with("/api/tanda/"),
-                handler: routing::$name(handler),
-            })
+            let erased: ErasedHandler = Arc::new(move |request, state| {
+                Box::pin(handler.clone().call(request, state))
+            });
+            let route = self.add(Method::$method, MethodFilter::$method, path, summary, erased);
+            (route.response, route.may_be_partial) = (H::RESPONSE, H::MAY_BE_PARTIAL);
+            route
         }
     )*};
 }
 
 impl Routes {
     methods!(get: GET, put: PUT, post: POST, delete: DELETE);
+
+    fn add(
+        &mut self,
+        method: Method,
+        filter: MethodFilter,
+        path: &str,
+        summary: &'static str,
+        handler: ErasedHandler,
+    ) -> &mut Route {
+        self.0.push_mut(Route {
+            method,
+            path: path.to_owned(),
+            summary,
+            query: Vec::new(),
+            request: None,
+            response: None,
+            may_be_partial: false,
+            has_rabbitmq_errors: path.starts_with("/api/") && !path.starts_with("/api/tanda/"),
+            handler: routing::on(filter, move |state: Api, request| handler(request, state.0)),
+        })
+    }
+
+    /// Applies `configure` to each route that `add` adds.
+    pub(super) fn group(&mut self, configure: fn(&mut Route) -> &mut Route, add: fn(&mut Self)) {
+        let first = self.0.len();
+        add(self);
+        for route in self.0.iter_mut().skip(first) {
+            configure(route);
+        }
+    }
 
     pub(super) fn error_formats(&self) -> ErrorFormats {
         let routes = self.0.iter().filter(|it| it.has_rabbitmq_errors);

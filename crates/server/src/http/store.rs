@@ -1,23 +1,22 @@
 //! Reads Amaquet's key-value store. A caller sees the keys on which it has the read permission.
 
-use std::sync::Arc;
-
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, RawQuery};
 use data_encoding::BASE64;
 use tanda_api::store::{StoredEntry, StoredKey, StoredKeys, StoredValue};
 use tanda_engine::{
     Caller, Datum, DatumForm, IndexRange, KeyScan, KeyType, KvError, KvOp, KvRead, KvReply,
-    KvRequest, Permission, RankingPart, RankingSpan, VhostId, admin_call,
+    KvRequest, Permission, RankingPart, RankingSpan, VhostId,
 };
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad},
     pagination::Query,
     problem::Problem,
     routes::Routes,
     users::no_vhost,
+    vhosts,
 };
 
 const PAGE_SIZE: u8 = 50;
@@ -38,11 +37,11 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(vhost): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Json<StoredKeys>, Problem> {
+) -> Answer<StoredKeys> {
     if !auth.principal.can_see_vhost(&vhost) {
         return Err(no_vhost(&vhost));
     }
@@ -80,11 +79,11 @@ async fn list(
 }
 
 async fn show(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Json<StoredValue>, Problem> {
+) -> Answer<StoredValue> {
     auth.require_on_queue(Permission::Consume, &vhost, &name, "ReadKey")?;
     let page = Query::read(query.as_deref())?.number("page")?.unwrap_or(1);
     let offset = (page - 1).saturating_mul(PAGE_SIZE.into());
@@ -117,9 +116,7 @@ type KvResult = Result<Result<KvReply, KvError>, Problem>;
 
 impl<'a> Store<'a> {
     async fn open(state: &'a ApiState, name: &str) -> Result<Self, Problem> {
-        let request = admin_call::OpenVhost { name: name.into() };
-        let vhost = state.client.ask(request).await?.ok();
-        let vhost = vhost.ok_or_else(|| no_vhost(name))?;
+        let vhost = vhosts::id_of(state, name).await?;
         Ok(Self { state, vhost })
     }
 

@@ -1,9 +1,7 @@
 //! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
 //! access.
 
-use std::sync::Arc;
-
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_engine::{
     BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin_call,
@@ -11,7 +9,7 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState, auth::AuthContext, body::Json, json, pagination::Query, problem::Problem,
+    Answer, Api, auth::AuthContext, body::Json, json, pagination::Query, problem::Problem,
     routes::Routes, users::no_vhost,
 };
 use crate::listing;
@@ -35,11 +33,7 @@ pub(super) fn routes(routes: &mut Routes) {
         )]);
 }
 
-async fn list(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    RawQuery(query): RawQuery,
-) -> Result<Json<ThrottleList>, Problem> {
+async fn list(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answer<ThrottleList> {
     auth.require_monitoring("ListThrottles")?;
     let request = ListThrottles {
         after: Query::read(query.as_deref())?
@@ -59,11 +53,11 @@ async fn list(
 }
 
 async fn show(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Json<ThrottleState>, Problem> {
+) -> Answer<ThrottleState> {
     auth.require_monitoring("ThrottleStats")?;
     let vhosts = listing::vhosts(&state.client).await?;
     let id_of = |name: &str| {

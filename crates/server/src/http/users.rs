@@ -4,9 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{
     body::Bytes,
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
 use serde_json::Value;
 use tanda_api::{
@@ -21,7 +20,7 @@ use tanda_engine::{
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, text},
     pagination::{LIST_OPTIONS, Pages},
@@ -36,9 +35,6 @@ use crate::{
 /// Stands for an argon2id hash, which no RabbitMQ tool can use. An empty string would not do: a
 /// tool that writes back what it read would remove the password.
 const HIDDEN_HASH: &str = "hidden";
-
-type Answer<T> = Result<Json<T>, Problem>;
-type Done = Result<Response, Problem>;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -116,16 +112,12 @@ fn user_json(user: &User, quotas: &QuotaTable) -> user::User {
     }
 }
 
-async fn list(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    query: RawQuery,
-) -> Answer<Listing<user::User>> {
+async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<Listing<user::User>> {
     page(&state, &users(&state, &auth)?, &query)
 }
 
 async fn without_permissions(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     query: RawQuery,
 ) -> Answer<Listing<user::User>> {
@@ -141,21 +133,12 @@ fn page(state: &ApiState, users: &[Arc<User>], query: &RawQuery) -> Answer<Listi
     Ok(Json(pages.of(users, |it: &user::User| &it.name)?))
 }
 
-async fn one(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Answer<user::User> {
+async fn one(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<user::User> {
     let user = find(&state, &auth, &name)?;
     Ok(Json(user_json(&user, &state.node.quotas().table())))
 }
 
-async fn put(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-    body: Bytes,
-) -> Done {
+async fn put(state: Api, auth: AuthContext, Path(name): Path<String>, body: Bytes) -> EmptyAnswer {
     auth.require_superadmin("PutUser")?;
     let body: PutUser = object(&body)?;
     let changes = match body.limits.valid() {
@@ -191,7 +174,7 @@ async fn put(
     if !changes.is_empty() {
         super::limits::change(&state, &auth, Subject::User(name.into()), changes).await?;
     }
-    Ok(put_status(is_new).into_response())
+    Ok(put_status(is_new))
 }
 
 /// The status of a successful `PUT`.
@@ -239,21 +222,17 @@ fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
     }
 }
 
-async fn remove(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Done {
+async fn remove(state: Api, auth: AuthContext, Path(name): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("DeleteUser")?;
     let request = admin_call::DeleteUser { name: name.clone() };
     let result = state.client.ask(request).await?;
     result.map_err(|UserNotFound| no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Deletes the users that exist among those named.
-async fn bulk_delete(State(state): State<Arc<ApiState>>, auth: AuthContext, body: Bytes) -> Done {
+async fn bulk_delete(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
     auth.require_superadmin("DeleteUser")?;
     let body: BulkDelete = object(&body)?;
     let names = body.users.valid();
@@ -266,12 +245,12 @@ async fn bulk_delete(State(state): State<Arc<ApiState>>, auth: AuthContext, body
             auth.audit_success("DeleteUser", name);
         }
     }
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Checks a user's password.
 async fn check(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,

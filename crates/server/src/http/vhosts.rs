@@ -1,10 +1,10 @@
 //! Virtual host endpoints, at the paths of RabbitMQ's management API.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use axum::{
     body::Bytes,
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -19,13 +19,13 @@ use tanda_engine::{
 };
 
 use super::{
-    ApiState,
+    Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, refused},
     pagination::{LIST_OPTIONS, Pages},
     permissions,
     problem::Problem,
-    routes::Routes,
+    routes::{Route, Routes},
     scan,
     users::{no_vhost, put_status},
 };
@@ -35,20 +35,16 @@ use crate::{
 };
 
 pub(super) fn routes(routes: &mut Routes) {
-    routes
-        .get("/api/vhosts", "List virtual hosts", list)
-        .query(LIST_OPTIONS)
-        .error_object();
-    routes
-        .get("/api/vhosts/{name}", "Show a virtual host", one)
-        .error_object();
-    routes
-        .put("/api/vhosts/{name}", "Create or update a virtual host", put)
-        .body::<PutVhost>()
-        .error_object();
-    routes
-        .delete("/api/vhosts/{name}", "Delete a virtual host", remove)
-        .error_object();
+    routes.group(Route::error_object, |routes| {
+        routes
+            .get("/api/vhosts", "List virtual hosts", list)
+            .query(LIST_OPTIONS);
+        routes.get("/api/vhosts/{name}", "Show a virtual host", one);
+        routes
+            .put("/api/vhosts/{name}", "Create or update a virtual host", put)
+            .body::<PutVhost>();
+        routes.delete("/api/vhosts/{name}", "Delete a virtual host", remove);
+    });
 }
 
 /// The virtual host of that name. The caller must have checked the client's access to it.
@@ -56,6 +52,12 @@ pub(super) async fn find(state: &ApiState, name: &str) -> Result<VhostInfo, Prob
     let all = listing::vhosts(&state.client).await?;
     let found = all.into_iter().find(|it| it.name == name);
     found.ok_or_else(|| no_vhost(name))
+}
+
+pub(super) async fn id_of(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
+    let request = admin_call::OpenVhost { name: name.into() };
+    let found = state.client.ask(request).await?;
+    found.ok().ok_or_else(|| no_vhost(name))
 }
 
 /// The virtual host that the path names, or all that the client may see. A client without access
@@ -70,28 +72,20 @@ pub(super) async fn visible(
         auth.check(auth.principal.can_see_vhost(&name), action, &name)?;
         return Ok(vec![find(state, &name).await?]);
     }
-    auth.check(auth.principal.can_manage(), action, "")?;
+    auth.require_management(action)?;
     let mut all = listing::vhosts(&state.client).await?;
     all.retain(|it| auth.principal.can_see_vhost(&it.name));
     Ok(all)
 }
 
-async fn list(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    query: RawQuery,
-) -> Result<Json<Listing<Vhost>>, Problem> {
-    auth.check(auth.principal.can_manage(), "ListVhosts", "")?;
+async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<Listing<Vhost>> {
+    auth.require_management("ListVhosts")?;
     let pages = Pages::read(query.0.as_deref())?;
     let all = describe(&state, &auth, None).await?;
     Ok(Json(pages.of(all, |it| &it.name)?))
 }
 
-async fn one(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-) -> Result<Json<Vhost>, Problem> {
+async fn one(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Vhost> {
     auth.check(auth.principal.can_see_vhost(&name), "GetVhost", &name)?;
     let found = describe(&state, &auth, Some(&name)).await?.pop();
     found.map(Json).ok_or_else(|| no_vhost(&name))
@@ -146,12 +140,7 @@ async fn metadata_of(state: &ApiState, name: &str) -> Result<Option<VhostMetadat
     Ok(all.find(|(it, _)| it.name == name).map(|(_, it)| it))
 }
 
-async fn put(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(name): Path<String>,
-    body: Bytes,
-) -> Result<StatusCode, Problem> {
+async fn put(state: Api, auth: AuthContext, Path(name): Path<String>, body: Bytes) -> EmptyAnswer {
     auth.require_superadmin("CreateVhost")?;
     let change = MetadataChange::from_body(object(&body)?).map_err(bad)?;
     let before = metadata_of(&state, &name).await?;
@@ -178,7 +167,7 @@ async fn put(
 }
 
 async fn remove(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    extract::{Request, State},
+    extract::Request,
     http::{Method, StatusCode},
     middleware::Next,
     response::{IntoResponse, Response},
@@ -13,7 +13,7 @@ use tanda_engine::{ClusterView, NodeView, OwnState};
 use tokio::time::timeout;
 
 use super::{changes, quorum};
-use crate::http::{ApiState, auth, login, problem::Problem};
+use crate::http::{Api, auth, login, problem::Problem};
 
 /// How long a request waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -133,11 +133,7 @@ pub(in crate::http) fn alert(view: &ClusterView) -> Option<Alert> {
 
 /// Refuses requests while the node's users and keys may be outdated or it reaches no quorum. It
 /// runs before authentication, so that permissions are checked against current tables.
-pub(in crate::http) async fn require(
-    State(state): State<Arc<ApiState>>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub(in crate::http) async fn require(state: Api, request: Request, next: Next) -> Response {
     let is_read = request.method() == Method::GET;
     let cluster = state.client.cluster();
     let Some(mut cluster) = cluster.filter(|_| !is_local(request.uri().path(), is_read)) else {

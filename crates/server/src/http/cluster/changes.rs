@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    extract::{Path, Request, State},
+    extract::{Path, Request},
     http::{Method, StatusCode},
 };
 use tanda_engine::{
@@ -15,15 +15,14 @@ use super::PATH;
 use crate::{
     client::ClientError,
     cluster::is_removed,
-    http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routes::Routes},
+    http::{
+        Api, ApiState, EmptyAnswer, auth::AuthContext, body::bad, problem::Problem, routes::Routes,
+    },
 };
 
 /// How long a response waits for this node's view to show the change.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 const REPETITIONS_MAX: usize = 5;
-
-type Api = State<Arc<ApiState>>;
-type Done = Result<StatusCode, Problem>;
 
 pub(super) fn routes(routes: &mut Routes) {
     let node = format!("{PATH}/nodes/{{id}}");
@@ -41,15 +40,15 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.put(&path, "Finalize an upgrade", finalize);
 }
 
-async fn remove(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+async fn remove(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     change(&state, &auth, "RemoveNode", &id, ClusterChange::Remove).await
 }
 
-async fn drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+async fn drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     change(&state, &auth, "DrainNode", &id, ClusterChange::Drain).await
 }
 
-async fn cancel_drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+async fn cancel_drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     change(
         &state,
         &auth,
@@ -60,7 +59,7 @@ async fn cancel_drain(state: Api, auth: AuthContext, Path(id): Path<String>) -> 
     .await
 }
 
-async fn move_leader(state: Api, auth: AuthContext, Path(id): Path<String>) -> Done {
+async fn move_leader(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     change(&state, &auth, "MoveLeader", &id, ClusterChange::MoveLeader).await
 }
 
@@ -70,14 +69,14 @@ async fn change(
     action: &str,
     id: &str,
     change: fn(NodeId) -> ClusterChange,
-) -> Done {
+) -> EmptyAnswer {
     auth.require_superadmin(action)?;
     submit(state, change(node_id(id)?), id).await?;
     auth.audit_success(action, id);
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn finalize(State(state): Api, auth: AuthContext) -> Done {
+async fn finalize(state: Api, auth: AuthContext) -> EmptyAnswer {
     auth.require_superadmin("FinalizeUpgrade")?;
     submit(&state, ClusterChange::Finalize, "").await?;
     auth.audit_success("FinalizeUpgrade", "");

@@ -10,14 +10,13 @@ pub(super) mod tests;
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use tanda_api::cluster::{self as api, Cluster, Member};
 use tanda_engine::{
     ClusterView, GroupView, Membership, NodeId, NodeRole, NodeView, OwnState, ReplicaView,
 };
 
 use self::availability::Outage;
-use super::{ApiState, auth::AuthContext, body::Json, problem::Problem, routes::Routes};
+use super::{Answer, Api, ApiState, auth::AuthContext, body::Json, routes::Routes};
 
 const PATH: &str = "/api/tanda/cluster";
 
@@ -48,10 +47,7 @@ pub(super) fn name(id: Option<NodeId>) -> String {
     )
 }
 
-async fn show(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Result<Json<Cluster>, Problem> {
+async fn show(state: Api, auth: AuthContext) -> Answer<Cluster> {
     auth.require_monitoring("GetClusterStatus")?;
     let single = || Cluster {
         state: api::NodeState::Current,

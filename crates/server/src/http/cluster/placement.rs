@@ -1,11 +1,8 @@
 //! Shows the group of each queue, and moves a queue to another leader.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use axum::{
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{extract::Path, http::StatusCode};
 use tanda_api::cluster::{PlacedQueue, Placement};
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
@@ -16,8 +13,8 @@ use tokio::time::sleep;
 use super::{PATH, changes, quorum};
 use crate::{
     http::{
-        ApiState, auth::AuthContext, body::Json, problem::Problem, routes::Routes,
-        scan::sees_all_queues,
+        Answer, Api, ApiState, EmptyAnswer, auth::AuthContext, body::Json, problem::Problem,
+        routes::Routes, scan::sees_all_queues,
     },
     listing,
 };
@@ -25,8 +22,6 @@ use crate::{
 const MOVE_POLL: Duration = Duration::from_millis(200);
 /// The number of polls after which the outcome of a move stays unknown.
 const MOVE_POLLS_MAX: usize = 1_500;
-
-type Api = State<Arc<ApiState>>;
 
 pub(super) fn routes(routes: &mut Routes) {
     let path = format!("{PATH}/queues");
@@ -36,7 +31,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 /// Only the meta group answers, so the list includes the queues that have no leader.
-async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, Problem> {
+async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
     auth.require_monitoring("GetClusterStatus")?;
     let GroupReply::QueuesByGroup(scan) = state.client.ask(GroupRequest::QueuesByGroup).await?
     else {
@@ -63,10 +58,10 @@ async fn show(State(state): Api, auth: AuthContext) -> Result<Json<Placement>, P
 }
 
 async fn move_queue(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path((vhost_name, name, id)): Path<(String, String, String)>,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     auth.require_superadmin("MoveQueueLeader")?;
     let to = changes::node_id(&id)?;
     let vhosts = listing::vhosts(&state.client).await?;

@@ -1,21 +1,16 @@
 //! Shows and sets the rebalancing mode.
 
-use std::sync::Arc;
-
-use axum::{body::Bytes, extract::State, http::StatusCode};
+use axum::{body::Bytes, http::StatusCode};
 use tanda_api::cluster::{self as api, RebalancingMode, SetRebalancing};
 use tanda_engine::{AdminCall, AdminReply, AdminRequest, ClusterStatus, Rebalancing};
 
 use super::PATH;
 use crate::http::{
-    ApiState,
+    Answer, Api, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object},
-    problem::Problem,
     routes::Routes,
 };
-
-type Api = State<Arc<ApiState>>;
 
 pub(super) fn routes(routes: &mut Routes) {
     let path = format!("{PATH}/rebalancing");
@@ -24,7 +19,7 @@ pub(super) fn routes(routes: &mut Routes) {
     route.body::<SetRebalancing>();
 }
 
-async fn show(State(state): Api, auth: AuthContext) -> Result<Json<api::Rebalancing>, Problem> {
+async fn show(state: Api, auth: AuthContext) -> Answer<api::Rebalancing> {
     auth.require_monitoring("GetClusterStatus")?;
     let status = state.client.ask(GetStatus).await?;
     let (mode, pause_ends_at_ms) = match status.rebalancing {
@@ -38,7 +33,7 @@ async fn show(State(state): Api, auth: AuthContext) -> Result<Json<api::Rebalanc
     }))
 }
 
-async fn set(State(state): Api, auth: AuthContext, body: Bytes) -> Result<StatusCode, Problem> {
+async fn set(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
     auth.require_superadmin("SetRebalancing")?;
     let body: SetRebalancing = object(&body)?;
     let mode = match (&body.mode, body.pause_ms) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     response::Response,
 };
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use tanda_engine::manage::consumers::ConsumersOfConnection;
 use tanda_session::status::ChannelStatus;
 
 use super::{
-    Api, COLUMNS,
+    COLUMNS,
     clients::Client,
     consumers::ConsumerRow,
     find::find,
@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     http::{
-        ApiState,
+        Api, ApiState,
         auth::AuthContext,
         pagination::{LIST_OPTIONS, Row, SortKey},
         peers::{Call, Nodes},
@@ -52,7 +52,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
@@ -63,7 +63,7 @@ async fn list(
 }
 
 async fn list_of_connection(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
@@ -76,7 +76,7 @@ async fn list_of_connection(
 }
 
 async fn show(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,

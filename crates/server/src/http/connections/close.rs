@@ -1,19 +1,18 @@
 //! Closes connections on any node.
 
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::{HeaderMap, StatusCode},
 };
 use serde::{Deserialize, Serialize};
 use tanda_text::counted;
 
 use super::{
-    Api,
     find::find,
     selection::{Access, Selection},
 };
 use crate::http::{
-    ApiState,
+    Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     pagination::Query,
     peers::{Call, Nodes},
@@ -26,12 +25,12 @@ const REASON_DEFAULT: &str = "Closed via management plugin";
 const REASON_BYTES_MAX: usize = 255;
 
 pub(super) async fn one(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     headers: HeaderMap,
     query: RawQuery,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     const ACTION: &str = "close connection";
     let reason = reason(&headers, &query)?;
     let found = find(&state, &auth, &name).await?;
@@ -47,12 +46,12 @@ pub(super) async fn one(
 }
 
 pub(super) async fn of_user(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(user): Path<String>,
     headers: HeaderMap,
     query: RawQuery,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     const ACTION: &str = "close connections of user";
     let (reason, principal) = (reason(&headers, &query)?, &auth.principal);
     let is_own = principal.can_manage() && principal.name_and_tags().0 == user;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, iter::once, sync::Arc, time::Duration};
 
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, RawQuery};
 use tanda_api::{
     connection::{
         ActivityStatus, ChannelDetails, ConsumedQueue, Consumer, ConsumerState,
@@ -20,7 +20,6 @@ use tanda_engine::{
 use tokio::time::timeout;
 
 use super::{
-    Api,
     channels::channel_name,
     clients::{Client, Clients},
     find_vhost,
@@ -28,7 +27,7 @@ use super::{
     selection::Access,
 };
 use crate::http::{
-    ApiState,
+    Api, ApiState,
     auth::AuthContext,
     body::Json,
     cluster::{self, quorum},
@@ -77,12 +76,12 @@ pub(in crate::http) async fn of_queue(
 }
 
 async fn list(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
 ) -> Listed {
-    auth.check(auth.principal.can_manage(), "consumers", "")?;
+    auth.require_management("consumers")?;
     let vhost = match vhost {
         Some(Path(name)) => Some(find_vhost(&state, &auth, &name).await?),
         None => None,
@@ -144,7 +143,7 @@ async fn of_group(
 }
 
 async fn list_of_queue(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     query: RawQuery,

@@ -14,10 +14,8 @@ mod names;
 mod row;
 mod selection;
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
@@ -38,7 +36,7 @@ use self::{
     selection::{Access, Selection},
 };
 use super::{
-    ApiState,
+    Api, ApiState,
     auth::AuthContext,
     body::Json,
     pagination::{Columns, LIST_OPTIONS, Query},
@@ -54,8 +52,6 @@ const REASON: &[Parameter] = &[(
     "reason",
     "The text for the client; or use the X-Reason header",
 )];
-
-type Api = State<Arc<ApiState>>;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/connections", "/api/vhosts/{name}/connections"] {
@@ -77,7 +73,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     query: RawQuery,
@@ -88,7 +84,7 @@ async fn list(
 }
 
 async fn list_of_user(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(user): Path<String>,
     query: RawQuery,
@@ -100,7 +96,7 @@ async fn list_of_user(
 }
 
 async fn show(
-    State(state): Api,
+    state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
@@ -110,7 +106,7 @@ async fn show(
 
 /// The connections that the principal may see.
 fn visible(auth: &AuthContext) -> Result<Selection, Problem> {
-    auth.check(auth.principal.can_manage(), "connections", "")?;
+    auth.require_management("connections")?;
     Ok(Selection::all(Access::to_see(&auth.principal)))
 }
 

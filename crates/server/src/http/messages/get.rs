@@ -3,13 +3,11 @@
 use std::{
     io,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll, ready},
 };
 
 use axum::{
     body::{Body, Bytes},
-    extract::State,
     http::header,
     response::{IntoResponse, Response},
 };
@@ -25,7 +23,7 @@ use super::{QueuePath, ReadableQueue, view};
 use crate::{
     client::{ClientError, LocalConsumer},
     http::{
-        ApiState,
+        Api,
         auth::AuthContext,
         body::{Json, bad, object},
         problem::Problem,
@@ -44,7 +42,7 @@ struct Options {
 }
 
 pub(super) async fn get(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     path: QueuePath,
     body: Bytes,

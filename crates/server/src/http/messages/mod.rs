@@ -8,10 +8,7 @@ mod view;
 
 use std::sync::Arc;
 
-use axum::{
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{extract::Path, http::StatusCode};
 use serde::Deserialize;
 use tanda_api::{
     message::{Get, Got},
@@ -21,7 +18,9 @@ use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call, manage::bro
 use tokio::sync::Semaphore;
 
 pub(super) use self::redrive::{FindRedrive, ListRedrives};
-use super::{ApiState, auth::AuthContext, problem::Problem, routes::Routes, users::no_vhost};
+use super::{
+    Api, ApiState, EmptyAnswer, auth::AuthContext, problem::Problem, routes::Routes, vhosts,
+};
 
 pub(super) fn routes(routes: &mut Routes) {
     let queue = "/api/queues/{vhost}/{name}";
@@ -96,11 +95,7 @@ impl ReadableQueue {
     ) -> Result<Self, Problem> {
         let vhost_name = vhost.unwrap_or_else(|| state.config.fila_vhost.clone());
         auth.require_on_queue(Permission::Consume, &vhost_name, &name, action)?;
-        let request = admin_call::OpenVhost {
-            name: vhost_name.clone(),
-        };
-        let found = state.client.ask(request).await?;
-        let vhost = found.ok().ok_or_else(|| no_vhost(&vhost_name))?;
+        let vhost = vhosts::id_of(state, &vhost_name).await?;
         Ok(Self {
             vhost,
             vhost_name,
@@ -147,11 +142,7 @@ impl ReadableQueue {
     }
 }
 
-async fn purge(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    path: QueuePath,
-) -> Result<StatusCode, Problem> {
+async fn purge(state: Api, auth: AuthContext, path: QueuePath) -> EmptyAnswer {
     let queue = ReadableQueue::open(&state, &auth, path, "purge").await?;
     let request = admin_call::PurgeQueue {
         vhost: queue.vhost,

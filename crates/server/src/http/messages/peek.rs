@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, sync::Arc};
 
-use axum::extract::{Query, State, rejection::QueryRejection};
+use axum::extract::{Query, rejection::QueryRejection};
 use serde_json::{Map, Value};
 use tanda_api::message::{self, DeadLetter, Encoding, Filter, Message, Page};
 use tanda_engine::{
@@ -12,7 +12,7 @@ use tanda_engine::{
 
 use super::{QueuePath, ReadableQueue, filter, view};
 use crate::http::{
-    ApiState,
+    Answer, Api,
     auth::AuthContext,
     body::{Json, bad},
     problem::Problem,
@@ -52,11 +52,11 @@ struct Options {
 }
 
 pub(super) async fn peek(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     path: QueuePath,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
-) -> Result<Json<Page>, Problem> {
+) -> Answer<Page> {
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;
     let options = Options::read(query)?;

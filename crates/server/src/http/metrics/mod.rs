@@ -10,7 +10,6 @@ mod quotas;
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    extract::State,
     http::header::CONTENT_TYPE,
     response::{IntoResponse, Response},
 };
@@ -24,7 +23,7 @@ use tokio::{
 pub(crate) use self::counter_history::CounterHistory;
 use self::{families::Families, queues::TopQueues};
 use super::{
-    ApiState, auth::AuthContext, nodes, parameters, problem::Problem, routes::Routes, scan,
+    Api, ApiState, auth::AuthContext, nodes, parameters, problem::Problem, routes::Routes, scan,
 };
 use crate::{listing, settings};
 
@@ -35,10 +34,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.get("/metrics", "Scrape Prometheus metrics", scrape);
 }
 
-async fn scrape(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-) -> Result<Response, Problem> {
+async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     auth.require_monitoring("metrics")?;
     let status = state.status().await?;
     let mut families = Families::default();

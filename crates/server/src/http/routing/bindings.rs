@@ -1,7 +1,5 @@
 //! Lists, creates and deletes bindings.
 
-use std::sync::Arc;
-
 use axum::{
     body::Bytes,
     extract::{Path, RawQuery, State},
@@ -25,7 +23,7 @@ use super::{
 use crate::{
     definitions::arguments_json,
     http::{
-        ApiState,
+        Answer, Api, ApiState, EmptyAnswer,
         auth::AuthContext,
         body::{Json, object},
         pagination::{LIST_OPTIONS, Row},
@@ -136,7 +134,7 @@ impl Ends {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     RawQuery(query): RawQuery,
@@ -150,7 +148,7 @@ async fn list(
 macro_rules! list_of_object {
     ($($handler:ident: |$name:ident| $end:ident = $value:expr;)*) => {$(
         async fn $handler(
-            State(state): State<Arc<ApiState>>,
+            State(state): Api,
             auth: AuthContext,
             Path((vhost, $name)): Path<(String, String)>,
             RawQuery(query): RawQuery,
@@ -173,7 +171,7 @@ list_of_object! {
 }
 
 async fn list_between(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(ends): Path<Ends>,
     RawQuery(query): RawQuery,
@@ -182,17 +180,13 @@ async fn list_between(
     list.respond(auth, query.as_deref()).await
 }
 
-async fn one(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(ends): Path<Ends>,
-) -> Result<Json<Binding>, Problem> {
+async fn one(state: Api, auth: AuthContext, Path(ends): Path<Ends>) -> Answer<Binding> {
     let list = ends.read(&state, &auth).await?;
     Ok(Json(ends.find(&list)?.json()))
 }
 
 async fn bind(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path(ends): Path<Ends>,
     body: Bytes,
@@ -212,11 +206,7 @@ async fn bind(
     Ok((StatusCode::CREATED, location, ()).into_response())
 }
 
-async fn unbind(
-    State(state): State<Arc<ApiState>>,
-    auth: AuthContext,
-    Path(ends): Path<Ends>,
-) -> Result<StatusCode, Problem> {
+async fn unbind(state: Api, auth: AuthContext, Path(ends): Path<Ends>) -> EmptyAnswer {
     let list = ends.read(&state, &auth).await?;
     let row = ends.find(&list)?.row;
     let scope = ends.scope(auth, "Unbind");

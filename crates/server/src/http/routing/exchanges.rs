@@ -1,10 +1,8 @@
 //! Lists, shows, declares and deletes exchanges.
 
-use std::sync::Arc;
-
 use axum::{
     body::Bytes,
-    extract::{Path, RawQuery, State},
+    extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -28,7 +26,7 @@ use super::{
 };
 use crate::{
     http::{
-        ApiState,
+        Api, ApiState, EmptyAnswer,
         auth::AuthContext,
         body::{Json, bad, object},
         pagination::{Columns, LIST_OPTIONS, Pages, Query, Row, SortKey},
@@ -63,7 +61,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     RawQuery(query): RawQuery,
@@ -95,7 +93,7 @@ async fn list(
 }
 
 async fn one(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): ExchangePath,
     RawQuery(query): RawQuery,
@@ -115,11 +113,11 @@ async fn one(
 }
 
 async fn put(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): ExchangePath,
     body: Bytes,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     let scope = Scope::new(auth, "DeclareExchange", &vhost, &name);
     let body: PutExchange = object(&body)?;
     let args = arguments(body.arguments)?;
@@ -152,11 +150,11 @@ async fn put(
 }
 
 async fn remove(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): ExchangePath,
     RawQuery(query): RawQuery,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     let scope = Scope::new(auth, "DeleteExchange", &vhost, &name);
     let vhost = scope
         .open(&state, |it| {

@@ -1,10 +1,8 @@
 //! Publishes a message.
 
-use std::sync::Arc;
-
 use axum::{
     body::{Body, to_bytes},
-    extract::{Path, State},
+    extract::Path,
     http::StatusCode,
 };
 use tanda_api::routing::{Publish, Published};
@@ -21,7 +19,7 @@ use super::{
 use crate::{
     client::{ClientError, PublishFailure},
     http::{
-        ApiState,
+        Answer, Api,
         auth::AuthContext,
         body::{Json, bad, object, text},
         problem::Problem,
@@ -39,11 +37,11 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn publish(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     body: Body,
-) -> Result<Json<Published>, Problem> {
+) -> Answer<Published> {
     let subjects = [Some(Subject::Vhost(vhost.as_str().into())), auth.subject()];
     let subjects: Vec<_> = subjects.into_iter().flatten().collect();
     let scope = Scope::new(auth, "Publish", &vhost, &name);

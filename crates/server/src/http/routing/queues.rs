@@ -1,12 +1,6 @@
 //! Declares a queue.
 
-use std::sync::Arc;
-
-use axum::{
-    body::Bytes,
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{body::Bytes, extract::Path};
 use tanda_api::routing::PutQueue;
 use tanda_engine::{DeclareQueue, admin_call};
 use tanda_wire::amqp::Table;
@@ -16,10 +10,9 @@ use super::{
     scope::{Scope, declared},
 };
 use crate::http::{
-    ApiState,
+    Api, EmptyAnswer,
     auth::AuthContext,
     body::{bad, object},
-    problem::Problem,
     routes::Routes,
 };
 
@@ -30,11 +23,11 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn put(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Result<StatusCode, Problem> {
+) -> EmptyAnswer {
     let creator = auth.subject();
     let scope = Scope::new(auth, "DeclareQueue", &vhost, &name);
     let body: PutQueue = object(&body)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use tanda_engine::{Caller, Permission as Granted, TopologyError, VhostId, admin_call};
+use tanda_engine::{Caller, Permission as Granted, TopologyError, VhostId};
 use tanda_session::{
     Permits,
     login::{Identity, Permission, TopicAccess},
@@ -11,8 +11,7 @@ use tanda_session::{
 
 use crate::{
     http::{
-        ApiState, auth::AuthContext, body::refused, principal::Principal, problem::Problem,
-        users::no_vhost,
+        ApiState, auth::AuthContext, body::refused, principal::Principal, problem::Problem, vhosts,
     },
     users::KeyIdentity,
 };
@@ -60,7 +59,7 @@ impl Scope {
         check: impl FnOnce(Permits<'_>) -> Result<(), String>,
     ) -> Result<VhostId, Problem> {
         check(self.permits()).map_err(|text| self.forbidden(text))?;
-        open_vhost(state, &self.vhost).await
+        vhosts::id_of(state, &self.vhost).await
     }
 
     /// Audits a denial and returns its response.
@@ -80,14 +79,6 @@ impl Scope {
     pub(super) fn audit_success(&self) {
         self.auth.audit_success(self.action, &self.object);
     }
-}
-
-async fn open_vhost(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
-    let request = admin_call::OpenVhost {
-        name: name.to_owned(),
-    };
-    let found = state.client.ask(request).await?;
-    found.ok().ok_or_else(|| no_vhost(name))
 }
 
 fn topology_problem(error: TopologyError) -> Problem {

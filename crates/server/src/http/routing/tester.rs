@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::{
-    body::Bytes,
-    extract::{Path, State},
-};
+use axum::{body::Bytes, extract::Path};
 use tanda_api::routing::{Route, TestRoute};
 use tanda_engine::manage;
 use tanda_session::{Permits, amqp::MessageRefused, login::Unrestricted};
@@ -18,7 +15,7 @@ use super::{
     scope::exchange_name,
 };
 use crate::http::{
-    ApiState,
+    Api,
     auth::AuthContext,
     body::{bad, object},
     problem::Problem,
@@ -37,7 +34,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn test(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,

@@ -8,7 +8,7 @@ mod tally;
 pub(in crate::http) use calls::{FindRedrive, ListRedrives};
 pub(super) use jobs::Jobs;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use axum::{
     body::Bytes,
@@ -26,7 +26,7 @@ use tanda_engine::{
 use self::{calls::Action, runner::Runner};
 use super::{QueuePath, ReadableQueue, filter};
 use crate::http::{
-    ApiState,
+    Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad, object},
     cluster,
@@ -40,7 +40,7 @@ pub(super) struct JobPath {
 }
 
 pub(super) async fn start(
-    State(state): State<Arc<ApiState>>,
+    State(state): Api,
     auth: AuthContext,
     path: QueuePath,
     body: Bytes,
@@ -119,7 +119,7 @@ fn reclassify(mode: Option<redrive::Reclassify>) -> Result<Reclassify, Problem> 
 }
 
 pub(super) async fn list(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<List>), Problem> {
@@ -135,22 +135,22 @@ pub(super) async fn list(
 }
 
 pub(super) async fn show(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     path: QueuePath,
     Path(job): Path<JobPath>,
-) -> Result<Json<Job>, Problem> {
+) -> Answer<Job> {
     let queue = ReadableQueue::open(&state, &auth, path, "redrives").await?;
     Ok(Json(find(&state, &queue, &job.id, Action::Show).await?))
 }
 
 /// Responds once the job has stopped, so that its counts are final.
 pub(super) async fn cancel(
-    State(state): State<Arc<ApiState>>,
+    state: Api,
     auth: AuthContext,
     path: QueuePath,
     Path(job): Path<JobPath>,
-) -> Result<Json<Job>, Problem> {
+) -> Answer<Job> {
     let queue = ReadableQueue::open(&state, &auth, path, "cancel redrive").await?;
     find(&state, &queue, &job.id, Action::Show).await?;
     let audit = auth.audit_attempt("cancel redrive", &queue.audit_name());
