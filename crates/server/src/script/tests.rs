@@ -22,6 +22,9 @@ use super::{JobCallback, ScriptHost};
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
 const TENANT: &str = "function on_enqueue(msg) return { fairness_key = msg.headers.tenant } end";
 
+/// A time limit for tests that pass whether or not their finite scripts reach it.
+const SHORT: Duration = Duration::from_millis(10);
+
 struct Bench {
     host: ScriptHost,
     threads: [JoinHandle<()>; 2],
@@ -29,15 +32,16 @@ struct Bench {
 }
 
 impl Bench {
-    /// The time limit is above the default, because page faults count as CPU time.
+    /// Starts with a time limit that no finite script reaches, even on a busy machine.
     fn start() -> Self {
-        Self::start_with(Limits {
-            time: Duration::from_millis(50),
-            ..Limits::default()
-        })
+        Self::with_time_limit(Duration::from_secs(600))
     }
 
-    fn start_with(limits: Limits) -> Self {
+    fn with_time_limit(time: Duration) -> Self {
+        let limits = Limits {
+            time,
+            ..Limits::default()
+        };
         let (sender, finished) = channel();
         let done: JobCallback = Arc::new(move |job: ScriptJob, outcome| {
             drop(sender.send((job.ticket, outcome)));
@@ -202,12 +206,19 @@ fn checks_name_the_script_and_the_line() {
     let text = check([Some(TENANT), Some("\nfunction on_failure( end")]).unwrap_err();
     assert!(text.starts_with("on_failure:2:"), "{text}");
     assert!(check([Some(ENDLESS), None]).is_ok(), "it is not called");
-    assert!(check([Some("while true do end"), None]).is_err());
+    let bench = Bench::with_time_limit(SHORT);
+    bench.submit(job(
+        1,
+        1,
+        [Some("while true do end"), None],
+        ScriptTask::Check,
+    ));
+    assert!(matches!(bench.next().1, ScriptOutcome::Checked(Err(_))));
 }
 
 #[test]
 fn an_endless_script_delays_no_other_queue() {
-    let bench = Bench::start();
+    let bench = Bench::with_time_limit(SHORT);
     bench.submit(job(1, 1, [Some(ENDLESS), None], enqueue(100_000)));
     for ticket in 2..102 {
         let version = ticket % 5 + 2;
@@ -228,10 +239,7 @@ fn an_endless_script_delays_no_other_queue() {
 #[test]
 fn other_jobs_run_while_a_call_blocks_its_thread() {
     // Longer than the other jobs might wait for a CPU.
-    let bench = Bench::start_with(Limits {
-        time: Duration::from_secs(10),
-        ..Limits::default()
-    });
+    let bench = Bench::with_time_limit(Duration::from_secs(10));
     bench.submit(job(1, 1, [Some(ENDLESS), None], enqueue(1)));
     for ticket in 2..12 {
         bench.submit(job(ticket, ticket, [Some(TENANT), None], enqueue(10)));
@@ -244,7 +252,8 @@ fn other_jobs_run_while_a_call_blocks_its_thread() {
 
 #[test]
 fn a_slow_queue_still_gets_its_results() {
-    let bench = Bench::start();
+    // Far above what the finite calls need, because page faults count as CPU time.
+    let bench = Bench::with_time_limit(Duration::from_secs(1));
     let source = "local n = 0
         function on_enqueue(msg)
             if msg.headers.tenant == 't1' then while true do end end
@@ -262,7 +271,7 @@ fn a_slow_queue_still_gets_its_results() {
 
 #[test]
 fn stopping_abandons_pending_jobs() {
-    let bench = Bench::start();
+    let bench = Bench::with_time_limit(SHORT);
     for version in 1..20 {
         bench.submit(job(
             version,
