@@ -20,4 +20,4 @@ cargo tree --quiet --locked --color never -p tanda-cli -e normal,build,no-proc-m
             ! -name '*.rs' -print0 | LC_ALL=C sort -z | xargs -0 -r awk 'FNR == 1 { print "" } { print }'
     done
 printf '\n======== The web UI\n\n'
-cat crates/server/assets/licenses.txt
+cat crates/management/assets/licenses.txt

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import { build } from "esbuild";
 
 const root = join(import.meta.dirname, "..");
-const assets = join(root, "../crates/server/assets");
+const assets = join(root, "../crates/management/assets");
 /** @param {string[]} path */
 const read = (...path) => readFileSync(join(root, ...path), "utf8");
 
@@ -39,7 +39,7 @@ for (const [name, text] of files) {
   if (!process.argv.includes("--check")) {
     writeFileSync(join(assets, name), text);
   } else if (readFileSync(join(assets, name), "utf8") !== text) {
-    console.error(`crates/server/assets/${name} is out of date: run \`npm run build\` in ui`);
+    console.error(`crates/management/assets/${name} is out of date: run \`npm run build\` in ui`);
     process.exitCode = 1;
   }
 }

@@ -8,12 +8,10 @@ use std::{
     thread::{self, JoinHandle},
 };
 
+use tanda_runtime::config::{self, Config, ConfigErrors, OPTIONS, Sources};
 use tokio::sync::oneshot;
 
-use crate::{
-    config::{self, Config, ConfigErrors, OPTIONS, Sources},
-    server::{Server, StartError},
-};
+use crate::server::{Server, StartError};
 
 /// A broker on free loopback ports, with its data in a temporary directory. Dropping it stops the
 /// broker and removes the directory.

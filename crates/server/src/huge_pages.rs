@@ -5,9 +5,8 @@
 
 use std::{sync::OnceLock, time::Duration};
 
+use tanda_runtime::platform;
 use tokio::time::sleep;
-
-use crate::platform;
 
 /// With a lower memory limit, huge pages would waste too large a share of it.
 const LIMIT_BYTES_MIN: u64 = 1 << 30;

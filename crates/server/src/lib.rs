@@ -1,7 +1,7 @@
-//! The broker process: listeners, threads, the real disk and clock, and configuration.
+//! The broker process: startup, listeners, TLS and the connections of the messaging protocols.
 //!
-//! This crate does all I/O on behalf of the deterministic crates: it passes bytes from sockets to
-//! sessions, requests to the shard's node, and log writes to the disk. It contains no queue logic.
+//! This crate passes bytes from sockets to sessions, and their requests to the shard of
+//! `tanda-runtime`. It serves the HTTP API of `tanda-management`, and contains no queue logic.
 //! To run a broker in your own tests, use [`Embedded`].
 //!
 //! ```text
@@ -10,68 +10,36 @@
 //!                  └──────────── mailbox ◄──────────────┘
 //! ```
 
-mod alarms;
-mod audit;
-mod backup;
-mod client;
-mod clock;
-mod cluster;
-pub mod config;
-mod connection_limit;
-mod data_dir;
-mod definitions;
-mod disk;
 pub mod doctor;
 mod embedded;
-mod explain;
-mod force_recover;
 mod freed_memory;
-mod host;
-mod http;
 mod huge_pages;
-mod keys;
-mod listen;
-mod listing;
-mod logging;
-mod node_key;
 mod notify;
-mod open_files;
-mod platform;
 mod protocols;
-mod random;
-mod read_only_disk;
-mod registry;
-mod repair;
-mod restore;
 mod run;
-mod script;
-mod secret_file;
 mod server;
-mod settings;
-mod shard;
-mod startup_gate;
-mod temp_dir;
 mod tls;
-mod users;
-mod volume;
 
 // For the fuzz targets.
-#[doc(hidden)]
-pub use cluster::link::codec as link_codec;
-pub use data_dir::{DataDir, DataDirError};
-pub use definitions::{DefinitionsCheck, check_definitions, parse_definitions};
-pub use disk::{DirLock, RealDisk, RealFile};
 pub use embedded::{Embedded, EmbeddedError};
-pub use force_recover::{ForceRefused, force_recover};
 pub use huge_pages::defer_huge_pages;
-pub use keys::BootstrapError;
-pub use node_key::NodeKeyProblem;
-pub use read_only_disk::{ReadOnlyDisk, ReadOnlyFile};
-pub use repair::{Inspection, RepairError, Verdict};
-pub use restore::{RestoreFailure, Restored, check_backup, restore};
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
 pub use tanda_cluster::{RETIRING, Survivor};
+pub use tanda_management::definitions::{DefinitionsCheck, check_definitions, parse_definitions};
+#[doc(hidden)]
+pub use tanda_runtime::cluster::link::codec as link_codec;
+pub use tanda_runtime::{
+    config,
+    data_dir::{DataDir, DataDirError},
+    disk::{DirLock, RealDisk, RealFile},
+    force_recover::{ForceRefused, force_recover},
+    keys::BootstrapError,
+    node_key::NodeKeyProblem,
+    read_only_disk::{ReadOnlyDisk, ReadOnlyFile},
+    repair::{Inspection, RepairError, Verdict},
+    restore::{RestoreFailure, Restored, check_backup, restore},
+};
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
 // Names from earlier releases.

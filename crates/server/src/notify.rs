@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use crate::platform;
+use tanda_runtime::platform;
 
 /// How long the service manager should wait for the next report of progress.
 const EXTEND_TIMEOUT: Duration = Duration::from_secs(60);

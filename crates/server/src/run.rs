@@ -6,17 +6,19 @@ use std::{
     time::Instant,
 };
 
+use tanda_runtime::{
+    cluster::rebuild,
+    config::{Loaded, LogFormat},
+    logging, open_files, platform,
+};
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     task::JoinSet,
 };
 
 use crate::{
-    cluster::rebuild,
-    config::{Loaded, LogFormat},
-    huge_pages, logging,
+    huge_pages,
     notify::Notifier,
-    open_files, platform,
     server::{Server, StartError},
 };
 

@@ -10,6 +10,23 @@ mod start_error;
 use std::{future::pending, io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use tanda_node::Node;
+use tanda_runtime::{
+    alarms,
+    client::LocalClient,
+    clock::{Clock, ClockWatcher, anchor_file},
+    cluster::{self, ClusterFile, rebuild},
+    config::{Config, ConfiguredSecret},
+    data_dir::{DataDir, DataDirError},
+    disk::RealDisk,
+    host::Host,
+    keys,
+    node_key::NodeKey,
+    open_files, platform, settings,
+    shard::{Shard, Threads},
+    startup_gate::StartupGate,
+    temp_dir::TempDir,
+    users::{self, Authenticator, Rules},
+};
 use tanda_wal::Disk as _;
 use tokio::{
     sync::{mpsc, watch},
@@ -18,24 +35,9 @@ use tokio::{
 };
 
 use crate::{
-    RunError, alarms,
-    client::LocalClient,
-    clock::{Clock, ClockWatcher, anchor_file},
-    cluster::{self, ClusterFile, rebuild},
-    config::{Config, ConfiguredSecret},
-    data_dir::{DataDir, DataDirError},
-    disk::RealDisk,
-    freed_memory,
-    host::Host,
-    keys,
-    node_key::NodeKey,
+    RunError, freed_memory,
     notify::Notifier,
-    open_files, platform, settings,
-    shard::{Shard, Threads},
-    startup_gate::StartupGate,
-    temp_dir::TempDir,
     tls::{Certificates, TlsFiles},
-    users::{self, Authenticator, Rules},
 };
 use cluster_node::ClusterNode;
 use listeners::{ListenerDeps, Listeners};
@@ -368,7 +370,7 @@ fn open_data_dir(config: &Config) -> Result<(DataDir, Option<ClusterFile>), Data
 }
 
 fn use_temp_dir(config: &mut Config) -> TempDir {
-    let directory = TempDir::new();
+    let directory = TempDir::random();
     directory.path().clone_into(&mut config.data_dir);
     tracing::info!(data_dir = %config.data_dir.display(), "ephemeral: all data is removed at exit");
     directory

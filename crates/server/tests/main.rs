@@ -24,6 +24,7 @@ mod http_api;
 mod keys;
 mod messages;
 mod monitoring;
+mod public_api;
 mod scripts;
 mod support;
 mod tls;

@@ -44,7 +44,15 @@ pub fn destructive(files: &[SourceFile]) -> Vec<Finding> {
 
 fn is_shown(path: &str) -> bool {
     let crates = [
-        "cli", "client", "engine", "node", "server", "session", "wal",
+        "cli",
+        "client",
+        "engine",
+        "management",
+        "node",
+        "runtime",
+        "server",
+        "session",
+        "wal",
     ];
     let is_source = crates
         .iter()

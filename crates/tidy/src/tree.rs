@@ -39,7 +39,7 @@ pub const TEXT_ENDINGS: &[&str] = &[
 ];
 
 /// The bundled web UI. It contains other projects' code, so the rules read its sources instead.
-const GENERATED_FOLDER: &str = "crates/server/assets/";
+const GENERATED_FOLDER: &str = "crates/management/assets/";
 
 /// Folders that are skipped at any depth.
 const SKIPPED_FOLDERS: &[&str] = &[

@@ -6,7 +6,7 @@ mod storage;
 
 use std::fmt;
 
-use crate::{
+use tanda_runtime::{
     config::{Config, Loaded},
     host::Host,
     keys, open_files, platform,
@@ -91,7 +91,7 @@ fn check_configuration(loaded: &Loaded, report: &mut Report) {
             .err()
             .map(|it| it.to_string()),
     );
-    errors.extend(crate::cluster::secrets::read(config).err());
+    errors.extend(tanda_runtime::cluster::secrets::read(config).err());
     for error in errors {
         report.add(Level::Error, "configuration", error);
     }
@@ -110,7 +110,7 @@ fn check_resources(config: &mut Config, layout: Option<Layout>, report: &mut Rep
     let host = Host {
         memory_bytes: platform::memory_bytes(),
         open_files_max: open_files::limit(),
-        layout: layout.unwrap_or_else(|| crate::volume::Volume::UNKNOWN.layout(None)),
+        layout: layout.unwrap_or_else(|| tanda_runtime::volume::Volume::UNKNOWN.layout(None)),
     };
     match host.fit(config, &mut |it| report.add(Level::Warning, "limits", it)) {
         Ok(_) => {

@@ -2,12 +2,13 @@
 
 use std::{io, net::TcpListener};
 
-use super::{Level, Report};
-use crate::{
+use tanda_runtime::{
     config::{Authenticate, Config, default_listener},
     keys,
-    server::{StartError, sockets},
 };
+
+use super::{Level, Report};
+use crate::server::{StartError, sockets};
 
 /// `is_running` says that a broker uses the data directory, and so presumably the ports.
 pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {

@@ -8,8 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tanda_runtime::{config::Config, data_dir, disk::DirLock, platform, volume::Layout};
+
 use super::{Level, Report};
-use crate::{config::Config, data_dir, disk::DirLock, platform, volume::Layout};
 
 const SYNCS: usize = 21;
 /// A client that waits for each confirm sends fewer than 100 messages a second beyond this.

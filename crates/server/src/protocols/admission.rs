@@ -8,10 +8,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tanda_runtime::shard::Mailbox;
 use tanda_session::Buffers;
 use tokio::time::Instant;
-
-use crate::shard::Mailbox;
 
 /// Smaller requests need no reservation. Reservations are multiples of this size.
 const UNIT_BYTES: usize = 64 << 10;

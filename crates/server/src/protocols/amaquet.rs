@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use tanda_engine::{ConnId, Millis};
-use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, ServerFacts};
+use tanda_runtime::{clock::Clock, connection_limit::ConnectionLimit, platform};
+use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, ServerFacts};
 
 use super::{SessionConfigs, protocol::Protocol, stream::Stream};
-use crate::{clock::Clock, connection_limit::ConnectionLimit, node_key::NodeKey, platform};
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {
@@ -53,19 +53,5 @@ impl ServerFacts for ServerStatistics {
 
     fn memory_bytes(&self) -> u64 {
         platform::resident_bytes().unwrap_or_default()
-    }
-}
-
-impl NodeIdentity for NodeKey {
-    fn node_id(&self) -> &str {
-        self.id()
-    }
-
-    fn public_key(&self) -> [u8; 32] {
-        self.public()
-    }
-
-    fn sign(&self, bytes: &[u8]) -> [u8; 64] {
-        Self::sign(self, bytes)
     }
 }

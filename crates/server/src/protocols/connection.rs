@@ -18,6 +18,12 @@ use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_api::identity;
 use tanda_engine::{Event, Millis, Request};
+use tanda_runtime::{
+    listen::{Busy, ConnectionSlot},
+    registry::Presence,
+    shard::Mailbox,
+    users::Authenticated,
+};
 use tanda_session::{
     Buffers, LeaseGuard, Session, Work,
     login::{Authentication, LoginError},
@@ -38,12 +44,6 @@ use super::{
     protocol::{Protocol, ProtocolService},
     registration::Registration,
     stream::Stream,
-};
-use crate::{
-    listen::{Busy, ConnectionSlot},
-    registry::Presence,
-    shard::Mailbox,
-    users::Authenticated,
 };
 
 /// How often a peer that is blocked by an alarm is checked for a disconnect.

@@ -16,6 +16,13 @@ use hyper::{
     upgrade::{OnUpgrade, Upgraded},
 };
 use hyper_util::rt::TokioIo;
+use tanda_management::http::{
+    Problem, UpgradeEndpoint, UpgradedConnection, check_host, without_port,
+};
+use tanda_runtime::{
+    connection_limit::ConnectionLimit,
+    listen::{ConnectionSlot, Socket},
+};
 use tanda_session::firemq::FireConfig;
 use tanda_wire::firemq::url::websocket_vhost;
 use tokio::sync::watch;
@@ -23,11 +30,6 @@ use tungstenite::handshake::server::create_response_with_body;
 
 use super::{
     MessageLimits, SharedContext, fire::FireOverWeb, stream::Stream, web_socket::WebSocket,
-};
-use crate::{
-    connection_limit::ConnectionLimit,
-    http::{Problem, UpgradeEndpoint, UpgradedConnection, check_host, without_port},
-    listen::{ConnectionSlot, Socket},
 };
 
 /// The WebSocket subprotocol of FireMQ. A browser that offers it fails unless it is selected.

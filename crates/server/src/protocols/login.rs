@@ -9,13 +9,12 @@ use std::{
 };
 
 use tanda_engine::{ClusterView, OwnState};
+use tanda_runtime::users::{Authenticated, Authenticator};
 use tanda_session::login::{Login, LoginError};
 use tokio::{
     sync::{oneshot, watch},
     time::timeout,
 };
-
-use crate::users::{Authenticated, Authenticator};
 
 /// How long a login waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -10,10 +10,10 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
+use tanda_runtime::connection_limit::RejectionCounter;
 use tokio::time::Instant;
 
 use super::admission::Admission;
-use crate::connection_limit::RejectionCounter;
 
 /// A connection that holds less is never closed to free memory.
 const SMALL_BYTES: usize = 64 << 10;

@@ -3,11 +3,7 @@
 use std::{fmt, ops::Deref, sync::Arc, time::Duration};
 
 use tanda_engine::{ConnId, Millis};
-use tanda_session::Session;
-use tokio::sync::watch;
-
-use super::{connection::Connection, memory::ConnectionMemory, stream::Stream};
-use crate::{
+use tanda_runtime::{
     audit::Audit,
     clock::Clock,
     listen::{ConnectionSlot, Service, Socket},
@@ -15,6 +11,10 @@ use crate::{
     shard::Shard,
     users::Authenticator,
 };
+use tanda_session::Session;
+use tokio::sync::watch;
+
+use super::{connection::Connection, memory::ConnectionMemory, stream::Stream};
 
 /// A messaging protocol.
 pub(crate) trait Protocol: fmt::Debug + Send + Sync + 'static {

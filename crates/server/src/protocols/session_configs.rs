@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use tanda_runtime::users::Authenticator;
 use tanda_session::login::Authentication;
-
-use crate::users::Authenticator;
 
 /// The settings of a protocol whose clients need no credentials while authentication is off.
 #[derive(Debug)]

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use tanda_runtime::{listen::Socket, registry::Transport};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf},
     time::timeout,
@@ -15,7 +16,6 @@ use tokio::{
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::web_socket::WebSocket;
-use crate::{listen::Socket, registry::Transport};
 
 /// How long to discard the peer's input after the last response.
 const LINGER: Duration = Duration::from_secs(1);

@@ -19,6 +19,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes, BytesMut, buf::Chain};
+use tanda_runtime::listen::Socket;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tungstenite::{
     Error, Message,
@@ -31,8 +32,6 @@ use tungstenite::{
         },
     },
 };
-
-use crate::listen::Socket;
 
 /// Size of a frame's length prefix.
 const LENGTH_BYTES: usize = 4;

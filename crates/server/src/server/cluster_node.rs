@@ -11,17 +11,7 @@ use std::{
 use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
 use tanda_engine::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
-
-use super::{
-    RunningShard, StartError,
-    recovery::Recovery,
-    sockets::{self, BoundSocket},
-};
-use crate::{
+use tanda_runtime::{
     clock::Clock,
     cluster::{
         ClusterFile,
@@ -33,6 +23,16 @@ use crate::{
     data_dir::DataDirError,
     random, settings,
     shard::Shard,
+};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use super::{
+    RunningShard, StartError,
+    recovery::Recovery,
+    sockets::{self, BoundSocket},
 };
 
 /// How long a leader that shuts down waits for its successor.
@@ -148,7 +148,10 @@ impl ClusterNode {
                 .all(|it| view.leader_of(*it).is_some_and(|id| Some(id) != own_id))
         });
         if timeout(HANDOVER_TIMEOUT, succeeded).await.is_err() {
-            tracing::warn!("no other node took over the leadership in time; stopping anyway");
+            tracing::warn!(
+                target: "tanda_server::cluster",
+                "no other node took over the leadership in time; stopping anyway"
+            );
         }
     }
 
@@ -268,7 +271,7 @@ pub(super) fn check_alone(config: &Config) -> Result<(), DataDirError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Sources, load};
+    use tanda_runtime::config::{Sources, load};
 
     #[test]
     fn clients_get_the_advertised_host_for_a_wildcard_listener() {

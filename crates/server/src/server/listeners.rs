@@ -3,26 +3,28 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_engine::VhostId;
+use tanda_management::http;
+use tanda_runtime::{
+    client::LocalClient,
+    clock::{Clock, ClockWatcher},
+    config::Config,
+    connection_limit::ConnectionLimit,
+    disk::RealDisk,
+    listen::{AcceptLoop, ListenerConfig, TlsConfig, stop_requested},
+    node_key::NodeKey,
+    settings,
+    shard::{NodeMonitor, Shard},
+    startup_gate::StartupGate,
+    users::Authenticator,
+};
 use tanda_session::amaquet::{AmaquetConfig, Dialect};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::sockets::{self, BoundSocket, SocketPair, Sockets};
 use crate::{
-    client::LocalClient,
-    clock::{Clock, ClockWatcher},
-    config::Config,
-    connection_limit::ConnectionLimit,
-    disk::RealDisk,
-    http,
-    listen::{AcceptLoop, ListenerConfig, TlsConfig, stop_requested},
-    node_key::NodeKey,
     protocols::{self, FireEndpoint, MessageLimits, Protocol, SessionConfigs, SharedContext},
-    settings,
-    shard::{NodeMonitor, Shard},
-    startup_gate::StartupGate,
     tls::CertificateUsers,
-    users::Authenticator,
 };
 
 /// Time for connections to finish at shutdown.

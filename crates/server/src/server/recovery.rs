@@ -7,15 +7,15 @@ use std::{
 
 use tanda_cluster::OpenError;
 use tanda_node::{NodeConfig, RecoveryProgress};
-
-use super::StartError;
-use crate::{
+use tanda_runtime::{
     config::Config,
     data_dir::{DataDir, DataDirError},
     disk::RealDisk,
-    notify::Notifier,
     settings,
 };
+
+use super::StartError;
+use crate::notify::Notifier;
 
 /// How often a long recovery reports its progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);

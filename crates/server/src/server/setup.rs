@@ -6,15 +6,15 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use tanda_engine::{ClusterView, OwnState, VhostId};
-use tokio::{sync::watch, time::sleep};
-
-use super::{StartError, listeners::ListenerDeps};
-use crate::{
+use tanda_management::definitions;
+use tanda_runtime::{
     config::ConfiguredSecret,
-    definitions,
     keys::{self, BootstrapError},
     users::{self, GuestRules},
 };
+use tokio::{sync::watch, time::sleep};
+
+use super::{StartError, listeners::ListenerDeps};
 
 /// How long a restarted node holds its clients for an election.
 const QUORUM_WAIT: Duration = Duration::from_secs(3);

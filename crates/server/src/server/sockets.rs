@@ -2,10 +2,10 @@
 
 use std::{io, net::SocketAddr};
 
+use tanda_runtime::config::{Config, default_listener};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::StartError;
-use crate::config::{Config, default_listener};
 
 /// Accept backlog of each listener; the OS may cap it (`net.core.somaxconn`). On overflow the
 /// client retries after a second, which looks like a hung broker, so it must exceed what can arrive
@@ -139,7 +139,7 @@ fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Sources, load};
+    use tanda_runtime::config::{Sources, load};
 
     #[tokio::test]
     async fn a_busy_port_is_an_error_only_if_it_is_configured() {

@@ -3,9 +3,10 @@
 use std::{fmt, io, net::SocketAddr, path::PathBuf};
 
 use tanda_node::OpenError;
+use tanda_runtime::{data_dir::DataDirError, keys::BootstrapError};
 
 use super::sockets::{AMAQUET_NATIVE, CLUSTER};
-use crate::{data_dir::DataDirError, keys::BootstrapError, tls::TlsFileError};
+use crate::tls::TlsFileError;
 
 /// Startup errors.
 #[derive(Debug, thiserror::Error)]

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tanda_runtime::listen::TlsConfig;
 use tokio::{
     sync::{Notify, watch},
     task::spawn_blocking,
@@ -12,7 +13,6 @@ use super::{
     error::TlsFileError,
     files::{Stamps, TlsFiles},
 };
-use crate::listen::TlsConfig;
 
 /// The TLS configuration for new connections.
 #[derive(Debug)]

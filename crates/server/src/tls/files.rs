@@ -19,14 +19,14 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
 };
 use tanda_engine::Millis;
+use tanda_runtime::{
+    config::{ClientAuth, Config},
+    listen::TlsConfig,
+};
 
 use super::{
     error::{TlsFileError, TlsFileProblem},
     validity::{certificate_warning, expiry},
-};
-use crate::{
-    config::{ClientAuth, Config},
-    listen::TlsConfig,
 };
 
 /// Size limit for a certificate chain, key or CA bundle.

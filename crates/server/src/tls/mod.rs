@@ -13,12 +13,12 @@ mod subject;
 mod users;
 mod validity;
 
+use tanda_runtime::config::Config;
+
 pub(crate) use certificates::Certificates;
 pub use error::{TlsFileError, TlsFileProblem};
 pub(crate) use files::TlsFiles;
 pub(crate) use users::CertificateUsers;
-
-use crate::config::Config;
 
 /// Validates the `tls.*` files as startup would, and returns any warnings. Does nothing if no files
 /// are configured.

@@ -1,6 +1,7 @@
 //! Derives user names from a client certificate's subject.
 
 use rustls::pki_types::CertificateDer;
+use tanda_runtime::config::CertificateName;
 use webpki::EndEntityCert;
 use x509_cert::{
     attr::AttributeTypeAndValue,
@@ -9,8 +10,6 @@ use x509_cert::{
         asn1::{Any, AnyRef, BmpString},
     },
 };
-
-use crate::config::CertificateName;
 
 /// Longest user name, in bytes.
 const NAME_BYTES_MAX: usize = 255;

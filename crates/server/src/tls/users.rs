@@ -1,13 +1,13 @@
 //! Maps client certificates to users.
 
 use rustls::pki_types::CertificateDer;
-use tokio::sync::watch;
-
-use super::subject;
-use crate::{
+use tanda_runtime::{
     config::{CertificateName, Config},
     users::Principals,
 };
+use tokio::sync::watch;
+
+use super::subject;
 
 /// Chooses among the spellings of a certificate's subject.
 #[derive(Clone, Debug)]

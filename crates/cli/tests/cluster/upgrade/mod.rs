@@ -4,7 +4,7 @@
 
 mod recording;
 mod tap;
-#[path = "../../../../server/src/cluster/link/tls.rs"]
+#[path = "../../../../runtime/src/cluster/link/tls.rs"]
 mod tls;
 
 use std::{collections::BTreeSet, env, path::PathBuf, time::Duration};

@@ -4,13 +4,11 @@
 use std::{io, mem, sync::Arc};
 
 use tanda_engine::Millis;
+use tanda_runtime::users::{Authenticated, Renewal};
 use tanda_session::Session;
 
 use super::Connection;
-use crate::{
-    protocols::protocol::Protocol,
-    users::{Authenticated, Renewal},
-};
+use crate::protocols::protocol::Protocol;
 
 impl<P: Protocol> Connection<P> {
     /// Applies the changes that are broadcast to all connections.

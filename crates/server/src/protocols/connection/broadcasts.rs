@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use tanda_engine::{ClusterView, ConnId};
-use tokio::sync::watch;
-
-use crate::{
+use tanda_runtime::{
     alarms::Alarms,
     shard::{BroadcastGuard, DeletedVhosts, Mailbox, Shard},
     users::Principals,
 };
+use tokio::sync::watch;
 
 pub(super) struct Broadcasts {
     /// Wakes the task when one of the watch channels below changes.

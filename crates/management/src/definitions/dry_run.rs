@@ -1,0 +1,164 @@
+//! Applies definitions to an in-memory engine, so that a check finds what startup would reject.
+
+use std::{
+    pin::pin,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use tanda_api::definitions::Export;
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Lsn, Millis, NewUser,
+    NullJournal, PasswordChange, Replica, ReplyTo, Request, ScriptOutcome, User, UserRequest,
+    UserTable,
+};
+use tanda_runtime::{
+    client::{ClientError, reply_to},
+    config::Config,
+    script::check,
+    settings,
+};
+use tanda_script::Host;
+
+use super::{
+    Definitions, ReadUser,
+    load::load_into,
+    read,
+    report::Report,
+    target::{Admin, Target, unanswered},
+};
+
+const NOW: Millis = Millis(0);
+
+/// Reports what an import would do to a broker whose definitions are `current`. This blocks.
+///
+/// # Errors
+/// If the in-memory engine fails, which is a bug.
+pub(crate) fn dry_run(
+    config: &Config,
+    current: &Export,
+    cluster_version: u16,
+    definitions: Definitions,
+) -> Result<Report, String> {
+    let mut copy = DryRun::of(config)?;
+    let current = serde_json::to_vec(current).map_err(|error| error.to_string())?;
+    copy.load(read(&current, None)?).map_err(unanswered)?;
+    copy.cluster_version = cluster_version;
+    copy.load(definitions).map_err(unanswered)
+}
+
+/// An engine whose records are discarded.
+pub(super) struct DryRun {
+    engine: Engine,
+    journal: NullJournal,
+    script_limits: tanda_script::Limits,
+    users: Option<Arc<UserTable>>,
+    /// Set when the real broker has a data directory, whose objects this engine lacks.
+    pub(super) is_incomplete: bool,
+    pub(super) cluster_version: u16,
+}
+
+impl DryRun {
+    /// An empty broker with the limits of `config`.
+    pub(super) fn of(config: &Config) -> Result<Self, String> {
+        Self::new(settings::node(config, 0).engine, settings::scripts(config))
+    }
+
+    /// # Errors
+    /// When the engine does not start, which is a bug.
+    pub(super) fn new(
+        config: EngineConfig,
+        script_limits: tanda_script::Limits,
+    ) -> Result<Self, String> {
+        let mut journal = NullJournal(Lsn(0));
+        let started = Engine::start(Replica::new(config), NOW, &mut journal);
+        let engine = started.map_err(|error| error.problem)?;
+        Ok(Self {
+            engine,
+            journal,
+            script_limits,
+            users: None,
+            is_incomplete: false,
+            cluster_version: tanda_engine::CLUSTER_VERSION,
+        })
+    }
+
+    /// Adds a user that startup creates before loading the definitions.
+    pub(super) fn add_user(&mut self, name: &str) {
+        let user = NewUser {
+            name: name.to_owned(),
+            password: PasswordChange::Remove,
+            tags: None,
+        };
+        self.handle(AdminRequest::User(UserRequest::Put(Box::new(user))));
+    }
+
+    /// Adds a virtual host that startup creates before loading the definitions.
+    pub(super) fn add_vhost(&mut self, name: &str) {
+        let name = name.to_owned();
+        self.handle(AdminRequest::CreateVhost { name });
+    }
+
+    pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, ClientError> {
+        // The import never blocks here, so it needs no runtime.
+        let mut import = pin!(load_into(definitions, self));
+        let mut cx = Context::from_waker(Waker::noop());
+        loop {
+            if let Poll::Ready(report) = import.as_mut().poll(&mut cx) {
+                return report;
+            }
+        }
+    }
+
+    fn handle(&mut self, request: AdminRequest) -> Option<AdminReply> {
+        let reply = ReplyTo {
+            conn: ConnId(0),
+            token: 0,
+        };
+        let request = Request::Admin { reply, request };
+        let mut out = Vec::new();
+        self.engine
+            .handle(NOW, &mut self.journal, request, &mut out);
+        let mut jobs = Vec::new();
+        self.engine.take_script_jobs(&mut jobs);
+        for job in jobs {
+            let outcome = ScriptOutcome::Checked(check(&Host::new(self.script_limits), &job));
+            let job = Box::new(job);
+            let done = Request::ScriptDone { job, outcome };
+            self.engine.handle(NOW, &mut self.journal, done, &mut out);
+        }
+        while self.engine.run(NOW, &mut self.journal, &mut out) {}
+        self.users = self.engine.take_users().or_else(|| self.users.take());
+        out.into_iter().find_map(|output| {
+            let Event::Admin { reply, .. } = output.event else {
+                return None;
+            };
+            Some(*reply)
+        })
+    }
+}
+
+impl Admin for DryRun {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
+        let reply = self.handle(call.into_request());
+        reply_to::<C>(reply.ok_or(ClientError::Stopped)?)
+    }
+
+    fn cluster_version(&self) -> u16 {
+        self.cluster_version
+    }
+}
+
+impl Target for DryRun {
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError> {
+        Ok(user.new)
+    }
+
+    fn user(&self, name: &str) -> Option<Arc<User>> {
+        self.users.as_ref()?.find(name).cloned()
+    }
+
+    fn is_incomplete(&self) -> bool {
+        self.is_incomplete
+    }
+}

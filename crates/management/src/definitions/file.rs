@@ -1,0 +1,79 @@
+//! The `load_definitions` file: loaded at every start, and checked by `check-config`.
+
+use std::{fs, path::Path};
+
+use tanda_runtime::config::Config;
+
+use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
+
+/// What startup would report about the definitions file.
+#[derive(Debug, Default)]
+pub struct DefinitionsCheck {
+    /// Entries that would fail, each with the reason.
+    pub refused: Vec<String>,
+    /// Entries and settings that would be left out, each with the reason.
+    pub skipped: Vec<String>,
+}
+
+/// Imports the file that `load_definitions` names into a broker in memory. The data directory is
+/// not opened, so a conflict with an object in it is not found.
+///
+/// # Errors
+/// Why the file would keep the broker from starting.
+pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
+    let Some(path) = &config.load_definitions else {
+        return Ok(DefinitionsCheck::default());
+    };
+    let definitions = read_file(path).map_err(|problem| {
+        let path = path.display();
+        format!("cannot load {path} (load_definitions): {problem}")
+    })?;
+    let mut dry_run = DryRun::of(config)?;
+    dry_run.is_incomplete = fs::read_dir(&config.data_dir).is_ok_and(|mut it| it.next().is_some());
+    let first = config.default_user.clone().unwrap_or_default();
+    dry_run.add_user(&first.name);
+    dry_run.add_vhost(&first.vhost);
+    dry_run.add_vhost(&config.fila_vhost);
+    for user in &config.users {
+        dry_run.add_user(&user.name);
+        for permissions in &user.permissions {
+            dry_run.add_vhost(&permissions.vhost);
+        }
+    }
+    let report = dry_run.load(definitions).map_err(unanswered)?;
+    Ok(DefinitionsCheck {
+        refused: report.refused.lines(),
+        skipped: report.skipped.lines(),
+    })
+}
+
+/// Imports a file and logs every entry that is not imported.
+///
+/// # Errors
+/// When the file is not a definitions document, a failed entry leaves access in force that the
+/// file meant to replace, or the broker does not answer.
+pub async fn load_file(path: &Path, broker: Broker<'_>) -> Result<(), String> {
+    // No client is served yet, so blocking on the disk delays no client.
+    let definitions = read_file(path)?;
+    let report = load(definitions, broker).await.map_err(unanswered)?;
+    for skipped in report.skipped.lines() {
+        tanda_runtime::log!(warn, "load_definitions: skipped: {skipped}");
+    }
+    for refused in report.refused.lines() {
+        tanda_runtime::log!(error, "load_definitions: refused: {refused}");
+    }
+    if report.stale_access.count() > 0 {
+        let (stale, refused) = (report.stale_access.lines(), report.refused.lines());
+        let (stale, refused) = (stale.join("; "), refused.join("; "));
+        return Err(format!("{stale}; correct the refused entries: {refused}"));
+    }
+    let (skipped, refused) = (report.skipped.count(), report.refused.count());
+    tanda_runtime::log!(info, file = %path.display(), skipped, refused, "loaded the definitions");
+    Ok(())
+}
+
+fn read_file(path: &Path) -> Result<Definitions, String> {
+    let mut definitions = read(&fs::read(path).map_err(|error| error.to_string())?, None)?;
+    definitions.origin.is_startup = true;
+    Ok(definitions)
+}

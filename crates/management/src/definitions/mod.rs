@@ -1,0 +1,127 @@
+//! Definitions: virtual hosts, users, permissions, limits, policies, exchanges, queues and bindings
+//! in one JSON document, as RabbitMQ exports and imports them.
+//!
+//! `read` turns a document into [`Definitions`] and `load` applies them. Existing objects stay, so
+//! the same document can be loaded again. A bad entry fails with those that are unsafe without it,
+//! and everything that is not applied is named in the [`Report`].
+
+mod arguments;
+mod configured;
+mod document;
+mod dry_run;
+mod entry;
+mod export;
+mod fila;
+mod file;
+pub(crate) mod global;
+pub(crate) mod limits;
+mod load;
+pub(crate) mod metadata;
+pub(crate) mod policy;
+mod read;
+mod refusal;
+mod report;
+mod routes;
+mod target;
+#[cfg(test)]
+mod tests;
+mod unsupported;
+
+pub(crate) use arguments::{decode as arguments_json, encode as arguments_table};
+pub use configured::{ensure_users, ensure_vhost};
+pub use document::parse_definitions;
+pub(crate) use dry_run::dry_run;
+pub(crate) use export::{export, export_vhost};
+pub use file::load_file;
+pub use file::{DefinitionsCheck, check_definitions};
+pub(crate) use load::load;
+pub(crate) use read::read;
+pub(crate) use report::Report;
+pub use target::Broker;
+
+use std::collections::BTreeSet;
+
+use tanda_engine::{
+    BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
+    NewVhostPermissions,
+    manage::{
+        policy::{PolicyEntry, SetParameter},
+        quotas::ChangeQuota,
+    },
+};
+
+use fila::FilaQueue;
+use metadata::MetadataChange;
+use policy::{import::Origin, scope::Scope};
+
+/// The version of RabbitMQ whose formats Tanda follows.
+pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
+
+/// The valid entries of a document, and what is known about the others.
+#[derive(Debug, Default)]
+pub(crate) struct Definitions {
+    vhosts: Vec<Item<(String, MetadataChange)>>,
+    users: Vec<Item<ReadUser>>,
+    permissions: Vec<Item<NewVhostPermissions>>,
+    topic_permissions: Vec<Item<NewTopicPermissions>>,
+    exchanges: Vec<Item<InVhost<ExchangeSpec>>>,
+    queues: Vec<Item<InVhost<Queue>>>,
+    bindings: Vec<Item<InVhost<BindingSpec>>>,
+    /// Policies and operator policies.
+    policies: Vec<Item<InVhost<PolicyEntry>>>,
+    global_parameters: Vec<Item<SetParameter>>,
+    limits: Vec<Item<ChangeQuota>>,
+    origin: Origin,
+    failed: FailedEntries,
+    report: Report,
+}
+
+/// A valid entry and its label in the report.
+#[derive(Debug)]
+struct Item<T> {
+    label: String,
+    value: T,
+}
+
+/// An object with the name of its virtual host, whose id is not known yet.
+type InVhost<T> = (String, T);
+
+/// A queue entry.
+#[derive(Debug)]
+enum Queue {
+    Declared(DeclareQueue),
+    Fila(Box<FilaQueue>),
+}
+
+/// A user entry.
+#[derive(Debug)]
+struct ReadUser {
+    new: NewUser,
+    /// A password that has not been hashed yet.
+    password: Option<String>,
+}
+
+/// The failed entries without which a permission or a policy would do more than the document
+/// intends.
+#[derive(Debug, Default)]
+struct FailedEntries {
+    users: BTreeSet<String>,
+    /// The user and virtual host of each permission.
+    permissions: BTreeSet<(String, String)>,
+    /// The user and virtual host of each topic permission. `None` matches any.
+    topics: BTreeSet<(Option<String>, Option<String>)>,
+    /// Each policy with its virtual host. `None` matches any.
+    policies: Vec<Item<(Option<String>, Scope)>>,
+    /// The exchanges, the queues and the sources of the bindings that could not be read.
+    topology: Vec<InVhost<Destination>>,
+}
+
+impl FailedEntries {
+    fn has_topic(&self, user: &str, vhost: &str) -> bool {
+        let or_any = |name: &str| [Some(name.to_owned()), None];
+        or_any(user).into_iter().any(|user| {
+            let mut scopes = or_any(vhost).into_iter();
+            scopes.any(|vhost| self.topics.contains(&(user.clone(), vhost)))
+        })
+    }
+}

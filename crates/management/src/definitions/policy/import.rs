@@ -1,0 +1,243 @@
+//! Imports the policies of one virtual host together.
+//!
+//! Every object ends with the policy that it had or the one that the document gives it. A refusal
+//! therefore extends to each policy that could break this rule.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::{
+    PolicyKind, VhostId,
+    manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX},
+};
+use tanda_runtime::client::ClientError;
+
+use super::{
+    reach::RabbitVersion,
+    scope::{LIMIT_KEYS, Scope},
+    store,
+};
+use crate::definitions::{
+    Item,
+    report::{Report, quote},
+    routes::BrokenRoutes,
+    target::Admin,
+};
+
+/// Where a document comes from.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::definitions) struct Origin {
+    pub(in crate::definitions) rabbit: Option<RabbitVersion>,
+    /// The document is `load_definitions`, which every start imports again.
+    pub(in crate::definitions) is_startup: bool,
+}
+
+/// The changes to the policies of one virtual host.
+pub(in crate::definitions) struct PolicyImport<'a> {
+    /// By kind and rank.
+    changes: Vec<Change>,
+    stored: BTreeMap<(PolicyKind, String), Scope>,
+    report: &'a mut Report,
+}
+
+struct Change {
+    label: String,
+    entry: PolicyEntry,
+    scope: Scope,
+    /// The scope of the stored policy, if the change gives it another.
+    former: Option<Scope>,
+    /// Says how the policy keeps the reach that it has in RabbitMQ.
+    note: Option<String>,
+}
+
+impl<'a> PolicyImport<'a> {
+    pub(in crate::definitions) fn new(
+        items: Vec<Item<PolicyEntry>>,
+        stored: &[PolicyEntry],
+        origin: Origin,
+        report: &'a mut Report,
+    ) -> Self {
+        let key = |it: &PolicyEntry| (it.kind, it.policy.name.clone());
+        let mut newest = BTreeMap::new();
+        for item in items {
+            if let Some(earlier) = newest.insert(key(&item.value), item) {
+                report
+                    .skipped
+                    .add(&earlier.label, "a later entry has the same name");
+            }
+        }
+        let mut changes = Vec::new();
+        for Item {
+            label,
+            value: mut entry,
+        } in newest.into_values()
+        {
+            let old = stored.iter().find(|it| it.id() == entry.id());
+            // With another reach, a restart could put stored messages under another policy.
+            let keeps_stored = origin.is_startup && old == Some(&entry);
+            let mut note = origin.rabbit.and_then(|it| it.keep_reach(&mut entry));
+            if keeps_stored && note.is_some() {
+                note = Some(STORED_REACH.to_owned());
+            }
+            let scope = Scope::of(&entry);
+            let former = old.map(Scope::of).filter(|it| !it.is_same(&scope));
+            let change = Change {
+                label,
+                entry,
+                scope,
+                former,
+                note,
+            };
+            if keeps_stored || old == Some(&change.entry) {
+                change.count_in(report);
+            } else {
+                changes.push(change);
+            }
+        }
+        changes.sort_by(|a, b| (a.scope.kind, a.scope.rank()).cmp(&(b.scope.kind, b.scope.rank())));
+        let count = changes.len();
+        if count > SCOPE_PARAMETERS_MAX {
+            let reason = format!(
+                "a virtual host may have {SCOPE_PARAMETERS_MAX} policies, not {count}; use fewer"
+            );
+            changes
+                .drain(..)
+                .for_each(|it| report.refused.add(&it.label, &reason));
+        }
+        let stored = stored.iter().map(|it| (key(it), Scope::of(it))).collect();
+        Self {
+            changes,
+            stored,
+            report,
+        }
+    }
+
+    /// Refuses the changes that depend on a refused policy, directly or through each other.
+    pub(in crate::definitions) fn withhold_for(&mut self, label: &str, refused: &Scope) {
+        let mut withheld = self.take_dependents(label, refused);
+        while let Some(next) = withheld.pop() {
+            withheld.extend(self.take_dependents(&next.label, &next.scope));
+        }
+    }
+
+    /// Refuses the limits that would dead-letter messages to a route with a refused entry.
+    pub(in crate::definitions) fn withhold_unrouted(&mut self, vhost: &str, routes: &BrokenRoutes) {
+        let entries = self.changes.iter().map(|it| &it.entry);
+        let affected = entries.filter(|it| routes.affects(vhost, &it.policy.definition));
+        let policies: Vec<_> = affected.map(Scope::of).collect();
+        let queues = routes.affected_queues(vhost);
+        let withheld = self.take(|it| {
+            if !it.has_limit() {
+                return None;
+            }
+            let combines = |other: &&Scope| match other.kind == it.scope.kind {
+                true => other.name == it.scope.name,
+                false => other.may_overlap(&it.scope),
+            };
+            let owner = match policies.iter().find(combines) {
+                Some(policy) => format!("policy {}", quote(&policy.name)),
+                None => format!(
+                    "queue {}",
+                    quote(queues.iter().find(|name| it.scope.names().contains(name))?)
+                ),
+            };
+            Some(format!(
+                "an entry on the dead-letter route of {owner} was refused"
+            ))
+        });
+        for it in withheld {
+            self.withhold_for(&it.label, &it.scope);
+        }
+    }
+
+    /// Stores the remaining changes, and returns those that the broker accepted.
+    pub(in crate::definitions) async fn store(
+        mut self,
+        client: &mut impl Admin,
+        vhost: VhostId,
+    ) -> Result<Vec<PolicyEntry>, ClientError> {
+        let one_by_one =
+            client.cluster_version() < store::ENTRIES_VERSION && self.is_safe_in_order();
+        let mut accepted = Vec::new();
+        while !self.changes.is_empty() {
+            let count = if one_by_one { 1 } else { self.changes.len() };
+            let batch: Vec<_> = self.changes.drain(..count).collect();
+            let entries = batch.iter().map(|it| it.entry.clone()).collect();
+            let result = store::set(client, vhost, entries).await?;
+            for it in batch {
+                if let Err(error) = &result {
+                    self.report.refused.add(&it.label, &error.text);
+                    self.withhold_for(&it.label, &it.scope);
+                } else {
+                    it.count_in(self.report);
+                    accepted.push(it.entry);
+                }
+            }
+        }
+        Ok(accepted)
+    }
+
+    /// Whether storing the changes one by one takes each object straight to its final policies.
+    fn is_safe_in_order(&self) -> bool {
+        let mut pairs = self
+            .changes
+            .iter()
+            .flat_map(|a| self.changes.iter().map(move |b| (a, b)));
+        self.changes.iter().all(|it| it.former.is_none())
+            && pairs.all(|(a, b)| a.scope.kind == b.scope.kind || !a.scope.may_overlap(&b.scope))
+    }
+
+    fn take_dependents(&mut self, label: &str, refused: &Scope) -> Vec<Change> {
+        // The stored version of the refused policy stays in force. One check against it suffices.
+        let kept = self.stored.remove(&(refused.kind, refused.name.clone()));
+        self.take(|it| {
+            let overlaps = |scope: &Scope| scope.may_overlap(refused);
+            let overlaps_kept =
+                |scope: &Scope| kept.as_ref().is_some_and(|it| it.may_overlap(scope));
+            let relation = if it.scope.kind != refused.kind {
+                (refused.sets_outcome && it.has_limit() && overlaps(&it.scope))
+                    .then_some("its limits would apply without")?
+            } else if it.scope.name == refused.name
+                || refused.rank() < it.scope.rank() && overlaps(&it.scope)
+            {
+                "it could take the place of"
+            } else {
+                it.former
+                    .as_ref()
+                    .filter(|it| overlaps(it) || overlaps_kept(it))?;
+                "its former queues and exchanges could depend on"
+            };
+            Some(format!("{relation} the refused entry {label}"))
+        })
+    }
+
+    /// Removes and reports the changes for which `reason` returns a text.
+    fn take(&mut self, reason: impl Fn(&Change) -> Option<String>) -> Vec<Change> {
+        let refuse = |it: &mut Change| {
+            let reason = reason(it).map(|text| format!("not applied, because {text}"));
+            reason
+                .inspect(|text| self.report.refused.add(&it.label, text))
+                .is_some()
+        };
+        self.changes.extract_if(.., refuse).collect()
+    }
+}
+
+impl Change {
+    fn has_limit(&self) -> bool {
+        self.entry.policy.has_any(&LIMIT_KEYS)
+    }
+
+    fn count_in(&self, report: &mut Report) {
+        let list = match self.entry.kind {
+            PolicyKind::Regular => "policies",
+            PolicyKind::Operator => "operator_policies",
+        };
+        *report.imported.entry(list).or_default() += 1;
+        if let Some(note) = &self.note {
+            report.skipped.add(&self.label, note);
+        }
+    }
+}
+
+const STORED_REACH: &str = "the stored policy still matches other queue types than in RabbitMQ; \
+                            `tanda definitions import` changes that";

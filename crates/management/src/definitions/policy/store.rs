@@ -1,0 +1,74 @@
+//! Reads and writes policies with the requests that the cluster's version allows.
+
+use tanda_engine::{
+    PolicyKind, TopologyCode, TopologyError, VhostId,
+    manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
+};
+use tanda_runtime::client::ClientError;
+
+use crate::definitions::target::Admin;
+
+/// The cluster version that stores queue types, and several policies at once.
+pub(super) const ENTRIES_VERSION: u16 = 2;
+
+/// The policies and operator policies of a virtual host.
+///
+/// # Errors
+/// If the broker does not reply.
+pub(crate) async fn list(
+    client: &mut impl Admin,
+    vhost: VhostId,
+) -> Result<Vec<PolicyEntry>, ClientError> {
+    if client.cluster_version() >= ENTRIES_VERSION {
+        return client.ask(ListPolicyEntries { vhost }).await;
+    }
+    let (mut all, vhost) = (Vec::new(), Some(vhost));
+    for kind in [PolicyKind::Operator, PolicyKind::Regular] {
+        let listed = client.ask(ListPolicies { vhost, kind }).await?;
+        all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
+    }
+    Ok(all)
+}
+
+/// Stores all of the policies or none, and returns whether one is new.
+///
+/// # Errors
+/// If the broker does not reply.
+pub(crate) async fn set(
+    client: &mut impl Admin,
+    vhost: VhostId,
+    entries: Vec<PolicyEntry>,
+) -> Result<Result<bool, TopologyError>, ClientError> {
+    if client.cluster_version() >= ENTRIES_VERSION {
+        return client.ask(SetPolicies { vhost, entries }).await;
+    }
+    let feature = match <[_; 1]>::try_from(entries) {
+        Ok(
+            [
+                PolicyEntry {
+                    kind,
+                    policy,
+                    queue_types: None,
+                },
+            ],
+        ) => {
+            return client
+                .ask(SetPolicy {
+                    vhost,
+                    kind,
+                    policy,
+                })
+                .await;
+        }
+        Ok(_) => "limit a policy to some queue types",
+        Err(_) => "change these policies together",
+    };
+    let text = format!(
+        "the cluster cannot {feature} until its upgrade is complete; run `tanda cluster finalize` \
+         first"
+    );
+    Ok(Err(TopologyError {
+        code: TopologyCode::PreconditionFailed,
+        text,
+    }))
+}

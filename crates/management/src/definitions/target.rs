@@ -1,0 +1,98 @@
+//! What an import is applied to: the running broker, or a dry run.
+
+use std::sync::Arc;
+
+use tanda_engine::{AdminCall, NewUser, PasswordChange, User};
+use tanda_runtime::{
+    client::{ClientError, LocalClient},
+    users::Authenticator,
+};
+
+use super::ReadUser;
+
+/// Answers admin requests.
+pub(crate) trait Admin {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError>;
+
+    fn cluster_version(&self) -> u16;
+}
+
+impl Admin for LocalClient {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
+        Self::ask(self, call).await
+    }
+
+    fn cluster_version(&self) -> u16 {
+        Self::cluster_version(self)
+    }
+}
+
+/// Receives the requests of an import.
+pub(super) trait Target: Admin {
+    /// Hashes the user's password.
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError>;
+
+    fn user(&self, name: &str) -> Option<Arc<User>>;
+
+    /// Whether an object that the target lacks may exist in the real broker.
+    fn is_incomplete(&self) -> bool;
+}
+
+/// The running broker.
+#[derive(Clone, Copy, Debug)]
+pub struct Broker<'a> {
+    /// Applies the entries.
+    pub client: &'a LocalClient,
+    /// Hashes and checks the users' passwords.
+    pub authenticator: &'a Authenticator,
+}
+
+impl Admin for Broker<'_> {
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
+        self.client.ask(call).await
+    }
+
+    fn cluster_version(&self) -> u16 {
+        self.client.cluster_version()
+    }
+}
+
+impl Target for Broker<'_> {
+    /// A password that the user already has is kept, so that its connections stay open.
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, ClientError> {
+        let ReadUser { mut new, password } = user;
+        let authenticator = self.authenticator;
+        let newest = authenticator.newest();
+        let before = newest.users.find(&new.name);
+        if let Some(password) = password {
+            if !authenticator.is_right(&new.name, password.as_bytes()).await {
+                let hash = authenticator.hash(password.into_bytes()).await;
+                new.password = PasswordChange::Set(hash.ok_or(ClientError::Busy)?);
+            }
+        } else if let (PasswordChange::Set(hash), Some(before)) = (&new.password, before)
+            && Authenticator::is_rehash_of(before, hash)
+        {
+            new.password = PasswordChange::Keep;
+        }
+        Ok(new)
+    }
+
+    fn user(&self, name: &str) -> Option<Arc<User>> {
+        self.authenticator.newest().users.find(name).cloned()
+    }
+
+    fn is_incomplete(&self) -> bool {
+        false
+    }
+}
+
+/// Describes a failed request, for a startup error.
+pub(super) fn unanswered(error: ClientError) -> String {
+    let reason = match error {
+        ClientError::Busy => "the broker is overloaded",
+        ClientError::Stopped => "the broker does not respond",
+        ClientError::StorageFailed => "the broker cannot write its log",
+        ClientError::Unavailable(outcome) => return outcome.to_string(),
+    };
+    reason.to_owned()
+}

@@ -1,0 +1,153 @@
+//! Turns the engine's explanation of a queue into findings: the cause, the object responsible, and
+//! when or how it ends. The API, the CLI and the web UI all show these sentences.
+//!
+//! Advice never removes a message. `docs/troubleshooting.md` lists the codes.
+
+mod arrivals;
+mod consumers;
+mod dead_letters;
+pub(crate) mod memory;
+mod message;
+mod policy;
+mod quotas;
+mod text;
+mod waiting;
+
+use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
+use tanda_api::redrive::Job;
+use tanda_engine::{ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation};
+use tanda_runtime::alarms::Alarms;
+use tanda_text::{ahead, counted, grouped};
+
+use self::text::{Commands, quoted};
+
+/// What the caller may see.
+pub(crate) trait Visibility {
+    /// Whether the caller may consume from a queue, or bind to an exchange, of this name.
+    fn can_read(&self, name: &str) -> bool;
+
+    /// The name of a connection, if it is the caller's own or the caller may monitor the broker.
+    fn connection_name(&self, conn: ConnId) -> Option<String>;
+}
+
+/// Everything that findings are derived from.
+pub(crate) struct Facts<'a> {
+    pub(crate) queue: &'a QueueExplanation,
+    pub(crate) vhost: &'a str,
+    /// Whether the CLI's queue commands select the virtual host without `--vhost`.
+    pub(crate) is_default_vhost: bool,
+    pub(crate) alarms: Alarms,
+    /// The virtual host's publish rate, if it is at its limit.
+    pub(crate) reached_rate: Option<tanda_engine::QuotaExceeded>,
+    /// The running redrives of the virtual host.
+    pub(crate) redrives: &'a [Job],
+    pub(crate) now: Millis,
+    pub(crate) visibility: &'a dyn Visibility,
+}
+
+/// The findings of a queue, or of its message `id`, most important first.
+pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding> {
+    if let Some((id, status)) = id.zip(facts.queue.message.as_ref()) {
+        return message::findings(facts, id, status);
+    }
+    let parts = [
+        memory::findings(facts),
+        consumers::findings(facts),
+        waiting::findings(facts),
+        arrivals::findings(facts),
+        quotas::findings(facts),
+        dead_letters::findings(facts),
+        policy::findings(facts),
+    ];
+    let mut findings = parts.concat();
+    findings.sort_by_key(|it| match it.severity {
+        Severity::Critical => 0,
+        Severity::Warning => 1,
+        Severity::Ok => 2,
+        // Messages in flight are normal, and do not explain why others wait.
+        Severity::Info if it.code == "in_flight" => 4,
+        Severity::Info | Severity::Other(_) => 3,
+    });
+    findings
+}
+
+/// How many messages wait, by state.
+pub(crate) fn summary(queue: &QueueExplanation) -> String {
+    let counts = &queue.counts;
+    let states = [
+        (counts.ready, "ready"),
+        (counts.in_flight, "in flight"),
+        (counts.delayed, "delayed"),
+        (counts.throttled, "throttled"),
+        (counts.behind, "behind the head of an ordering group"),
+        (counts.unclassified, "parked"),
+        (counts.stopped, "behind a parked message"),
+        (counts.dead_lettering, "being dead-lettered"),
+    ];
+    let states = states.into_iter().filter(|(count, _)| *count > 0);
+    let states = states.map(|(count, state)| format!("{} {state}", grouped(count)));
+    let states = states.collect::<Vec<_>>().join(", ");
+    let colon = if states.is_empty() { "" } else { ": " };
+    let total = counts.depth + counts.in_flight + counts.dead_lettering;
+    let (name, total) = (quoted(&queue.name), counted(total, "message"));
+    format!("Queue {name} holds {total}{colon}{states}.")
+}
+
+impl Facts<'_> {
+    fn details(&self) -> &ExplanationDetails {
+        &self.queue.details
+    }
+
+    const fn commands(&self) -> Commands<'_> {
+        Commands {
+            vhost: self.vhost,
+            is_default_vhost: self.is_default_vhost,
+        }
+    }
+
+    /// "in 12.3 s (at ...)", or "now".
+    fn when(&self, at: Millis) -> String {
+        ahead(at.0, self.now.0)
+    }
+
+    const fn age_ms(&self, since: Millis) -> u64 {
+        self.now.0.saturating_sub(since.0)
+    }
+}
+
+/// A finding under construction.
+#[must_use]
+struct Draft(Finding);
+
+impl Draft {
+    fn new(code: &str, severity: Severity, cause: impl Into<String>) -> Self {
+        Self(Finding {
+            code: code.to_owned(),
+            severity,
+            cause: cause.into(),
+            ..Finding::default()
+        })
+    }
+
+    fn object(mut self, kind: ObjectKind, name: impl ToString) -> Self {
+        let name = name.to_string();
+        self.0.object = Some(Object { kind, name });
+        self
+    }
+
+    fn advice(mut self, advice: impl Into<String>) -> Self {
+        self.0.advice = Some(advice.into());
+        self
+    }
+
+    /// A time of zero stands for "now" in the engine, and is left out.
+    fn ends_at(mut self, at: Option<Millis>) -> Self {
+        self.0.ends_at_ms = at.map(|at| at.0).filter(|at| *at > 0);
+        self
+    }
+
+    fn ends(mut self, ends: impl Into<String>) -> Finding {
+        self.0.ends = ends.into();
+        self.0
+    }
+}

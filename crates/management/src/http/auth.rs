@@ -1,0 +1,435 @@
+//! Authenticates HTTP requests: an API key as `Authorization: Bearer KEY` or as the password of
+//! `Basic` with any user name, or a user's name and password with `Basic`. The web UI sends a
+//! session cookie instead.
+//!
+//! Credentials that are presented are always checked. The request then has their permissions,
+//! unless it would have full access without them: authentication is off and the `Host` is known.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use axum::{
+    extract::{Extension, FromRequestParts, Request, State},
+    http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use tanda_engine::{Caller, CredentialError, Permission, Subject};
+use tanda_runtime::{audit::Attempt, config::Config, users::GUEST};
+use tanda_session::{
+    audit::{AuditEvent, AuditOutcome},
+    fila::Authentication,
+    login::{Login, LoginError, Password, Proof},
+};
+use tanda_wire::base64;
+
+use super::{
+    Api, ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
+    problem::Problem, tenant_requests,
+};
+
+/// The health endpoint, which process supervisors can call without credentials.
+pub(super) const OPEN_PATH: &str = "/api/tanda/health";
+
+/// The client's address.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Peer(pub(super) Option<SocketAddr>);
+
+/// Adds an [`AuthContext`] to the request, or rejects it.
+pub(super) async fn authenticate(
+    State(state): Api,
+    Extension(Peer(peer)): Extension<Peer>,
+    Extension(activity): Extension<Arc<Activity>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path();
+    let unknown_host = request.extensions().get::<UnknownHost>();
+    let is_off = state.authenticator.authentication() == Authentication::Off;
+    let is_unrestricted = is_off && unknown_host.is_none();
+    let unknown_host = unknown_host.filter(|_| !is_health_check(path)).cloned();
+    let is_open = is_off || path == OPEN_PATH;
+    let presented = presented(request.headers());
+    let anyone = || Principal::Caller(Caller::Anyone, state.authenticator.grants_vhost());
+    let mut login = None;
+    let principal = match &presented {
+        None if is_open && unknown_host.is_none() => Ok(anyone()),
+        None => resume(&state, peer, request.headers()).await,
+        Some(presented)
+            if unknown_host.is_some()
+                && presented.is_default_login()
+                && !is_guest_public(&state.config) =>
+        {
+            Err(AuthError::Rejected(CredentialError::Unknown))
+        }
+        Some(presented) if is_unrestricted => {
+            let found = find(&state, peer, presented, &activity).await;
+            found
+                .map(|it| login = it.user_name().map(str::to_owned))
+                .or_else(AuthError::unless_correct)
+                .map(|()| anyone())
+        }
+        Some(presented) => find(&state, peer, presented, &activity).await,
+    };
+    match principal {
+        Ok(principal) => {
+            let _permit = match tenant_requests::admit(&state, &principal, &activity).await {
+                Ok(permit) => permit,
+                Err(problem) => return problem.into_response(),
+            };
+            let auth = AuthContext {
+                state,
+                peer,
+                login: login.or_else(|| principal.user_name().map(str::to_owned)),
+                principal,
+            };
+            request.extensions_mut().insert(auth);
+            next.run(request).await
+        }
+        Err(AuthError::Rejected(_)) if presented.is_none() && login::is_optional(&request) => {
+            next.run(request).await
+        }
+        Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
+            audit_denial(&state, peer, &request, error);
+            let is_ui = cookie::is_from_ui(request.headers());
+            // The UI shows its login page on 401, also under a service name.
+            let unknown_host = unknown_host.filter(|_| !is_ui || presented.is_some());
+            let mut response = match unknown_host {
+                Some(host) => host.problem().into_response(),
+                None => unauthorized(error, presented.as_ref()),
+            };
+            if is_ui {
+                // A `Basic` challenge would open the browser's own password prompt.
+                response.headers_mut().remove(header::WWW_AUTHENTICATE);
+            }
+            // Each guess costs a new connection.
+            let close = HeaderValue::from_static("close");
+            response.headers_mut().insert(header::CONNECTION, close);
+            response
+        }
+        Err(AuthError::Overloaded) => Problem::busy().into_response(),
+    }
+}
+
+/// Whether the operator opened guest to the network, where clients use names of their own choice.
+fn is_guest_public(config: &Config) -> bool {
+    let is_named = config
+        .default_user
+        .as_ref()
+        .is_some_and(|user| user.is_remote && user.is_default_login());
+    is_named && config.bind.is_some_and(|host| !host.is_loopback())
+}
+
+/// Health checks change nothing, so they are answered under any `Host`.
+fn is_health_check(path: &str) -> bool {
+    path == OPEN_PATH
+        || path.starts_with("/api/health/checks/")
+        || path.starts_with("/api/aliveness-test/")
+}
+
+/// Why authentication failed.
+enum AuthError {
+    Rejected(CredentialError),
+    /// The password is correct, but the user may not log in from this address.
+    LoopbackOnly(CredentialError),
+    Overloaded,
+}
+
+impl AuthError {
+    const fn unless_correct(self) -> Result<(), Self> {
+        match self {
+            Self::LoopbackOnly(_) => Ok(()),
+            Self::Rejected(_) | Self::Overloaded => Err(self),
+        }
+    }
+}
+
+/// The principal of the request's session.
+async fn resume(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    headers: &HeaderMap,
+) -> Result<Principal, AuthError> {
+    match login::resume(state, peer, headers).await {
+        Ok(found) => found.ok_or(AuthError::Rejected(CredentialError::Missing)),
+        Err(_) => Err(AuthError::Overloaded),
+    }
+}
+
+/// The principal that the credentials belong to.
+async fn find(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    presented: &Presented,
+    activity: &Activity,
+) -> Result<Principal, AuthError> {
+    let (found, name) = (verify(state, peer, presented), presented.user.as_deref());
+    let found = if name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
+        activity
+            .evictable(found)
+            .await
+            .ok_or(AuthError::Overloaded)?
+    } else {
+        found.await
+    };
+    state.authenticator.attempts.count("http", &found);
+    found
+}
+
+async fn verify(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    presented: &Presented,
+) -> Result<Principal, AuthError> {
+    let Some(secret) = presented.secret.as_deref().filter(|it| !it.is_empty()) else {
+        return Err(AuthError::Rejected(CredentialError::Unknown));
+    };
+    let secret = secret.as_bytes();
+    let keys = state.authenticator.newest().keys;
+    let error = match keys
+        .authenticate(Some(secret), state.clock.wall_now())
+        .cloned()
+    {
+        Ok(key) => {
+            return Ok(Principal::Caller(
+                Caller::Key(key),
+                state.authenticator.grants_vhost(),
+            ));
+        }
+        Err(error) => error,
+    };
+    let Some(user) = presented.user.clone() else {
+        return Err(AuthError::Rejected(error));
+    };
+    let login = Login {
+        mechanism: "HTTP",
+        proof: Proof::Password {
+            user,
+            password: Password::new(secret.to_vec()),
+        },
+    };
+    let admitted = match state.authenticator.admit(&login, peer).await {
+        Ok(admitted) => admitted,
+        Err(LoginError::Overloaded | LoginError::Stale) => return Err(AuthError::Overloaded),
+        Err(LoginError::Refused) => return Err(AuthError::Rejected(error)),
+        Err(LoginError::LoopbackOnly) => return Err(AuthError::LoopbackOnly(error)),
+    };
+    let user = admitted.user().cloned().ok_or(AuthError::Rejected(error))?;
+    let identity = admitted.identity;
+    Ok(Principal::User { user, identity })
+}
+
+fn audit_denial(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    request: &Request,
+    error: CredentialError,
+) {
+    let keys = state.authenticator.newest().keys;
+    let by = error.key().and_then(|key| keys.find(key));
+    let action = format!("HTTP {}", request.method());
+    let outcome = AuditOutcome::Denied(error);
+    let event = AuditEvent::new(by, action, request.uri().path(), outcome);
+    state.audit.note(peer, &event);
+}
+
+fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Response {
+    let has_user = presented.is_some_and(|presented| presented.user.is_some());
+    let message = if has_user && error == CredentialError::Unknown {
+        "the user name or password is wrong, or the user may not log in from this address"
+            .to_owned()
+    } else {
+        error.to_string()
+    };
+    let problem = Problem::new(
+        StatusCode::UNAUTHORIZED,
+        "unauthorized",
+        message,
+        "send `Authorization: Bearer KEY`, the key as the password of Basic with any user, or a \
+         user's name and password",
+    );
+    let mut response = problem.into_response();
+    let headers = response.headers_mut();
+    for scheme in ["Bearer realm=\"tanda\"", "Basic realm=\"tanda\""] {
+        headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+    }
+    response
+}
+
+/// An authenticated request. Each handler checks the permissions it needs.
+#[derive(Clone, Debug)]
+pub(super) struct AuthContext {
+    state: Arc<ApiState>,
+    peer: Option<SocketAddr>,
+    pub(super) principal: Principal,
+    /// The user whose password was verified, even if the request has full access without it.
+    pub(super) login: Option<String>,
+}
+
+impl<S: Sync> FromRequestParts<S> for AuthContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
+        // `authenticate` inserts it; without it, deny the request.
+        parts
+            .extensions
+            .get::<Self>()
+            .cloned()
+            .ok_or_else(|| forbidden("this"))
+    }
+}
+
+impl AuthContext {
+    /// The user or API key whose quota applies, even if the request has full access without it.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        let user = || Some(Subject::User(self.login.as_deref()?.into()));
+        self.principal.subject().or_else(user)
+    }
+
+    /// Requires `permission` on a queue.
+    pub(super) fn require_on_queue(
+        &self,
+        permission: Permission,
+        vhost: &str,
+        queue: &str,
+        action: &str,
+    ) -> Result<(), Problem> {
+        let may = self.principal.has_permission(permission, vhost, queue);
+        self.check(may, action, queue)
+    }
+
+    pub(super) fn require_management(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_manage(), action, "")
+    }
+
+    /// Requires read access to the whole broker.
+    pub(super) fn require_monitoring(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_monitor(), action, "")
+    }
+
+    pub(super) fn require_superadmin(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.is_superadmin(), action, "")
+    }
+
+    /// Writes a successful action to the audit log.
+    pub(super) fn audit_success(&self, action: &str, object: &str) {
+        self.note(action, object, AuditOutcome::Done);
+    }
+
+    /// Audits an action that other nodes may carry out although the request fails or is dropped.
+    pub(super) fn audit_attempt(&self, action: &str, object: &str) -> Attempt<'_> {
+        let outcome = AuditOutcome::Refused("a node did not confirm, and may have acted");
+        Attempt {
+            audit: &self.state.audit,
+            peer: self.peer,
+            event: self.event(action, object, outcome),
+        }
+    }
+
+    /// Whether the credentials still have full access. Checked repeatedly while a response is
+    /// streamed.
+    pub(super) fn is_still_superadmin(&self) -> bool {
+        let renewed = self.principal.renew(&self.state);
+        renewed.is_some_and(|it| it.is_superadmin())
+    }
+
+    /// Fails with 403, and audits the denial, unless `may`.
+    pub(super) fn check(&self, may: bool, action: &str, object: &str) -> Result<(), Problem> {
+        if may {
+            return Ok(());
+        }
+        self.note(action, object, AuditOutcome::Forbidden);
+        Err(forbidden(action))
+    }
+
+    fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
+        let event = self.event(action, object, outcome);
+        self.state.audit.note(self.peer, &event);
+    }
+
+    fn event(&self, action: &str, object: &str, outcome: AuditOutcome) -> AuditEvent {
+        let event = AuditEvent::new(self.principal.key(), action, object, outcome);
+        event.by_user(self.principal.user_name())
+    }
+}
+
+fn forbidden(action: &str) -> Problem {
+    Problem::new(
+        StatusCode::FORBIDDEN,
+        "forbidden",
+        format!("permission denied ({action})"),
+        "a superadmin can grant permissions to keys (tanda key --help), and an administrator \
+         to users (tanda user --help)",
+    )
+}
+
+/// The credentials of a request. Both are `None` when the header is malformed.
+#[derive(Default)]
+struct Presented {
+    /// The user name of `Basic`, if any.
+    user: Option<String>,
+    secret: Option<String>,
+}
+
+impl Presented {
+    /// Whether this is guest's default login, which any web page can know.
+    fn is_default_login(&self) -> bool {
+        self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
+    }
+}
+
+/// `None` when the request has no credentials.
+fn presented(headers: &HeaderMap) -> Option<Presented> {
+    let value = headers.get(header::AUTHORIZATION);
+    let value = value.filter(|value| !value.is_empty())?;
+    Some(read(value).unwrap_or_default())
+}
+
+fn read(value: &HeaderValue) -> Option<Presented> {
+    let value = value.to_str().ok()?;
+    let (scheme, rest) = value.split_once(' ')?;
+    let rest = rest.trim();
+    if scheme.eq_ignore_ascii_case("bearer") {
+        let secret = Some(rest.to_owned());
+        return Some(Presented { user: None, secret });
+    }
+    if scheme.eq_ignore_ascii_case("basic") {
+        let pair = String::from_utf8(base64::decode_leniently(rest)?).ok()?;
+        let (user, secret) = pair.split_once(':')?;
+        return Some(Presented {
+            user: Some(user.to_owned()).filter(|user| !user.is_empty()),
+            secret: Some(secret.to_owned()),
+        });
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_come_as_bearer_or_as_a_password() {
+        let secret = |value: &'static str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::AUTHORIZATION, HeaderValue::from_static(value));
+            presented(&headers)?.secret
+        };
+        assert_eq!(secret("Bearer key").as_deref(), Some("key"));
+        assert_eq!(secret("bearer  key ").as_deref(), Some("key"));
+        // anybody:key, and :key
+        assert_eq!(secret("Basic YW55Ym9keTprZXk=").as_deref(), Some("key"));
+        assert_eq!(secret("basic OmtleQ==").as_deref(), Some("key"));
+        for none in ["", "key", "Bearer", "Digest key", "Basic !", "Basic a2V5"] {
+            assert_eq!(secret(none), None, "{none}");
+        }
+        assert!(presented(&HeaderMap::new()).is_none());
+    }
+
+    #[test]
+    fn a_correct_password_from_another_machine_is_not_a_wrong_one() {
+        let passes = |turned: AuthError| turned.unless_correct().is_ok();
+        assert!(passes(AuthError::LoopbackOnly(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Rejected(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Overloaded));
+    }
+}

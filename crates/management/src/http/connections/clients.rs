@@ -1,0 +1,96 @@
+//! Finds the connections of consumers, which the engine knows only by their IDs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::{ConnId, manage::consumers::ConsumerInfo};
+use tanda_runtime::registry::Entry;
+
+use super::{
+    list::in_background,
+    names::Names,
+    selection::{Access, Owner},
+};
+use crate::http::{
+    ApiState,
+    peers::{Call, Missing, Nodes},
+    principal::Principal,
+    problem::Problem,
+};
+
+/// So many IDs fit into one request. For more, the nodes describe all their connections.
+const IDS_MAX: usize = 2048;
+
+/// What a consumer shows of its connection.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) struct Client {
+    pub(super) name: String,
+    pub(super) node: String,
+    pub(super) protocol: String,
+    pub(super) owner: Owner,
+    pub(super) vhost: String,
+    pub(super) peer: SocketAddr,
+}
+
+impl Client {
+    pub(super) fn new(entry: &Entry, names: &Names) -> Self {
+        let status = entry.status();
+        Self {
+            name: names.name(&entry.name, entry.transport.local).into_owned(),
+            node: names.node.clone(),
+            protocol: entry.transport.protocol.to_owned(),
+            owner: Owner::of(&status),
+            vhost: status.session.vhost.clone(),
+            peer: entry.transport.peer,
+        }
+    }
+}
+
+/// The IDs of each process start with a random prefix, so they differ between nodes.
+pub(in crate::http) struct Clients(pub(super) BTreeMap<ConnId, Arc<Client>>);
+
+impl Clients {
+    pub(in crate::http) async fn of(
+        state: &ApiState,
+        consumers: &[ConsumerInfo],
+    ) -> Result<(Self, Missing), Problem> {
+        let conns: BTreeSet<_> = consumers.iter().map(|it| it.conn).collect();
+        let conns = Some(conns).filter(|it| it.len() <= IDS_MAX);
+        let replies = Nodes::All.ask(state, DescribeClients { conns }).await?;
+        let (clients, missing) = replies.into_parts();
+        Ok((Self(clients.flatten().collect()), missing))
+    }
+
+    /// The name of a connection, if the principal may see it.
+    pub(in crate::http) fn name(&self, conn: ConnId, principal: &Principal) -> Option<String> {
+        let client = self.0.get(&conn)?;
+        let is_visible = Access::to_see(principal).includes(&client.owner, &client.vhost);
+        is_visible.then(|| client.name.clone())
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) struct DescribeClients {
+    /// `None` selects all connections.
+    conns: Option<BTreeSet<ConnId>>,
+}
+
+impl Call for DescribeClients {
+    const METHOD: &str = "connections.describe";
+    type Reply = Vec<(ConnId, Arc<Client>)>;
+
+    async fn answer(self, state: &ApiState) -> Result<Self::Reply, Problem> {
+        let (names, registry) = (Names::of(state), Arc::clone(&state.registry));
+        let describe = move |it: Arc<Entry>| (it.conn, Arc::new(Client::new(&it, &names)));
+        let Some(conns) = self.conns else {
+            let all = move || Ok(registry.entries().into_iter().map(describe).collect());
+            return in_background(all).await;
+        };
+        let entries = conns.into_iter().filter_map(|it| registry.find(it));
+        Ok(entries.map(describe).collect())
+    }
+}

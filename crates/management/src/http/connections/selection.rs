@@ -1,0 +1,105 @@
+//! Selects connections on any node, by the caller's permissions and by the request.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::ConnId;
+use tanda_runtime::registry::{Entry, Registry, Snapshot};
+
+use crate::http::principal::Principal;
+
+/// The connections that a principal may see, or may close.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Access {
+    is_unrestricted: bool,
+    /// A virtual host whose connections are all included.
+    vhost: Option<String>,
+    /// The principal's own connections are always included.
+    owner: Owner,
+}
+
+/// The user or API key with which a client logged in. A user may be named like a key's id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Owner {
+    pub(super) name: String,
+    is_user: bool,
+}
+
+impl Owner {
+    pub(super) fn of(status: &Snapshot) -> Self {
+        Self {
+            name: status.session.user.clone(),
+            is_user: status.is_user,
+        }
+    }
+}
+
+impl Access {
+    pub(super) fn to_see(principal: &Principal) -> Self {
+        let mut access = Self::to_close(principal);
+        match principal {
+            _ if !principal.can_monitor() => {}
+            Principal::Caller(_, granted) => access.vhost = Some(granted.to_string()),
+            Principal::User { .. } => access.is_unrestricted = true,
+        }
+        access
+    }
+
+    pub(super) fn to_close(principal: &Principal) -> Self {
+        Self {
+            is_unrestricted: principal.is_superadmin(),
+            vhost: None,
+            owner: Owner {
+                name: principal.name_and_tags().0,
+                is_user: principal.user_name().is_some(),
+            },
+        }
+    }
+
+    pub(super) fn includes(&self, owner: &Owner, vhost: &str) -> bool {
+        self.is_unrestricted || self.vhost.as_deref() == Some(vhost) || self.owner == *owner
+    }
+}
+
+/// A connection must match every field that is set.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Selection {
+    pub(super) access: Access,
+    pub(super) vhost: Option<String>,
+    pub(super) user: Option<String>,
+    /// `client address -> broker address`.
+    pub(super) addresses: Option<String>,
+    pub(super) conn: Option<ConnId>,
+}
+
+impl Selection {
+    pub(super) const fn all(access: Access) -> Self {
+        Self {
+            access,
+            vhost: None,
+            user: None,
+            addresses: None,
+            conn: None,
+        }
+    }
+
+    /// The oldest first.
+    pub(super) fn entries(&self, registry: &Registry) -> Vec<Arc<Entry>> {
+        let mut entries = match self.conn {
+            Some(conn) => Vec::from_iter(registry.find(conn)),
+            None => registry.entries(),
+        };
+        entries.retain(|entry| {
+            self.addresses.as_ref().is_none_or(|it| *it == entry.name)
+                && self.matches(&entry.status())
+        });
+        entries
+    }
+
+    fn matches(&self, status: &Snapshot) -> bool {
+        let session = &status.session;
+        self.vhost.as_ref().is_none_or(|it| *it == session.vhost)
+            && self.user.as_ref().is_none_or(|it| *it == session.user)
+            && self.access.includes(&Owner::of(status), &session.vhost)
+    }
+}

@@ -1,0 +1,104 @@
+//! `GET /api/tanda/health`. It needs no login, but names a queue only to a caller who may see it.
+
+use axum::{extract::Extension, http::HeaderMap};
+use tanda_api::health::{Health, Status};
+use tanda_engine::{Caller, ClusterView};
+use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
+use tanda_session::fila::Authentication;
+
+use super::{
+    Answer, Api, ApiState, alerts,
+    auth::{AuthContext, Peer},
+    body::Json,
+    cluster::{availability::Outage, quorum},
+    guard::UnknownHost,
+    login,
+    principal::Principal,
+};
+
+pub(super) async fn health(
+    state: Api,
+    Extension(Peer(peer)): Extension<Peer>,
+    unknown_host: Option<Extension<UnknownHost>>,
+    auth: AuthContext,
+    headers: HeaderMap,
+) -> Answer<Health> {
+    // On this path, a request without credentials passes as `Anyone` even if it needs a login.
+    let authentication = state.authenticator.authentication();
+    let is_open = authentication == Authentication::Off && unknown_host.is_none();
+    let viewer = if is_open || !matches!(auth.principal, Principal::Caller(Caller::Anyone, _)) {
+        Some(auth.principal)
+    } else {
+        login::resume(&state, peer, &headers).await.ok().flatten()
+    };
+    let view = quorum::settled_view(&state.client).await;
+    let snapshot = state.status().await?;
+    Ok(Json(describe(
+        &state,
+        &snapshot,
+        view.as_deref(),
+        viewer.as_ref(),
+    )))
+}
+
+fn describe(
+    state: &ApiState,
+    snapshot: &ShardStatus,
+    view: Option<&ClusterView>,
+    viewer: Option<&Principal>,
+) -> Health {
+    let restrictions = &snapshot.node.restrictions;
+    let outage = view.and_then(Outage::of).map(|it| it.cause);
+    let stalled = view.and_then(quorum::stalled_groups);
+    let status = if snapshot.failed.is_some() {
+        Status::Failed
+    } else if outage.is_some() {
+        Status::Unavailable
+    } else if stalled.is_some() {
+        Status::QueuesUnavailable
+    } else if snapshot.node.storage_full {
+        Status::StorageFull
+    } else if snapshot.node.memory_full {
+        Status::MemoryFull
+    } else if snapshot.alarms != Alarms::default() {
+        Status::Alarm
+    } else if !restrictions.is_empty() {
+        Status::Restricted
+    } else {
+        Status::Ok
+    };
+    let users = state.authenticator.newest().users;
+    let listeners = state.listeners.iter().map(|it| it.name);
+    let authentication = state.authenticator.authentication();
+    let warning = open_listeners_warning(&state.config, authentication, &users, listeners);
+    let mut alerts = alerts::of(snapshot, view);
+    alerts.extend(alerts::of_restrictions(
+        restrictions,
+        viewer,
+        &state.config.fila_vhost,
+    ));
+    Health {
+        status,
+        warnings: warning
+            .into_iter()
+            .chain(state.clock_watcher.warnings(view))
+            .collect(),
+        ready: snapshot.failed.is_none() && outage.is_none(),
+        alerts,
+        alarms: snapshot
+            .alarms
+            .names()
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
+        cause: snapshot
+            .failed
+            .as_ref()
+            .or(outage.as_ref())
+            .or(stalled.as_ref())
+            .or(snapshot.node.storage_problem.as_ref())
+            .cloned(),
+        uptime_ms: state.clock.uptime_ms(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+    }
+}

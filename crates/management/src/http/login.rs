@@ -1,0 +1,166 @@
+//! Login and logout for the web UI, and what the caller may do. Documented in `docs/web-ui.md`.
+
+use std::net::SocketAddr;
+
+use axum::{
+    Extension,
+    extract::{Path, Request},
+    http::{HeaderMap, Method, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use data_encoding::BASE64URL_NOPAD;
+use tanda_api::session::{Access, Account, AccountKind, Session};
+use tanda_engine::{Caller, Permission};
+use tanda_runtime::random;
+
+use super::{
+    Api, ApiState,
+    auth::{AuthContext, Peer},
+    body::{Json, bad},
+    cookie::{self, OverTls},
+    credential::SessionCredential,
+    peers::{self, Missing},
+    principal::Principal,
+    problem::Problem,
+    routes::Routes,
+    sessions::{self, LIFETIME_SECONDS, Login},
+};
+
+pub(super) const PATH: &str = "/api/tanda/session";
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get(PATH, "Show the caller's account, if any", show);
+    routes
+        .post(PATH, "Exchange credentials for a session cookie", log_in)
+        .returns::<Session>();
+    routes.delete(PATH, "End the session", log_out);
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/access/{name}",
+        "Show the caller's permissions on a queue or exchange",
+        access,
+    );
+}
+
+/// Whether the request is answered without a login: it shows or ends a session.
+pub(super) fn is_optional(request: &Request) -> bool {
+    request.uri().path() == PATH && request.method() != Method::POST
+}
+
+/// The principal of the request's session, if its credentials are still valid.
+pub(super) async fn resume(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    headers: &HeaderMap,
+) -> Result<Option<Principal>, Problem> {
+    let Some(token) = cookie::token(headers) else {
+        return Ok(None);
+    };
+    let login = sessions::find(state, token).await?;
+    let login = login.filter(|it| !it.is_loopback_only || is_loopback(peer));
+    let principal = login.and_then(|it| it.credential.principal(state));
+    Ok(principal.filter(|it| match it {
+        Principal::User { user, .. } => state.authenticator.check_loopback(user, peer).is_ok(),
+        Principal::Caller(..) => true,
+    }))
+}
+
+fn is_loopback(peer: Option<SocketAddr>) -> bool {
+    peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
+}
+
+async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> (Missing, Json<Session>) {
+    let account = auth.map(|auth| account(&state, &auth.principal));
+    (Missing::until_finalized(&state), Json(Session { account }))
+}
+
+/// `authenticate` has checked the `Authorization` header, as for any other request.
+async fn log_in(
+    state: Api,
+    auth: AuthContext,
+    Extension(Peer(peer)): Extension<Peer>,
+    Extension(tls): Extension<OverTls>,
+    headers: HeaderMap,
+) -> Result<(Missing, Response), Problem> {
+    // Otherwise a session could extend itself forever.
+    let credentials = headers.get(header::AUTHORIZATION);
+    if credentials.is_none_or(|it| it.is_empty()) {
+        return Err(bad("a login needs an Authorization header"));
+    }
+    let account = account(&state, &auth.principal);
+    if !auth.principal.can_manage() {
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "forbidden",
+            format!("the user {:?} has no management access", account.name),
+            "ask an administrator for the tag management, policymaker or monitoring",
+        ));
+    }
+    let body = Json(Session {
+        account: Some(account),
+    });
+    let Some(credential) = SessionCredential::of(&auth.principal) else {
+        return Ok((Missing::default(), body.into_response()));
+    };
+    let token = BASE64URL_NOPAD.encode(&random::secret().ok_or_else(Problem::busy)?);
+    let login = Login {
+        credential,
+        // A load balancer may share its machine with one node of a cluster.
+        is_loopback_only: is_loopback(peer) && peers::is_alone(&state),
+    };
+    let missing = sessions::begin(&state, &token, login).await?;
+    auth.audit_success("Login", "");
+    let cookie = cookie::set(&headers, tls, &token, LIFETIME_SECONDS);
+    let response = ([(header::SET_COOKIE, cookie)], body).into_response();
+    Ok((missing, response))
+}
+
+async fn log_out(
+    state: Api,
+    auth: Option<Extension<AuthContext>>,
+    Extension(tls): Extension<OverTls>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    if let Some(token) = cookie::token(&headers) {
+        let audit = auth.as_ref().map(|it| it.audit_attempt("Logout", ""));
+        sessions::end(&state, token).await?;
+        if let Some(audit) = audit {
+            audit.succeed();
+        }
+    }
+    let cookie = cookie::set(&headers, tls, "", 0);
+    Ok((StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response())
+}
+
+fn account(state: &ApiState, principal: &Principal) -> Account {
+    let (kind, name, is_policymaker) = match principal {
+        Principal::Caller(Caller::Anyone, _) => (AccountKind::Anonymous, "", false),
+        Principal::Caller(Caller::Key(key), _) => (AccountKind::Key, &*key.name, false),
+        Principal::User { user, .. } => {
+            (AccountKind::User, &*user.name, user.has_tag("policymaker"))
+        }
+    };
+    let grants_vhost = state.authenticator.grants_vhost();
+    Account {
+        kind,
+        name: name.to_owned(),
+        is_administrator: principal.is_superadmin(),
+        can_monitor: principal.can_monitor(),
+        can_set_policies: is_policymaker || principal.can_set_policies(Some(&grants_vhost)),
+        grants_vhost: grants_vhost.to_string(),
+    }
+}
+
+/// Evaluates patterns only, so the answer does not reveal whether the object exists.
+async fn access(auth: AuthContext, Path((vhost, name)): Path<(String, String)>) -> Json<Access> {
+    let may = |permission, name: &str| auth.principal.has_permission(permission, &vhost, name);
+    let publishes_to = match auth.principal {
+        Principal::Caller(..) => &name,
+        Principal::User { .. } => "amq.default",
+    };
+    Json(Access {
+        configure: may(Permission::Admin, &name),
+        write: may(Permission::Produce, &name),
+        read: may(Permission::Consume, &name),
+        publish_to_queue: may(Permission::Produce, publishes_to),
+    })
+}

@@ -1,0 +1,117 @@
+//! Reaches the redrive jobs of all nodes. A job runs on the node that received its request.
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tanda_api::redrive::Job;
+use tanda_engine::VhostId;
+use tanda_runtime::random;
+use tokio::time::sleep;
+
+use super::jobs::{JobEntry, check_conflict};
+use crate::http::{
+    ApiState,
+    peers::{Call, Missing, Nodes},
+    problem::Problem,
+};
+
+const ATTEMPTS_MAX: u32 = 4;
+const BACKOFF_MS_MAX: u64 = 200;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) enum ListRedrives {
+    OfQueue(VhostId, String),
+    /// The jobs that are moving messages.
+    Moving(VhostId),
+}
+
+impl ListRedrives {
+    /// The oldest first.
+    pub(in crate::http) async fn on(
+        self,
+        state: &ApiState,
+        nodes: Nodes,
+    ) -> Result<(Vec<Job>, Missing), Problem> {
+        let (jobs, missing) = nodes.ask(state, self).await?.into_parts();
+        let mut jobs: Vec<_> = jobs.flatten().collect();
+        jobs.sort_by_key(|it| it.started_at_ms);
+        Ok((jobs, missing))
+    }
+}
+
+impl Call for ListRedrives {
+    const METHOD: &str = "redrives.list";
+    type Reply = Vec<Job>;
+
+    async fn answer(self, state: &ApiState) -> Result<Vec<Job>, Problem> {
+        let (jobs, now) = (&state.browsing.redrives, state.clock.wall_now());
+        Ok(match self {
+            Self::OfQueue(vhost, queue) => {
+                let entries = jobs.of(vhost, &queue, now);
+                entries.iter().map(|it| it.job()).collect()
+            }
+            Self::Moving(vhost) => jobs.moving(vhost, now),
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) struct FindRedrive {
+    pub(super) vhost: VhostId,
+    pub(super) queue: String,
+    pub(super) id: String,
+    pub(super) action: Action,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum Action {
+    Show,
+    Cancel,
+}
+
+impl Call for FindRedrive {
+    const METHOD: &str = "redrives.find";
+    type Reply = Option<Job>;
+
+    async fn answer(self, state: &ApiState) -> Result<Option<Job>, Problem> {
+        let now = state.clock.wall_now();
+        let entries = state.browsing.redrives.of(self.vhost, &self.queue, now);
+        let found = entries.into_iter().find(|it| it.job().id == self.id);
+        if let (Some(entry), Action::Cancel) = (&found, self.action) {
+            entry.cancel().await;
+        }
+        Ok(found.map(|it| it.job()))
+    }
+}
+
+/// Registers a job, unless a node that answers is already moving the queue's messages.
+///
+/// The node asks the others again after it has registered the job, so at least one of two nodes
+/// that start together sees the other's job. It then withdraws its own, and retries.
+pub(super) async fn register(
+    state: &ApiState,
+    vhost: VhostId,
+    job: Job,
+) -> Result<(Arc<JobEntry>, Missing), Problem> {
+    let mut attempts = 1;
+    loop {
+        check_others(state, vhost, &job).await?;
+        let reservation = state.browsing.redrives.reserve(vhost, job.clone())?;
+        match check_others(state, vhost, &job).await {
+            Ok(missing) => return Ok((reservation.keep(), missing)),
+            Err(conflict) if attempts == ATTEMPTS_MAX => return Err(conflict),
+            Err(_) => drop(reservation),
+        }
+        let [random, ..] = random::seed();
+        sleep(Duration::from_millis(random % BACKOFF_MS_MAX)).await;
+        attempts += 1;
+    }
+}
+
+async fn check_others(state: &ApiState, vhost: VhostId, job: &Job) -> Result<Missing, Problem> {
+    if job.dry_run {
+        return Ok(Missing::default());
+    }
+    let (others, missing) = ListRedrives::Moving(vhost).on(state, Nodes::Others).await?;
+    check_conflict(&others, job).map(|()| missing)
+}

@@ -1,0 +1,141 @@
+//! `/metrics`, in the text format of Prometheus. Documented in `docs/monitoring.md`.
+
+mod broker;
+mod cluster;
+mod counter_history;
+mod families;
+mod queues;
+mod quotas;
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    http::header::CONTENT_TYPE,
+    response::{IntoResponse, Response},
+};
+use prometheus_client::{encoding::prometheus_text, registry::Registry};
+use tanda_engine::{ClusterView, OwnState, manage::monitor::ReadBroker};
+use tanda_runtime::settings;
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, timeout},
+};
+
+pub(crate) use self::counter_history::CounterHistory;
+use self::{families::Families, queues::TopQueues};
+use super::{
+    Api, ApiState, auth::AuthContext, nodes, parameters, problem::Problem, routes::Routes, scan,
+};
+use crate::listing;
+
+/// How long a scrape waits for a leader that may just have failed.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get("/metrics", "Scrape Prometheus metrics", scrape);
+}
+
+async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
+    auth.require_monitoring("metrics")?;
+    let status = state.status().await?;
+    let mut families = Families::default();
+    broker::node(&mut families, &nodes::describe(&state, &status).await);
+    broker::storage(&mut families, &status);
+    broker::memory_parts(&mut families, &status);
+    broker::restrictions(&mut families, &status, &auth.principal);
+    broker::connections(&mut families, &state.registry.totals());
+    broker::build(&mut families);
+    let view = super::cluster::view(&state);
+    // A single node has one engine, whose counters need no history.
+    let history = view.as_ref().map(|_| Arc::clone(&state.counter_history));
+    let mut history = history.unwrap_or_default().lock_owned().await;
+    // A failed log or a lost quorum refuses requests, and its alert needs the scrape to succeed.
+    let top = match view {
+        None if status.failed.is_some() => None,
+        None => {
+            identity(&mut families, &state).await?;
+            broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
+            Some(engine(&mut families, &mut history, &state, &auth).await?)
+        }
+        Some(view) => member(&mut families, &mut history, &state, &auth, &view).await,
+    };
+    let text = spawn_blocking(move || {
+        if let Some(top) = top {
+            top.add_to(&mut families, &mut history);
+        }
+        history.end_scrape(Instant::now());
+        drop(history);
+        let mut registry = Registry::default();
+        let help = "Time to write and sync one batch of the log";
+        registry.register("tanda_commit_duration_seconds", help, status.commits);
+        registry.register_collector(Box::new(families));
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &registry).map(|()| text)
+    });
+    let text = text
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .ok_or_else(Problem::stopped)?;
+    Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response())
+}
+
+/// Each node reports the messages of its own engines, and only the leader reports queues. A sum
+/// over all nodes thus counts everything once.
+async fn member(
+    families: &mut Families,
+    history: &mut CounterHistory,
+    state: &ApiState,
+    auth: &AuthContext,
+    view: &ClusterView,
+) -> Option<TopQueues> {
+    let totals = state.node.totals();
+    cluster::add(families, view, totals.snapshots_received);
+    broker::messages(families, &totals.messages);
+    if view.own_state != OwnState::Current || view.leader.is_none() {
+        return None;
+    }
+    timeout(LEADER_TIMEOUT, identity(families, state))
+        .await
+        .ok()?
+        .ok()?;
+    if !view.is_leader() {
+        let visible = timeout(LEADER_TIMEOUT, super::quotas::visible(state, auth)).await;
+        let limits_max = settings::count(state.config.metrics_queues_max);
+        quotas::add_local(families, history, &visible.ok()?.ok()?, limits_max);
+        return None;
+    }
+    let mut top = engine(families, history, state, auth).await.ok()?;
+    top.check_leaders(&*super::cluster::view(state)?);
+    Some(top)
+}
+
+async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Problem> {
+    let cluster = parameters::cluster_name(state).await?;
+    broker::identity(families, super::cluster::own_name(state), cluster);
+    Ok(())
+}
+
+async fn engine(
+    families: &mut Families,
+    history: &mut CounterHistory,
+    state: &ApiState,
+    auth: &AuthContext,
+) -> Result<TopQueues, Problem> {
+    let limits_max = settings::count(state.config.metrics_queues_max);
+    let visible = super::quotas::visible(state, auth).await?;
+    quotas::add(families, history, &visible, limits_max);
+    top_queues(state, auth).await
+}
+
+async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, Problem> {
+    let vhosts = listing::vhosts(&state.client).await?;
+    let queues_max = settings::count(state.config.metrics_queues_max);
+    let mut top = scan::with_queues(state, &auth.principal, vhosts, move |rows| {
+        TopQueues::select(rows, queues_max)
+    })
+    .await?;
+    let keys_max = settings::count(state.config.metrics_keys_max);
+    top.read_keys(&state.client, keys_max).await?;
+    Ok(top)
+}

@@ -1,0 +1,56 @@
+//! `GET /api/tanda/queues` while a group is unavailable.
+
+use tanda_api::queue::{List, Summary};
+use tanda_engine::{VhostId, admin_call::InspectQueue};
+use tanda_runtime::client::ClientError;
+use tokio::task::JoinSet;
+
+use super::{ApiState, json, principal::Principal, problem::Problem, scan};
+use crate::listing;
+
+/// A small part of the requests that the API may have in flight.
+const REQUESTS_MAX: usize = 8;
+
+/// The engines' own list needs every group, so this asks for the counts of each available queue.
+pub(super) async fn of(
+    state: &ApiState,
+    principal: &Principal,
+    vhost: VhostId,
+) -> Result<List, Problem> {
+    let mut vhosts = listing::vhosts(&state.client).await?;
+    vhosts.retain(|it| it.id == vhost);
+    let mut all: Vec<_> = scan::with_queues(state, principal, vhosts, |rows| {
+        rows.iter()
+            .map(|it| (it.sample.name.to_string(), it.is_unavailable))
+            .collect()
+    })
+    .await?;
+    all.retain(|it| principal.has_any_permission(&state.config.fila_vhost, &it.0));
+    let mut queues = Vec::new();
+    for chunk in all.chunks(REQUESTS_MAX) {
+        let mut requests = JoinSet::new();
+        for (name, unavailable) in chunk.iter().cloned() {
+            let client = state.client.clone();
+            requests.spawn(async move {
+                if unavailable {
+                    return Ok(Some(Summary {
+                        name,
+                        counts: None,
+                        unavailable,
+                    }));
+                }
+                let found = client.ask(InspectQueue { vhost, name }).await?;
+                Ok::<_, ClientError>(found.ok().map(|it| Summary {
+                    counts: Some(json::counts(&it.counts)),
+                    name: it.name,
+                    unavailable,
+                }))
+            });
+        }
+        while let Some(summary) = requests.join_next().await {
+            queues.extend(summary.ok().ok_or_else(Problem::stopped)??);
+        }
+    }
+    queues.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    Ok(List { queues })
+}

@@ -1,0 +1,283 @@
+//! User permission endpoints, at the paths of RabbitMQ's management API. Documented in
+//! `docs/http-api.md`.
+
+use std::sync::Arc;
+
+use axum::{body::Bytes, extract::Path, http::StatusCode};
+use tanda_api::{
+    Field,
+    user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
+};
+use tanda_engine::{
+    AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions,
+    VhostPermissions, admin_call,
+};
+use tanda_runtime::users::{Pattern, PatternOf};
+
+use super::{
+    Answer, Api, ApiState, EmptyAnswer,
+    auth::AuthContext,
+    body::{Json, bad, object, text},
+    problem::Problem,
+    routes::{Route, Routes},
+    users::{find, no_user, no_vhost, put_status, users},
+    vhosts,
+};
+use crate::listing::{permissions_json, topics_json};
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.group(Route::error_object, |routes| {
+        let summary = "List permissions";
+        let path = "/api/permissions";
+        routes.get(path, summary, permissions);
+        let path = "/api/users/{name}/permissions";
+        routes.get(path, summary, permissions_of_user);
+        let path = "/api/vhosts/{vhost}/permissions";
+        routes.get(path, summary, permissions_of_vhost);
+        let path = "/api/permissions/{vhost}/{user}";
+        routes.get(path, "Show permissions", permission);
+        routes
+            .put(path, "Set permissions", set_permission)
+            .body::<PutPermission>();
+        routes.delete(path, "Clear permissions", clear_permission);
+
+        let summary = "List topic permissions";
+        let path = "/api/topic-permissions";
+        routes.get(path, summary, topics);
+        let path = "/api/users/{name}/topic-permissions";
+        routes.get(path, summary, topics_of_user);
+        let path = "/api/topic-permissions/{vhost}/{user}";
+        routes.get(path, summary, topics_of_both);
+        routes
+            .put(path, "Set a topic permission", set_topic)
+            .body::<PutTopicPermission>();
+        routes.delete(path, "Clear topic permissions", clear_topics);
+        let path = "/api/topic-permissions/{vhost}/{user}/{exchange}";
+        routes.delete(path, "Clear a topic permission", clear_topic);
+    });
+    let path = "/api/vhosts/{vhost}/topic-permissions";
+    routes.get(path, "List topic permissions", topics_of_vhost);
+}
+
+async fn permissions(state: Api, auth: AuthContext) -> Answer<Vec<Permission>> {
+    let users = users(&state, &auth)?;
+    let all = users.iter().flat_map(|user| permissions_json(user));
+    Ok(Json(all.collect()))
+}
+
+async fn permissions_of_user(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+) -> Answer<Vec<Permission>> {
+    let user = find(&state, &auth, &name)?;
+    Ok(Json(permissions_json(&user).collect()))
+}
+
+async fn permissions_of_vhost(
+    state: Api,
+    auth: AuthContext,
+    Path(vhost): Path<String>,
+) -> Answer<Vec<Permission>> {
+    let users = users(&state, &auth)?;
+    let all = users.iter().flat_map(|user| permissions_json(user));
+    let here = all.filter(|it| it.vhost == vhost);
+    Ok(Json(here.collect()))
+}
+
+async fn permission(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<(String, String)>,
+) -> Answer<Permission> {
+    let user = find(&state, &auth, &name)?;
+    let found = permissions_json(&user).find(|it| it.vhost == vhost);
+    let none = || {
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            "permission_not_found",
+            format!("user {name:?} has no permissions in virtual host {vhost:?}"),
+            "GET /api/permissions lists the permissions",
+        )
+    };
+    found.map(Json).ok_or_else(none)
+}
+
+async fn set_permission(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, user)): Path<(String, String)>,
+    body: Bytes,
+) -> EmptyAnswer {
+    auth.require_superadmin("SetPermissions")?;
+    let body: PutPermission = object(&body)?;
+    let new = NewVhostPermissions {
+        permissions: VhostPermissions {
+            configure: pattern(&body.configure, "configure", PatternOf::Names)?,
+            write: pattern(&body.write, "write", PatternOf::Names)?,
+            read: pattern(&body.read, "read", PatternOf::Names)?,
+        },
+        user: user.clone(),
+        vhost: vhost.clone(),
+    };
+    let is_new = !find(&state, &auth, &user)?
+        .permissions
+        .contains_key(&*vhost);
+    change(&state, admin_call::SetPermissions { new }, &user, &vhost).await?;
+    auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
+    Ok(put_status(is_new))
+}
+
+/// Gives a user every permission in a virtual host.
+pub(super) async fn grant_all(
+    state: &ApiState,
+    auth: &AuthContext,
+    user: &str,
+    vhost: &str,
+) -> Result<(), Problem> {
+    let new = NewVhostPermissions {
+        user: user.to_owned(),
+        vhost: vhost.to_owned(),
+        permissions: VhostPermissions {
+            configure: ".*".into(),
+            write: ".*".into(),
+            read: ".*".into(),
+        },
+    };
+    change(state, admin_call::SetPermissions { new }, user, vhost).await?;
+    auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
+    Ok(())
+}
+
+fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, Problem> {
+    let text = text(field, key)?;
+    Pattern::check(text, of).map_err(|problem| bad(format!("{key}: {problem}")))?;
+    Ok(text.into())
+}
+
+async fn clear_permission(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, user)): Path<(String, String)>,
+) -> EmptyAnswer {
+    auth.require_superadmin("ClearPermissions")?;
+    let request = admin_call::ClearPermissions {
+        user: user.clone(),
+        vhost: vhost.clone(),
+    };
+    change(&state, request, &user, &vhost).await?;
+    auth.audit_success("ClearPermissions", &format!("{user} in {vhost}"));
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn topics(state: Api, auth: AuthContext) -> Answer<Vec<TopicPermission>> {
+    let users = users(&state, &auth)?;
+    Ok(Json(
+        users.iter().flat_map(|user| topics_json(user)).collect(),
+    ))
+}
+
+async fn topics_of_user(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+) -> Answer<Vec<TopicPermission>> {
+    let user = find(&state, &auth, &name)?;
+    Ok(Json(topics_json(&user).collect()))
+}
+
+async fn topics_of_vhost(
+    state: Api,
+    auth: AuthContext,
+    Path(vhost): Path<String>,
+) -> Answer<Vec<TopicPermission>> {
+    let users = users(&state, &auth)?;
+    vhosts::find(&state, &vhost).await?;
+    let all = users.iter().flat_map(|user| topics_json(user));
+    Ok(Json(all.filter(|it| it.vhost == vhost).collect()))
+}
+
+async fn topics_of_both(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<(String, String)>,
+) -> Answer<Vec<TopicPermission>> {
+    let user = find(&state, &auth, &name)?;
+    Ok(Json(
+        topics_json(&user).filter(|it| it.vhost == vhost).collect(),
+    ))
+}
+
+async fn set_topic(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, user)): Path<(String, String)>,
+    body: Bytes,
+) -> EmptyAnswer {
+    auth.require_superadmin("SetTopicPermissions")?;
+    let body: PutTopicPermission = object(&body)?;
+    let new = NewTopicPermissions {
+        exchange: text(&body.exchange, "exchange")?.to_owned(),
+        permissions: TopicPermissions {
+            write: pattern(&body.write, "write", PatternOf::Topics)?,
+            read: pattern(&body.read, "read", PatternOf::Topics)?,
+        },
+        user: user.clone(),
+        vhost: vhost.clone(),
+    };
+    let scope = (vhost.as_str().into(), new.exchange.as_str().into());
+    let is_new = !find(&state, &auth, &user)?.topics.contains_key(&scope);
+    let request = admin_call::SetTopicPermissions { new };
+    change(&state, request, &user, &vhost).await?;
+    auth.audit_success("SetTopicPermissions", &format!("{user} in {vhost}"));
+    Ok(put_status(is_new))
+}
+
+async fn clear_topics(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, user)): Path<(String, String)>,
+) -> EmptyAnswer {
+    clear(&state, &auth, user, vhost, None).await
+}
+
+async fn clear_topic(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, user, exchange)): Path<(String, String, String)>,
+) -> EmptyAnswer {
+    clear(&state, &auth, user, vhost, Some(exchange)).await
+}
+
+async fn clear(
+    state: &ApiState,
+    auth: &AuthContext,
+    user: String,
+    vhost: String,
+    exchange: Option<String>,
+) -> EmptyAnswer {
+    auth.require_superadmin("ClearTopicPermissions")?;
+    let request = admin_call::ClearTopicPermissions {
+        user: user.clone(),
+        vhost: vhost.clone(),
+        exchange,
+    };
+    change(state, request, &user, &vhost).await?;
+    auth.audit_success("ClearTopicPermissions", &format!("{user} in {vhost}"));
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn change(
+    state: &ApiState,
+    request: impl AdminCall<Reply = Result<(), PermissionError>>,
+    user: &str,
+    vhost: &str,
+) -> Result<(), Problem> {
+    let result = state.client.ask(request).await?;
+    result.map_err(|error| match error {
+        PermissionError::UserNotFound => no_user(user),
+        PermissionError::VhostNotFound => no_vhost(vhost),
+        PermissionError::Invalid { problem } | PermissionError::TooMany { problem } => bad(problem),
+        PermissionError::Storage => Problem::storage_full(),
+    })
+}

@@ -1,0 +1,221 @@
+//! Error responses.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{MatchedPath, Request, State},
+    http::{Method, StatusCode, header},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use tanda_api::{Error, ErrorResponse, RabbitError};
+use tanda_engine::Outcome;
+use tanda_runtime::client::ClientError;
+
+use super::{
+    body::{Json, bad},
+    routes::ErrorFormats,
+};
+
+/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless [`format_error`]
+/// converts it.
+#[derive(Clone, Debug)]
+pub struct Problem {
+    status: StatusCode,
+    error: Error,
+}
+
+impl Problem {
+    /// `code` is for programs, `message` says what was wrong, and `hint` what to do.
+    pub fn new(
+        status: StatusCode,
+        code: &'static str,
+        message: impl Into<String>,
+        hint: impl Into<String>,
+    ) -> Self {
+        Self {
+            status,
+            error: Error {
+                code: code.to_owned(),
+                message: message.into(),
+                hint: hint.into(),
+            },
+        }
+    }
+
+    /// A 404 response for the object that `message` names.
+    pub(super) fn not_found(message: impl Into<String>) -> Self {
+        let hint = "check the name, and percent-encode it in the path";
+        Self::new(StatusCode::NOT_FOUND, "not_found", message, hint)
+    }
+
+    fn into_rabbitmq(self, method: &Method) -> RabbitError {
+        let Error {
+            code,
+            message,
+            hint,
+        } = self.error;
+        let is_write = method == Method::PUT || method == Method::POST;
+        let (error, reason) = match self.status {
+            // RabbitMQ's tools recognize a missing object only by these exact texts.
+            StatusCode::NOT_FOUND if !is_write => ("Object Not Found", "Not Found".to_owned()),
+            StatusCode::NOT_FOUND => ("not_found", message),
+            StatusCode::UNAUTHORIZED => ("not_authorized", format!("{message}; {hint}")),
+            StatusCode::BAD_REQUEST => ("bad_request", message),
+            _ => (code.as_str(), format!("{message}; {hint}")),
+        };
+        RabbitError {
+            error: error.to_owned(),
+            reason,
+        }
+    }
+
+    pub(super) fn queue_not_found(name: &str) -> Self {
+        Self::new(
+            StatusCode::NOT_FOUND,
+            "queue_not_found",
+            format!("there is no queue named {name:?}"),
+            "GET /api/tanda/queues lists the queues",
+        )
+    }
+
+    pub(super) fn busy() -> Self {
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "busy",
+            "the broker has too many requests waiting",
+            "try again in a moment",
+        )
+    }
+
+    /// A limit refused a request that may succeed later.
+    pub(super) fn limited(cause: &str) -> Self {
+        Self::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "limit_reached",
+            cause,
+            "try again later, or raise the limit",
+        )
+    }
+
+    pub(super) fn stopped() -> Self {
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "stopped",
+            "the broker is shutting down or does not respond",
+            "try again; if the error persists, check the broker's log",
+        )
+    }
+
+    pub(super) fn unavailable(outcome: Outcome) -> Self {
+        let (code, hint) = match outcome {
+            Outcome::NotExecuted | Outcome::Elsewhere => (
+                "no_leader",
+                "try again; GET /api/tanda/cluster shows which nodes are missing",
+            ),
+            Outcome::Unknown | Outcome::Partial => (
+                "outcome_unknown",
+                "check whether the request took effect before you repeat it",
+            ),
+        };
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        Self::new(status, code, outcome.to_string(), hint)
+    }
+
+    /// Whether [`Self::unavailable`] created this error.
+    pub(super) fn is_unavailable(&self) -> bool {
+        matches!(self.error.code.as_str(), "no_leader" | "outcome_unknown")
+    }
+
+    /// For errors that do not carry their cause.
+    pub(super) fn storage_full() -> Self {
+        Self::insufficient_storage("the broker is out of memory or storage".to_owned())
+    }
+
+    pub(super) fn insufficient_storage(cause: String) -> Self {
+        Self::new(
+            StatusCode::INSUFFICIENT_STORAGE,
+            "storage_full",
+            cause,
+            "GET /api/tanda/health names the resource; start consumers or raise its limit",
+        )
+    }
+
+    pub(super) fn storage_failed() -> Self {
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "storage_failed",
+            "the broker's log failed, so nothing can be changed or confirmed",
+            "GET /api/tanda/health names the cause; restart the broker once the disk is repaired",
+        )
+    }
+}
+
+impl std::fmt::Display for Problem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}; {}", self.error.message, self.error.hint)
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Busy => Self::busy(),
+            ClientError::Stopped => Self::stopped(),
+            ClientError::StorageFailed => Self::storage_failed(),
+            ClientError::Unavailable(outcome) => Self::unavailable(outcome),
+        }
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let body = ErrorResponse {
+            reason: self.error.message.clone(),
+            error: Some(self.error.clone()),
+        };
+        let mut response = (self.status, Json(body)).into_response();
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+/// Converts the plain text with which `axum` rejects a path or a body to a [`Problem`].
+async fn convert_rejection(response: Response) -> Response {
+    const TEXT_BYTES_MAX: usize = 4096;
+    let (status, kind) = (
+        response.status(),
+        response.headers().get(header::CONTENT_TYPE),
+    );
+    let is_text = kind.is_some_and(|it| it.as_bytes().starts_with(b"text/plain"));
+    if !status.is_client_error() || !is_text {
+        return response;
+    }
+    if status == StatusCode::PAYLOAD_TOO_LARGE {
+        let message = "the request body exceeds the limit of this route";
+        let hint = "send less; most routes accept 2 MiB, and definitions 32 MiB";
+        return Problem::new(status, "body_too_large", message, hint).into_response();
+    }
+    let text = axum::body::to_bytes(response.into_body(), TEXT_BYTES_MAX).await;
+    let problem = bad(String::from_utf8_lossy(&text.unwrap_or_default()));
+    Problem { status, ..problem }.into_response()
+}
+
+/// Converts the errors of the routes that use RabbitMQ's format.
+pub(super) async fn format_error(
+    State(formats): State<Arc<ErrorFormats>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let method = request.method().clone();
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let mut response = convert_rejection(next.run(request).await).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>()
+        && path.is_some_and(|path| formats.is_rabbitmq(&method, path.as_str()))
+    {
+        let body = Json(problem.into_rabbitmq(&method)).into_response();
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        *response.body_mut() = body.into_body();
+    }
+    response
+}

@@ -1,0 +1,391 @@
+//! Endpoints for a single queue: Tanda's paths, for Fila's virtual host or any other, and
+//! RabbitMQ's paths. Documented in `docs/http-api.md`.
+
+use axum::{
+    extract::{Path, RawQuery},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use tanda_api::{
+    explain::Explanation,
+    queue::{Details, List, Purged, Stats},
+    rabbit_queue::{ListedQueue, Queue},
+};
+use tanda_engine::{
+    MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
+    manage::consumers::CONSUMERS_MAX,
+    manage::monitor::{QueueSample, SampleQueue, ServedKeys},
+};
+use tanda_runtime::client::ClientError;
+use tokio::task::spawn_blocking;
+
+use super::{
+    Answer, Api, ApiState,
+    auth::AuthContext,
+    body::{Json, bad, refused},
+    connections::consumers,
+    explain::Viewer,
+    fairness, json,
+    pagination::{Columns, Query, Row},
+    peers::Missing,
+    problem::Problem,
+    routes::Routes,
+    scan::{self, QueueRow, QueueScan},
+    vhosts,
+};
+
+/// A virtual host name and a queue name.
+type VhostAndQueue = (String, String);
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get(
+        "/api/tanda/queues",
+        "List the queues that Fila serves",
+        list,
+    );
+    routes.get("/api/tanda/queues/{name}", "Inspect a queue", inspect_root);
+    routes.get(
+        "/api/tanda/queues/{name}/explain",
+        "Explain why messages wait",
+        explain_root,
+    );
+    routes.post(
+        "/api/tanda/queues/{name}/purge",
+        "Purge a queue",
+        purge_root,
+    );
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/queues/{name}",
+        "Inspect a queue",
+        inspect,
+    );
+    routes
+        .get(
+            "/api/tanda/vhosts/{vhost}/queues/{name}/stats",
+            "Show fairness keys and throttles",
+            stats,
+        )
+        .query(&[(
+            "top",
+            "Returns only this many fairness keys, the busiest and the longest",
+        )]);
+    routes.get(
+        "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
+        "Explain why messages wait",
+        explain,
+    );
+    routes.post(
+        "/api/tanda/vhosts/{vhost}/queues/{name}/purge",
+        "Purge a queue",
+        purge,
+    );
+    routes
+        .get("/api/queues/{vhost}/{name}", "Show a queue", one)
+        .query(&[("columns", "The dotted paths of the fields to return")])
+        .returns::<ListedQueue>()
+        .error_object();
+    routes
+        .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
+        .error_object();
+}
+
+/// A queue that the caller may access.
+struct QueueRef<'a> {
+    state: &'a ApiState,
+    vhost: VhostId,
+    name: &'a str,
+    /// The queue's name in the audit log.
+    audit_name: String,
+}
+
+impl<'a> QueueRef<'a> {
+    /// Requires the admin permission. It is checked first, so that other callers cannot learn what
+    /// exists.
+    async fn find(
+        state: &'a ApiState,
+        auth: &AuthContext,
+        vhost: &str,
+        name: &'a str,
+        action: &str,
+    ) -> Result<Self, Problem> {
+        auth.require_on_queue(Permission::Admin, vhost, name, action)?;
+        Self::open(state, vhost, name).await
+    }
+
+    /// Like [`Self::find`], for a read that the `monitoring` tag allows too.
+    async fn watch(
+        state: &'a ApiState,
+        auth: &AuthContext,
+        vhost: &str,
+        name: &'a str,
+        action: &str,
+    ) -> Result<Self, Problem> {
+        if scan::sees_all_queues(&auth.principal) {
+            return Self::open(state, vhost, name).await;
+        }
+        Self::find(state, auth, vhost, name, action).await
+    }
+
+    async fn open(state: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
+        let audit_name = match vhost {
+            "/" => name.to_owned(),
+            vhost => format!("{vhost}/{name}"),
+        };
+        let vhost = vhosts::id_of(state, vhost).await?;
+        Ok(Self {
+            state,
+            vhost,
+            name,
+            audit_name,
+        })
+    }
+
+    async fn details(&self) -> Result<QueueDetails, Problem> {
+        let request = admin_call::InspectQueue {
+            vhost: self.vhost,
+            name: self.name.to_owned(),
+        };
+        let outcome = self.state.client.ask(request).await?;
+        outcome.map_err(|QueueNotFound| self.not_found())
+    }
+
+    async fn sample(&self) -> Result<Box<QueueSample>, Problem> {
+        let request = SampleQueue {
+            vhost: self.vhost,
+            name: self.name.to_owned(),
+        };
+        let sample = self.state.client.ask(request).await?;
+        sample.ok_or_else(|| self.not_found())
+    }
+
+    async fn describe(&self, vhost: &str) -> Result<(Missing, ListedQueue), Problem> {
+        let state = self.state;
+        let scan = QueueScan::begin(&state.client).await;
+        let unavailable = scan.unavailable_queues(Some(self.vhost)).await?;
+        let found = unavailable.into_iter().find(|it| *it.name == *self.name);
+        let (is_unavailable, sample) = match found {
+            Some(it) => (true, Box::new(it)),
+            None => (false, self.sample().await?),
+        };
+        let view = super::cluster::view(state);
+        let row = QueueRow {
+            vhost,
+            cluster: view.as_deref(),
+            sample: &sample,
+            is_unavailable,
+        };
+        if is_unavailable {
+            return Ok((Missing::default(), row.json()));
+        }
+        let (missing, consumers) =
+            consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
+        let queue = Queue {
+            consumer_details: Some(consumers.consumers),
+            missing_nodes: consumers.missing_nodes,
+            ..row.running()
+        };
+        Ok((missing, ListedQueue::Running(Box::new(queue))))
+    }
+
+    fn not_found(&self) -> Problem {
+        Problem::queue_not_found(self.name)
+    }
+}
+
+async fn list(state: Api, auth: AuthContext) -> Answer<List> {
+    let vhost = state.gate.fila_vhost().await;
+    let is_complete = QueueScan::begin(&state.client).await.is_complete();
+    let listed = match is_complete {
+        true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
+        false => None,
+    };
+    let Some(listed) = listed.filter(|it| !matches!(it, Err(ClientError::Unavailable(_)))) else {
+        return super::partial_list::of(&state, &auth.principal, vhost)
+            .await
+            .map(Json);
+    };
+    let mut queues = listed?;
+    queues.retain(|queue| {
+        auth.principal
+            .has_any_permission(&state.config.fila_vhost, &queue.name)
+    });
+    Ok(Json(json::queues(&queues)))
+}
+
+async fn inspect_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Details> {
+    let vhost = state.config.fila_vhost.clone();
+    inspect(state, auth, Path((vhost, name))).await
+}
+
+async fn explain_root(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+    query: RawQuery,
+) -> Result<(Missing, Json<Explanation>), Problem> {
+    let vhost = state.config.fila_vhost.clone();
+    explain(state, auth, Path((vhost, name)), query).await
+}
+
+async fn purge_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Purged> {
+    let vhost = state.config.fila_vhost.clone();
+    purge(state, auth, Path((vhost, name))).await
+}
+
+async fn inspect(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+) -> Answer<Details> {
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
+    let details = queue.details().await?;
+    let alarms = state.node.alarms();
+    Ok(Json(json::details(&vhost, &details, alarms)))
+}
+
+async fn stats(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Answer<Stats> {
+    let top = Query::read(query.as_deref())?.number("top")?;
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
+    let request = admin_call::QueueStats {
+        vhost: queue.vhost,
+        name: name.clone(),
+    };
+    let outcome = state.client.ask(request).await?;
+    let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    let request = ServedKeys {
+        queues: vec![queue.sample().await?.id],
+        top: usize::MAX,
+    };
+    let served = state.client.ask(request).await?.pop().unwrap_or_default();
+    // A queue may have a million keys.
+    let stats = spawn_blocking(move || {
+        let mut stats = json::stats(&stats);
+        fairness::add_deliveries(&mut stats, &served, top);
+        stats
+    });
+    stats.await.ok().map(Json).ok_or_else(Problem::stopped)
+}
+
+async fn explain(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<(Missing, Json<Explanation>), Problem> {
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "explain").await?;
+    let message = message_of(query.as_deref())?;
+    let request = admin_call::Explain {
+        vhost: queue.vhost,
+        name: name.clone(),
+        message,
+    };
+    let outcome = state.client.ask(request).await?;
+    let mut explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    // A script's error can quote a message, which the `monitoring` tag alone must not reveal.
+    let may = |it| auth.principal.has_permission(it, &vhost, &name);
+    if let Some(error) = &mut explanation.last_script_error
+        && !may(Permission::Admin)
+        && !may(Permission::Consume)
+    {
+        "(hidden without the read or configure permission)".clone_into(error);
+    }
+    let viewer = Viewer {
+        state: &state,
+        principal: &auth.principal,
+        vhost: &vhost,
+        vhost_id: queue.vhost,
+    };
+    let (missing, explanation) = viewer.explanation(&explanation, message).await?;
+    Ok((missing, Json(explanation)))
+}
+
+async fn purge(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+) -> Answer<Purged> {
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "purge").await?;
+    let request = admin_call::PurgeQueue {
+        vhost: queue.vhost,
+        name: name.clone(),
+    };
+    let outcome = state.client.ask(request).await?;
+    let count = outcome.map_err(|error| match error {
+        PurgeQueueError::NotFound => queue.not_found(),
+        PurgeQueueError::Exclusive => Problem::new(
+            StatusCode::BAD_REQUEST,
+            "queue_exclusive",
+            format!("the queue {name:?} is exclusive to another connection"),
+            "purge it on that connection; the queue is deleted when the connection closes",
+        ),
+    })?;
+    auth.audit_success("purge", &queue.audit_name);
+    Ok(Json(Purged { purged: count }))
+}
+
+/// One queue, with the fields of the list and its consumers.
+async fn one(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<(Missing, Response), Problem> {
+    if !auth.principal.has_any_permission(&vhost, &name) {
+        return Err(Problem::queue_not_found(&name));
+    }
+    let queue = QueueRef::open(&state, &vhost, &name).await?;
+    let (missing, json) = queue.describe(&vhost).await?;
+    let response = match Columns::read(&Query::read(query.as_deref())?) {
+        Some(columns) => Json(columns.of(&json)).into_response(),
+        None => Json(json).into_response(),
+    };
+    Ok((missing, response))
+}
+
+async fn remove(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "DeleteQueue").await?;
+    let query = Query::read(query.as_deref())?;
+    let details = queue.details().await?;
+    if details.parent.is_some() {
+        return Err(bad(
+            "a dead-letter queue can only be deleted together with its parent queue",
+        ));
+    }
+    let request = admin_call::RemoveQueue {
+        vhost: queue.vhost,
+        name: name.clone(),
+        if_unused: query.is("if-unused")?,
+        if_empty: query.is("if-empty")?,
+    };
+    let outcome = state.client.ask(request).await?;
+    outcome.map_err(|error| refused(error, || queue.not_found()))?;
+    auth.audit_success("DeleteQueue", &queue.audit_name);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Parses the query `message=UUID`.
+fn message_of(query: Option<&str>) -> Result<Option<MessageId>, Problem> {
+    let Some(query) = query.filter(|query| !query.is_empty()) else {
+        return Ok(None);
+    };
+    let id = query.strip_prefix("message=").and_then(MessageId::parse);
+    id.map(Some).ok_or_else(|| {
+        Problem::new(
+            StatusCode::BAD_REQUEST,
+            "bad_query",
+            format!("cannot read the query {query:?}"),
+            "the only parameter is message=UUID, like \
+             message=0190a1b2-0000-7000-8000-000000000001",
+        )
+    })
+}

@@ -1,0 +1,36 @@
+//! Limits the concurrent requests of each virtual host, which bounds its share of the pools behind
+//! the API: requests to the shard, peeks, lists and blocking threads.
+
+use tanda_runtime::users::{KeyedSemaphore, tenant_of};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{ApiState, activity::Activity, principal::Principal, problem::Problem};
+
+/// A quarter of the requests that the API can have in flight to the shard.
+const REQUESTS_MAX: usize = 16;
+
+#[derive(Debug)]
+pub(super) struct TenantRequests(KeyedSemaphore<String>);
+
+impl Default for TenantRequests {
+    fn default() -> Self {
+        Self(KeyedSemaphore::new(REQUESTS_MAX))
+    }
+}
+
+/// Waits until the request may run. Operators need no permit, nor does a broker's only tenant.
+pub(super) async fn admit(
+    state: &ApiState,
+    principal: &Principal,
+    activity: &Activity,
+) -> Result<Option<OwnedSemaphorePermit>, Problem> {
+    if principal.can_monitor() || state.node.quotas().vhost_count() <= 1 {
+        return Ok(None);
+    }
+    let vhost = match principal {
+        Principal::Caller(_, vhost) => vhost,
+        Principal::User { user, .. } => tenant_of(user),
+    };
+    let permit = state.tenant_requests.0.acquire(vhost.to_owned());
+    activity.evictable(permit).await.ok_or_else(Problem::busy)
+}

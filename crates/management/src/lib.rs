@@ -1,0 +1,9 @@
+//! The HTTP API with the web UI, definitions, and explanations of why messages wait. It reaches
+//! queues only through [`tanda_runtime::client::LocalClient`].
+//!
+//! Programs should depend on `tanda-server`, which re-exports the stable part of this crate.
+
+pub mod definitions;
+mod explain;
+pub mod http;
+mod listing;

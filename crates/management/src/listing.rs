@@ -1,0 +1,139 @@
+//! Lists the contents of virtual hosts, and formats them with the JSON field names of RabbitMQ's
+//! management API.
+
+use std::sync::Arc;
+
+use tanda_api::{
+    topology::{Binding, DestinationType, Exchange},
+    user::{Permission, TopicPermission},
+};
+use tanda_engine::{
+    BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
+    User, VhostId, VhostInfo, admin_call,
+};
+use tanda_runtime::client::{ClientError, LocalClient};
+
+use crate::definitions::arguments_json;
+
+/// All virtual hosts, sorted by name.
+pub(crate) async fn vhosts(client: &LocalClient) -> Result<Vec<VhostInfo>, ClientError> {
+    client.ask(admin_call::ListVhosts {}).await
+}
+
+/// A virtual host's exchanges, sorted by name; empty if it has been deleted.
+pub(crate) async fn exchanges(
+    client: &LocalClient,
+    vhost: VhostId,
+) -> Result<Vec<ExchangeInfo>, ClientError> {
+    let result = client.ask(admin_call::ListExchanges { vhost }).await?;
+    Ok(result.unwrap_or_default())
+}
+
+/// A virtual host's bindings; empty if it has been deleted.
+pub(crate) async fn bindings(
+    client: &LocalClient,
+    vhost: VhostId,
+) -> Result<Vec<BindingInfo>, ClientError> {
+    let result = client.ask(admin_call::ListBindings { vhost }).await?;
+    Ok(result.unwrap_or_default())
+}
+
+/// A virtual host's queues, sorted by name; empty if it has been deleted. It fails rather than
+/// omit a queue.
+pub(crate) async fn queues(
+    client: &LocalClient,
+    vhost: VhostId,
+) -> Result<Vec<QueueInfo>, ClientError> {
+    const ATTEMPTS: usize = 3;
+    let expected = if client.cluster().is_some() {
+        homes(client, vhost).await?
+    } else {
+        Vec::new()
+    };
+    'attempts: for _ in 0..ATTEMPTS {
+        let result = client.ask(admin_call::ListQueuesOf { vhost }).await?;
+        let queues = result.unwrap_or_default();
+        // A queue that no group has listed was deleted, or has moved between two of the answers.
+        for (name, _) in &expected {
+            if queues
+                .binary_search_by(|it| it.name.as_str().cmp(name))
+                .is_err()
+            {
+                let name = name.to_string();
+                if client
+                    .ask(admin_call::InspectQueue { vhost, name })
+                    .await?
+                    .is_ok()
+                {
+                    continue 'attempts;
+                }
+            }
+        }
+        return Ok(queues);
+    }
+    Err(ClientError::Unavailable(Outcome::NotExecuted))
+}
+
+/// The name and the group of each queue of a virtual host. Only the meta group must answer.
+pub(crate) async fn homes(
+    client: &LocalClient,
+    vhost: VhostId,
+) -> Result<Vec<(Arc<str>, GroupId)>, ClientError> {
+    let GroupReply::Homes(homes) = client.ask(GroupRequest::ListHomes(vhost)).await? else {
+        return Err(ClientError::Stopped);
+    };
+    Ok(homes)
+}
+
+/// An exchange, as it appears in lists and definitions.
+pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange {
+    Exchange {
+        name: it.name.clone(),
+        vhost: vhost.map(str::to_owned),
+        kind: it.kind.name().to_owned(),
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        internal: it.internal,
+        arguments: arguments_json(&it.args),
+        ..Exchange::default()
+    }
+}
+
+/// A binding, as it appears in lists and definitions.
+pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
+    let (kind, destination) = match &it.destination {
+        Destination::Queue(name) => (DestinationType::Queue, name),
+        Destination::Exchange(name) => (DestinationType::Exchange, name),
+    };
+    Binding {
+        source: it.source.clone(),
+        vhost: vhost.map(str::to_owned),
+        destination: destination.clone(),
+        destination_type: kind,
+        routing_key: it.key.clone(),
+        arguments: arguments_json(&it.args),
+        properties_key: None,
+    }
+}
+
+pub(crate) fn permissions_json(user: &User) -> impl Iterator<Item = Permission> {
+    user.permissions.iter().map(|(vhost, it)| Permission {
+        user: user.name.to_string(),
+        vhost: vhost.to_string(),
+        configure: it.configure.to_string(),
+        write: it.write.to_string(),
+        read: it.read.to_string(),
+    })
+}
+
+pub(crate) fn topics_json(user: &User) -> impl Iterator<Item = TopicPermission> {
+    user.topics
+        .iter()
+        .map(|((vhost, exchange), it)| TopicPermission {
+            user: user.name.to_string(),
+            vhost: vhost.to_string(),
+            exchange: exchange.to_string(),
+            write: it.write.to_string(),
+            read: it.read.to_string(),
+        })
+}

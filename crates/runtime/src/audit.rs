@@ -1,0 +1,142 @@
+//! The audit log: changes to credentials and denied requests. Its lines start with `audit:`, have
+//! the target `audit`, ignore `log.level` and never contain secrets.
+
+use std::{net::SocketAddr, time::Duration};
+
+use parking_lot::Mutex;
+use tanda_session::audit::{AuditEvent, AuditOutcome};
+use tokio::time::Instant;
+
+/// The tracing target of audit lines.
+pub(crate) const TARGET: &str = "audit";
+
+/// Rate limit for logging denials, since peers can cause any number of them.
+const DENIALS_PER_SECOND: u32 = 10;
+
+/// The audit log, which limits the rate of its denial lines.
+#[derive(Debug, Default)]
+pub struct Audit {
+    denials: Mutex<Denials>,
+}
+
+/// Rate limiter state for denials.
+#[derive(Debug, Default)]
+struct Denials {
+    second: Option<Instant>,
+    logged: u32,
+    untold: u64,
+}
+
+impl Audit {
+    /// Logs an event, unless it is a denial over the rate limit.
+    pub fn note(&self, peer: Option<SocketAddr>, event: &AuditEvent) {
+        let untold = if event.is_denial() {
+            let mut denials = self.denials.lock();
+            let Some(untold) = denials.note(Instant::now()) else {
+                return;
+            };
+            untold
+        } else {
+            0
+        };
+        write(peer, event);
+        if untold > 0 {
+            tracing::info!(target: TARGET, untold, "audit: denials that were not logged");
+        }
+    }
+}
+
+/// An event that is logged when it is dropped.
+pub struct Attempt<'a> {
+    /// The log that receives the event.
+    pub audit: &'a Audit,
+    /// The client's address.
+    pub peer: Option<SocketAddr>,
+    /// The event, with the outcome that applies unless the attempt succeeds.
+    pub event: AuditEvent,
+}
+
+impl Attempt<'_> {
+    /// Logs the event as done.
+    pub fn succeed(mut self) {
+        self.event.outcome = AuditOutcome::Done;
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        self.audit.note(self.peer, &self.event);
+    }
+}
+
+fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
+    let AuditEvent {
+        by,
+        user,
+        action,
+        object,
+        outcome,
+    } = event;
+    let peer = peer.map_or_else(|| "-".to_owned(), |peer| peer.to_string());
+    let key = by
+        .as_ref()
+        .map_or_else(|| "-".to_owned(), |key| key.id.to_string());
+    // Names and objects come from peers. Both log formats quote and escape string fields.
+    let name = by.as_ref().map_or("", |key| &*key.name);
+    let user = user.as_deref().unwrap_or_default();
+    let (outcome, reason) = match outcome {
+        AuditOutcome::Done => ("done", ""),
+        AuditOutcome::Refused(reason) => ("refused", *reason),
+        AuditOutcome::Forbidden => ("forbidden", ""),
+        AuditOutcome::Denied(error) => ("denied", error.reason()),
+    };
+    tracing::info!(
+        target: TARGET,
+        peer,
+        key,
+        name,
+        user,
+        object = &**object,
+        outcome,
+        reason,
+        "audit: {action}"
+    );
+}
+
+impl Denials {
+    /// Counts a denial. If it should be logged, returns how many were suppressed since the last
+    /// logged one.
+    fn note(&mut self, now: Instant) -> Option<u64> {
+        let recent = |at: Instant| now.duration_since(at) < Duration::from_secs(1);
+        if !self.second.is_some_and(recent) {
+            self.second = Some(now);
+            self.logged = 0;
+        }
+        if self.logged >= DENIALS_PER_SECOND {
+            self.untold += 1;
+            return None;
+        }
+        self.logged += 1;
+        Some(std::mem::take(&mut self.untold))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denials_are_rate_limited_and_counted() {
+        let mut denials = Denials::default();
+        let start = Instant::now();
+        for _ in 0..DENIALS_PER_SECOND {
+            assert_eq!(denials.note(start), Some(0));
+        }
+        for ms in 0..1000 {
+            assert_eq!(denials.note(start + Duration::from_millis(ms)), None);
+        }
+        let next = start + Duration::from_secs(1);
+        assert_eq!(denials.note(next), Some(1000));
+        assert_eq!(denials.note(next), Some(0));
+    }
+}

@@ -1,0 +1,162 @@
+//! The receiving end of links: authenticates a dialer, and passes on its packets.
+
+use std::{fmt, io, sync::Arc, time::Instant};
+
+use bytes::Bytes;
+use tanda_cluster::Lane;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    sync::watch,
+    time::sleep_until,
+};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
+
+use super::{
+    LinkSettings,
+    codec::{Decoder, Greeting, Refusal},
+    failure::{Failure, FailureLog, within},
+    tls,
+};
+use crate::{
+    connection_limit::ConnectionLimit,
+    listen::{ConnectionSlot, Service, Socket, stop_requested},
+};
+
+/// Authenticated connections: four lanes from each of many more nodes than a cluster has.
+const LINKS_MAX: usize = 256;
+/// TLS reads 4 KiB at a time, which would cost a system call each.
+const READ_BYTES: usize = 128 << 10;
+
+/// Takes the packets that arrive.
+pub trait Receiver: Send + Sync + 'static {
+    /// Completes once the receiver has room for more.
+    fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send;
+}
+
+/// The cluster listener's service.
+pub(super) struct Acceptor<R> {
+    receiver: R,
+    settings: LinkSettings,
+    tls: TlsAcceptor,
+    links: Arc<ConnectionLimit>,
+    log: FailureLog,
+}
+
+type LinkStream = TlsStream<BufReader<Socket>>;
+
+impl<R: Receiver> Acceptor<R> {
+    pub(super) fn new(settings: LinkSettings, receiver: R) -> io::Result<Self> {
+        Ok(Self {
+            receiver,
+            settings,
+            tls: tls::acceptor()?,
+            links: ConnectionLimit::new(LINKS_MAX),
+            log: FailureLog::default(),
+        })
+    }
+
+    async fn run(&self, socket: Socket, slot: &ConnectionSlot) -> Result<(), Failure> {
+        let (stream, lane) = Box::pin(self.authenticate(socket)).await?;
+        // The connection now counts as a link, which no unauthenticated peer can evict.
+        let _permit = self.links.try_acquire().ok_or_else(|| {
+            Failure::Connect(io::Error::other(format!("{LINKS_MAX} links are open")))
+        })?;
+        drop(slot.take_permit());
+        let (reader, writer) = tokio::io::split(stream);
+        tokio::select! {
+            read = self.read(reader, lane) => read,
+            () = self.keep_alive(writer) => Ok(()),
+        }
+    }
+
+    async fn authenticate(&self, socket: Socket) -> Result<(LinkStream, Lane), Failure> {
+        let greet = async {
+            let socket = BufReader::with_capacity(READ_BYTES, socket);
+            let mut stream = self.tls.accept(socket).await?;
+            let mut hello: Greeting = [0; _];
+            stream.read_exact(&mut hello).await?;
+            let (mut reply, mut lane): (Greeting, _) = ([0; _], Err(Refusal::Secret));
+            for secret in &self.settings.secrets {
+                if lane == Err(Refusal::Secret) {
+                    let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
+                    (reply, lane) = handshake.on_hello(&hello);
+                }
+            }
+            stream.write_all(&reply).await?;
+            stream.flush().await?;
+            Ok((stream, lane))
+        };
+        let greeted = within(self.settings.handshake_timeout, greet).await;
+        let (stream, lane) = greeted.map_err(Failure::in_handshake)?;
+        Ok((stream, lane?))
+    }
+
+    async fn read(&self, mut reader: impl AsyncRead + Unpin, lane: Lane) -> Result<(), Failure> {
+        let mut decoder = Decoder::new(lane.packet_bytes_max());
+        loop {
+            let reading = reader.read_buf(decoder.buffer());
+            let read = within(self.settings.stall_timeout, reading).await;
+            if read.map_err(Failure::Lost)? == 0 {
+                return Ok(());
+            }
+            while let Some(packet) = decoder.next_packet()? {
+                self.receiver.on_packet(packet).await;
+            }
+            // Reads from the buffer do not yield, and the other lanes share this thread.
+            tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    /// Continues while the receiver has no room, so that the dialer can tell slow from dead.
+    async fn keep_alive(&self, mut writer: impl AsyncWrite + Unpin) {
+        loop {
+            sleep_until(self.settings.next_keepalive()).await;
+            if writer.write_u8(0).await.is_err() || writer.flush().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn report(&self, peer: &str, failure: &Failure) {
+        // Port probes and dialers that gave up are no mistakes.
+        if matches!(failure, Failure::Unfinished(_) | Failure::Lost(_)) {
+            crate::log!(
+                debug,
+                peer,
+                "a connection to the cluster listener ended: {failure}"
+            );
+        } else if self.log.is_due(peer, failure, Instant::now()) {
+            crate::log!(
+                warn,
+                "the cluster listener refused a connection from {peer}: {failure}"
+            );
+        }
+    }
+}
+
+impl<R: Receiver> Service for Acceptor<R> {
+    async fn serve(
+        self: Arc<Self>,
+        socket: Socket,
+        slot: Arc<ConnectionSlot>,
+        mut stop: watch::Receiver<bool>,
+    ) {
+        let Some(peer) = socket.peer_addr() else {
+            return;
+        };
+        tokio::select! {
+            outcome = self.run(socket, &slot) => {
+                if let Err(failure) = outcome {
+                    self.report(&peer.ip().to_string(), &failure);
+                }
+            }
+            () = stop_requested(&mut stop) => {}
+        }
+    }
+}
+
+impl<R> fmt::Debug for Acceptor<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Acceptor").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,34 @@
+//! Configuration: the options, their sources and their precedence.
+//!
+//! This module reads nothing from the process: arguments, environment and file are passed in as
+//! [`Sources`].
+
+mod address;
+mod check;
+mod cluster;
+#[doc(hidden)]
+pub mod default_listener;
+mod default_user;
+mod document;
+mod foreign;
+mod load;
+mod nearest;
+mod options;
+mod setting;
+mod users;
+
+pub use crate::users::normalize_tag;
+#[doc(hidden)]
+pub use cluster::PeerAddress;
+pub use default_user::DefaultUser;
+pub use document::markdown;
+pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
+pub use options::{Config, OPTIONS, OptionSpec};
+pub use setting::{
+    Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
+    LogFormat, LogLevel,
+};
+pub use users::{ConfiguredPassword, ConfiguredUser};
+
+// Names from earlier releases.
+pub use load::{ConfigError as Mistake, ConfigErrors as Mistakes};

@@ -1,0 +1,115 @@
+//! The Linux implementation.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::{fs::OpenOptionsExt, net::SocketAddr},
+    },
+    path::Path,
+    sync::LazyLock,
+    time::Duration,
+};
+
+use rustix::{
+    fs::{FallocateFlags, OFlags, fallocate},
+    io::Errno,
+    thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled},
+    time::{ClockId, clock_gettime},
+};
+use tanda_node::Boot;
+
+use super::cgroup;
+pub use super::program_pages::unmap_program_pages;
+
+/// The ID of this boot, and the time since; `None` without `/proc`.
+pub(crate) fn boot() -> Option<Boot> {
+    static ID: LazyLock<Option<u128>> = LazyLock::new(|| {
+        let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        u128::from_str_radix(&text.trim().replace('-', ""), 16).ok()
+    });
+    let id = (*ID)?;
+    let uptime = Duration::try_from(clock_gettime(ClockId::Boottime)).ok()?;
+    let uptime_ms = uptime.as_millis().try_into().ok()?;
+    Some(Boot { id, uptime_ms })
+}
+
+/// Opens a file for writes that bypass the page cache; `None` if the file system cannot.
+pub(crate) fn open_direct(path: &Path) -> Option<File> {
+    let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
+    OpenOptions::new()
+        .write(true)
+        .custom_flags(flags)
+        .open(path)
+        .ok()
+}
+
+/// Reserves the blocks of the first `len_bytes` of a file.
+pub(crate) fn allocate(file: &File, len_bytes: u64) -> Result<(), Errno> {
+    fallocate(file, FallocateFlags::empty(), 0, len_bytes)
+}
+
+/// The name of a file system that needs care as a data directory; `None` for any other.
+pub fn file_system_name(path: &Path) -> Option<&'static str> {
+    // The numbers are those of statfs(2).
+    match rustix::fs::statfs(path).ok()?.f_type & 0x7fff_ffff {
+        0x0102_1994 => Some("tmpfs"),
+        0x0584_58f6 => Some("ramfs"),
+        0x794c_7630 => Some("overlayfs"),
+        0x6969 => Some("NFS"),
+        _ => None,
+    }
+}
+
+/// The address of a Unix socket in the abstract namespace.
+///
+/// # Errors
+/// If the name is too long.
+pub fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
+}
+
+/// The highest soft limit of open files under this hard limit; `None` is unlimited.
+pub(crate) const fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
+    hard_limit
+}
+
+/// The resident memory of this process; `None` if the OS does not report it.
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
+    kib_field("/proc/self/status", "VmRSS:")
+}
+
+/// The resident memory of this process that no file backs.
+pub fn anonymous_bytes() -> Option<u64> {
+    kib_field("/proc/self/status", "RssAnon:")
+}
+
+/// Whether this process may get transparent huge pages.
+pub fn allows_huge_pages() -> bool {
+    transparent_huge_pages_are_disabled() == Ok(false)
+}
+
+/// Sets whether this process may get new transparent huge pages. A failure only costs memory or
+/// speed.
+pub fn allow_huge_pages(is_allowed: bool) {
+    disable_transparent_huge_pages(!is_allowed).ok();
+}
+
+/// The memory available to this process: the machine's, or its cgroup's limit if lower. `None` if
+/// unknown.
+#[must_use]
+pub fn memory_bytes() -> Option<u64> {
+    let machine = kib_field("/proc/meminfo", "MemTotal:");
+    let group = cgroup::memory_limit(|path| fs::read_to_string(path).ok());
+    machine.into_iter().chain(group).min()
+}
+
+/// Parses a line like `VmRSS: 1024 kB` into bytes.
+fn kib_field(path: &str, name: &str) -> Option<u64> {
+    let text = fs::read_to_string(path).ok()?;
+    let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+    let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
+    kib.checked_mul(1024)
+}

@@ -1,0 +1,80 @@
+//! The fallback for Unix systems other than Linux. Each function is documented in `linux`.
+#![cfg_attr(
+    target_os = "linux",
+    expect(unreachable_pub, reason = "only tests use it")
+)]
+#![cfg_attr(
+    not(target_os = "linux"),
+    expect(missing_docs, clippy::missing_errors_doc, reason = "see `linux`")
+)]
+
+use std::{fs::File, io, os::unix::net::SocketAddr, path::Path};
+
+use rustix::io::Errno;
+
+/// macOS reports an unlimited hard limit, but refuses a soft limit above its `OPEN_MAX`.
+const OPEN_MAX: u64 = 10_240;
+
+pub(crate) const fn open_direct(_path: &Path) -> Option<File> {
+    None
+}
+
+/// The caller then writes zeros.
+pub(crate) const fn allocate(_file: &File, _len_bytes: u64) -> Result<(), Errno> {
+    Err(Errno::NOSYS)
+}
+
+pub const fn file_system_name(_path: &Path) -> Option<&'static str> {
+    None
+}
+
+pub fn abstract_address(_name: &[u8]) -> io::Result<SocketAddr> {
+    let text = "only Linux has abstract sockets; use a path";
+    Err(io::Error::new(io::ErrorKind::Unsupported, text))
+}
+
+pub(crate) fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
+    hard_limit.or(Some(OPEN_MAX))
+}
+
+pub(crate) const fn boot() -> Option<tanda_node::Boot> {
+    None
+}
+
+pub const fn resident_bytes() -> Option<u64> {
+    None
+}
+
+pub const fn anonymous_bytes() -> Option<u64> {
+    None
+}
+
+pub const fn allows_huge_pages() -> bool {
+    false
+}
+
+pub const fn allow_huge_pages(_is_allowed: bool) {}
+
+pub const fn unmap_program_pages() {}
+
+pub const fn memory_bytes() -> Option<u64> {
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_system_lacks_is_unknown_or_refused() {
+        assert_eq!((resident_bytes(), memory_bytes()), (None, None));
+        assert_eq!(boot(), None);
+        allow_huge_pages(true);
+        unmap_program_pages();
+        assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));
+        assert_eq!(file_system_name(Path::new("/")), None);
+        assert!(abstract_address(b"name").is_err());
+        assert_eq!(open_files_ceiling(None), Some(OPEN_MAX));
+        assert_eq!(open_files_ceiling(Some(500)), Some(500));
+    }
+}

@@ -1,0 +1,45 @@
+//! Logs dead letters that are dropped or have to wait, at a bounded rate.
+
+use tanda_engine::{DeadLetterFate, DeadLetterReports, Millis};
+
+/// Minimum time between two log writes; reports accumulate meanwhile.
+const INTERVAL_MS: u64 = 10_000;
+
+/// Rate limiter for dead-letter reports.
+#[derive(Debug, Default)]
+pub(super) struct DeadLetterLog {
+    next_at: Millis,
+}
+
+impl DeadLetterLog {
+    pub(super) const fn next_at(&self) -> Millis {
+        self.next_at
+    }
+
+    #[cold]
+    pub(super) fn write(&mut self, now: Millis, reports: &DeadLetterReports) {
+        self.next_at = now.after_ms(INTERVAL_MS);
+        for report in reports.iter() {
+            let fate = match report.fate {
+                DeadLetterFate::Dropped => "were dropped",
+                DeadLetterFate::Waiting => "are waiting in their queue",
+            };
+            crate::log!(
+                warn,
+                vhost = &*report.vhost,
+                queue = &*report.queue,
+                count = report.count,
+                "dead letters {fate}: {}",
+                report.problem.advice()
+            );
+        }
+        if reports.unlisted() > 0 {
+            crate::log!(
+                warn,
+                count = reports.unlisted(),
+                "more queues have dropped or waiting dead letters; `tanda queue explain` shows \
+                 them for one queue"
+            );
+        }
+    }
+}

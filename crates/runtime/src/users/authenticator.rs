@@ -1,0 +1,259 @@
+//! Authenticates peers.
+
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
+
+use parking_lot::Mutex;
+use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
+use tanda_session::login::{Authentication, Identity, Login, LoginError, Proof};
+use tokio::sync::{mpsc, watch};
+
+use super::{
+    Authenticated, GUEST, GuestRules, Principals, Rules,
+    attempts::Attempts,
+    authenticated::Credential,
+    identity::UserIdentity,
+    password,
+    password_checks::{CheckOutcome, PasswordAttempt, PasswordChecks},
+};
+use crate::clock::Clock;
+
+/// Maximum checks for one login whose user's hash keeps changing.
+const CHECKS_MAX: usize = 3;
+/// Maximum users whose compiled permissions are cached; beyond it the cache is cleared.
+const IDENTITIES_MAX: usize = 1_024;
+
+/// Checks logins against the current API keys and users.
+#[derive(Debug)]
+pub struct Authenticator {
+    principals: watch::Receiver<Principals>,
+    clock: Clock,
+    rules: Rules,
+    /// Unknown until the first user exists. Meanwhile no user can log in.
+    guest_rules: OnceLock<GuestRules>,
+    checks: Arc<PasswordChecks>,
+    identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
+    /// Receives upgraded password hashes.
+    rehash: mpsc::Sender<Rehash>,
+    /// Login counts for the HTTP API.
+    pub attempts: Attempts,
+}
+
+impl Authenticator {
+    /// `rehash` receives the passwords' new hashes, to be stored.
+    pub fn new(
+        principals: watch::Receiver<Principals>,
+        clock: Clock,
+        rules: Rules,
+        rehash: mpsc::Sender<Rehash>,
+    ) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        Self {
+            principals,
+            clock,
+            rules,
+            guest_rules: OnceLock::new(),
+            // Leave half of the cores for messaging during a burst of logins.
+            checks: PasswordChecks::new((cores / 2).max(1)),
+            identities: Mutex::default(),
+            rehash,
+            attempts: Attempts::default(),
+        }
+    }
+
+    /// Sets the rules for guest, unless they are set.
+    pub fn init_guest_rules(&self, rules: impl FnOnce() -> GuestRules) {
+        self.guest_rules.get_or_init(rules);
+    }
+
+    /// Whether clients need credentials now. In a cluster it can turn on while the node runs.
+    pub fn authentication(&self) -> Authentication {
+        let when = self.rules.requires_credentials;
+        if when.applies(&self.principals.borrow().keys) {
+            Authentication::On
+        } else {
+            Authentication::Off
+        }
+    }
+
+    /// Whether guest may log in with the default password.
+    pub(super) fn allows_default_password(&self, keys: &ApiKeyTable) -> bool {
+        let rules = self.guest_rules.get();
+        rules.is_some_and(|rules| !rules.refuses_default_password.applies(keys))
+    }
+
+    /// The current users and keys.
+    pub fn newest(&self) -> Principals {
+        self.principals.borrow().clone()
+    }
+
+    /// Authenticates a login. This is deliberately slow, so do not await it where it would block
+    /// other work.
+    ///
+    /// # Errors
+    /// If the login is refused, or too many checks are waiting.
+    pub async fn admit(
+        &self,
+        login: &Login,
+        peer: Option<SocketAddr>,
+    ) -> Result<Authenticated, LoginError> {
+        let admitted = match &login.proof {
+            Proof::Password { user, password } => {
+                self.by_password(user, password.reveal(), peer).await?
+            }
+            Proof::Certificate { name } => {
+                let newest = self.newest();
+                let user = newest.users.find(name).ok_or(LoginError::Refused)?;
+                Authenticated {
+                    identity: self.identity_of(user),
+                    credential: Credential::Certificate(Arc::clone(user)),
+                }
+            }
+            Proof::Token(token) => self.by_key(token.reveal()).ok_or(LoginError::Refused)?,
+        };
+        if let Some(user) = admitted.user() {
+            self.check_loopback(user, peer)?;
+        }
+        Ok(admitted)
+    }
+
+    /// Checks that `user` may log in from `peer`.
+    ///
+    /// # Errors
+    /// If the user is restricted to loopback and the peer is remote.
+    pub fn check_loopback(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
+        let is_loopback = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+        let rules = self.guest_rules.get().ok_or(LoginError::Overloaded)?;
+        let mut bound = rules.loopback_users.iter();
+        if !is_loopback && bound.any(|name| **name == *user.name) {
+            return Err(LoginError::LoopbackOnly);
+        }
+        Ok(())
+    }
+
+    fn by_key(&self, secret: &[u8]) -> Option<Authenticated> {
+        let newest = self.newest();
+        let found = newest
+            .keys
+            .authenticate(Some(secret), self.clock.wall_now());
+        found.ok().map(|key| Authenticated::by_key(key, self))
+    }
+
+    /// The virtual host in which API key grants apply.
+    pub fn grants_vhost(&self) -> Arc<str> {
+        Arc::clone(&self.rules.grants_vhost)
+    }
+
+    async fn by_password(
+        &self,
+        name: &str,
+        secret: &[u8],
+        peer: Option<SocketAddr>,
+    ) -> Result<Authenticated, LoginError> {
+        // Keys are random and cannot be guessed, so they need no slow hash.
+        if let Some(admitted) = self.by_key(secret) {
+            return Ok(admitted);
+        }
+        let user = self.check(name, secret, peer).await?;
+        let is_default = name == GUEST && secret == GUEST.as_bytes();
+        if is_default && !self.allows_default_password(&self.newest().keys) {
+            return Err(LoginError::Refused);
+        }
+        Ok(Authenticated {
+            identity: self.identity_of(&user),
+            credential: Credential::Password { user, is_default },
+        })
+    }
+
+    /// Returns the user if the password is correct.
+    async fn check(
+        &self,
+        name: &str,
+        secret: &[u8],
+        peer: Option<SocketAddr>,
+    ) -> Result<Arc<User>, LoginError> {
+        let find = || self.newest().users.find(name).cloned();
+        // The password may be changed, or its hash upgraded, while the login waits.
+        for _ in 0..CHECKS_MAX {
+            let user = find();
+            let stored = user.as_ref().and_then(|it| it.password.clone());
+            let attempt = PasswordAttempt {
+                name: name.to_owned(),
+                user,
+                password: secret.to_vec(),
+                address: peer.map(|it| it.ip()),
+            };
+            let outcome = self.checks.check(attempt).await;
+            let (outcome, user) = (outcome.ok_or(LoginError::Overloaded)?, find());
+            if user.as_ref().and_then(|it| it.password.as_ref()) != stored.as_ref() {
+                continue;
+            }
+            let (CheckOutcome::Right { upgraded }, Some(user), Some(stored)) =
+                (outcome, user, stored)
+            else {
+                return Err(LoginError::Refused);
+            };
+            if let Some(upgraded) = upgraded {
+                self.rehash(&user, stored, &upgraded);
+            }
+            return Ok(user);
+        }
+        Err(LoginError::Overloaded)
+    }
+
+    /// Whether a login with this name is likely to fail or to wait long.
+    pub fn is_low_priority(&self, name: &str) -> bool {
+        self.newest().users.find(name).is_none() || self.checks.is_contended(name)
+    }
+
+    /// Upgrades an outdated hash, which is only possible at login, when the password is known.
+    fn rehash(&self, user: &User, from: PasswordHash, to: &str) {
+        let request = Rehash {
+            user: user.name.to_string(),
+            from,
+            to: PasswordHash::new(to),
+        };
+        if self.rehash.try_send(request).is_err() {
+            crate::log!(debug, user = %user.name, "cannot upgrade a password hash; keeping it");
+        }
+    }
+
+    /// Whether `secret` is the password of the user `name`.
+    pub async fn is_right(&self, name: &str, secret: &[u8]) -> bool {
+        self.check(name, secret, None).await.is_ok()
+    }
+
+    /// Whether the user's stored hash is `hash`, or an upgrade of it.
+    pub fn is_rehash_of(user: &User, hash: &PasswordHash) -> bool {
+        let stored = user.password.as_ref();
+        stored.is_some_and(|stored| password::is_rehash_of(stored.reveal(), hash.reveal()))
+    }
+
+    /// Hashes a new password. `None` if it is too long.
+    pub async fn hash(&self, secret: Vec<u8>) -> Option<PasswordHash> {
+        let hash = self.checks.hash(secret).await?;
+        Some(PasswordHash::new(&hash))
+    }
+
+    /// A user's compiled permissions, shared by all of that user's connections.
+    pub fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
+        let mut identities = self.identities.lock();
+        if let Some(known) = identities.get(&user.id)
+            && Arc::ptr_eq(known.user(), user)
+        {
+            return Arc::clone(known) as Arc<dyn Identity>;
+        }
+        if identities.len() >= IDENTITIES_MAX {
+            identities.clear();
+        }
+        let made = Arc::new(UserIdentity::new(user));
+        identities.insert(user.id, Arc::clone(&made));
+        made
+    }
+}
+
+#[cfg(test)]
+mod tests;
