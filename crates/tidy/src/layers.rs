@@ -38,15 +38,25 @@ pub const LAYERS: &[Layer] = &[
     pure("tanda-base", &[]),
     pure("tanda-kv", &["tanda-base"]),
     pure("tanda-model", &["tanda-wire", "tanda-base", "tanda-kv"]),
+    pure("tanda-routing", &["tanda-wire", "tanda-model"]),
     pure(
         "tanda-engine",
-        &["tanda-wire", "tanda-base", "tanda-kv", "tanda-model"],
+        &[
+            "tanda-wire",
+            "tanda-base",
+            "tanda-kv",
+            "tanda-model",
+            "tanda-routing",
+        ],
     ),
     pure("tanda-wal", &["tanda-base"]),
     pure("tanda-session", &["tanda-wire", "tanda-model"]),
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),
     pure("tanda-consensus", &[]),
-    pure("tanda-forward", &["tanda-base", "tanda-model"]),
+    pure(
+        "tanda-forward",
+        &["tanda-base", "tanda-model", "tanda-routing"],
+    ),
     pure(
         "tanda-cluster",
         &[

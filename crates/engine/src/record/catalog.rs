@@ -5,7 +5,7 @@ use super::orphan::OrphanRecord;
 use super::parameter::ParameterRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
-use super::topology::{TopologyRecord, put_exchanges, read_exchanges};
+use super::topology::{self, TopologyRecord, put_exchanges, read_exchanges};
 use super::users::UserRecord;
 use super::{Kind, begin, put_long, put_short};
 use crate::{Millis, QueueId, Rebalancing, ReplayError};
@@ -47,7 +47,7 @@ impl CatalogRecord {
             Self::Queue(record) => record.encode(out, now),
             Self::ApiKey(record) => record.encode(out, now),
             Self::User(record) => record.encode(out, now),
-            Self::Topology(record) => record.encode(out, now),
+            Self::Topology(record) => topology::encode(record, out, now),
             Self::Parameter(record) => record.encode(out, now),
             Self::Orphan(record) => record.encode(out, now),
             Self::QueueDeleted {
@@ -128,9 +128,9 @@ impl CatalogRecord {
             Kind::Acl => Self::ApiKey(ApiKeyRecord::decode_acl(reader)?),
             Kind::User => Self::User(UserRecord::decode_user(reader)?),
             Kind::Permission => Self::User(UserRecord::decode_permission(reader)?),
-            Kind::Vhost => Self::Topology(TopologyRecord::decode_vhost(reader)?),
-            Kind::Exchange => Self::Topology(TopologyRecord::decode_exchange(reader)?),
-            Kind::Binding => Self::Topology(TopologyRecord::decode_binding(reader)?),
+            Kind::Vhost => Self::Topology(topology::decode_vhost(reader)?),
+            Kind::Exchange => Self::Topology(topology::decode_exchange(reader)?),
+            Kind::Binding => Self::Topology(topology::decode_binding(reader)?),
             Kind::Parameter => Self::Parameter(ParameterRecord::decode(reader)?),
             Kind::Orphan => Self::Orphan(OrphanRecord::decode_added(header.queue, reader)?),
             Kind::OrphansRemoved => {

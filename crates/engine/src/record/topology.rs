@@ -1,8 +1,7 @@
 //! Records of virtual hosts, exchanges and bindings (docs/formats/records.md).
 
-use std::sync::Arc;
-
 use bytes::Bytes;
+pub(crate) use tanda_routing::{Declaration, TopologyRecord};
 
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_long, put_short};
@@ -27,137 +26,94 @@ mod flag {
     pub(crate) const ALL: u8 = 7;
 }
 
-/// An exchange's declared properties.
-#[derive(Clone, Debug)]
-pub(crate) struct Declaration {
-    pub(crate) id: ExchangeId,
-    pub(crate) vhost: VhostId,
-    pub(crate) name: Arc<str>,
-    pub(crate) kind: ExchangeKind,
-    pub(crate) durable: bool,
-    pub(crate) auto_delete: bool,
-    pub(crate) internal: bool,
-    /// As received.
-    pub(crate) args: Bytes,
-}
-
-/// A change to the virtual hosts, exchanges or bindings. A single node applies a change that
-/// concerns nothing durable without logging it.
-#[derive(Clone, Debug)]
-pub(crate) enum TopologyRecord {
-    VhostCreated(VhostId, Arc<str>),
-    /// Also deletes its exchanges, its keyspace and the users' permissions in it.
-    VhostDeleted(VhostId),
-    /// The state that outlives deleted virtual hosts and exchanges.
-    Counters {
-        next_vhost: u32,
-        next_exchange: u64,
-    },
-    ExchangeDeclared(Declaration),
-    ExchangesDeleted(Vec<ExchangeId>),
-    Bound {
-        source: ExchangeId,
-        binding: Binding,
-        durable: bool,
-    },
-    Unbound {
-        source: ExchangeId,
-        binding: Binding,
-        /// Auto-delete exchanges that lost their last binding.
-        exchanges: Vec<ExchangeId>,
-    },
-}
-
-impl TopologyRecord {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>, now: Millis) {
-        let mut start = |kind, subkind| {
-            begin(out, kind, QueueId(0), now);
-            out.push(subkind);
-        };
-        match self {
-            Self::VhostCreated(id, name) => {
-                start(Kind::Vhost, CREATED);
-                out.extend_from_slice(&id.0.to_be_bytes());
-                put_short(out, name.as_bytes());
-            }
-            Self::VhostDeleted(id) => {
-                start(Kind::Vhost, DELETED);
-                out.extend_from_slice(&id.0.to_be_bytes());
-            }
-            Self::Counters {
-                next_vhost,
-                next_exchange,
-            } => {
-                start(Kind::Vhost, COUNTERS);
-                out.extend_from_slice(&next_vhost.to_be_bytes());
-                out.extend_from_slice(&next_exchange.to_be_bytes());
-            }
-            Self::ExchangeDeclared(declaration) => {
-                start(Kind::Exchange, CREATED);
-                put_declaration(out, declaration);
-            }
-            Self::ExchangesDeleted(exchanges) => {
-                start(Kind::Exchange, DELETED);
-                put_exchanges(out, exchanges);
-            }
-            Self::Bound {
-                source, binding, ..
-            } => {
-                start(Kind::Binding, CREATED);
-                put_binding(out, *source, binding);
-            }
-            Self::Unbound {
-                source,
-                binding,
-                exchanges,
-            } => {
-                start(Kind::Binding, DELETED);
-                put_binding(out, *source, binding);
-                put_exchanges(out, exchanges);
-            }
+pub(super) fn encode(record: &TopologyRecord, out: &mut Vec<u8>, now: Millis) {
+    let mut start = |kind, subkind| {
+        begin(out, kind, QueueId(0), now);
+        out.push(subkind);
+    };
+    match record {
+        TopologyRecord::VhostCreated(id, name) => {
+            start(Kind::Vhost, CREATED);
+            out.extend_from_slice(&id.0.to_be_bytes());
+            put_short(out, name.as_bytes());
+        }
+        TopologyRecord::VhostDeleted(id) => {
+            start(Kind::Vhost, DELETED);
+            out.extend_from_slice(&id.0.to_be_bytes());
+        }
+        TopologyRecord::Counters {
+            next_vhost,
+            next_exchange,
+        } => {
+            start(Kind::Vhost, COUNTERS);
+            out.extend_from_slice(&next_vhost.to_be_bytes());
+            out.extend_from_slice(&next_exchange.to_be_bytes());
+        }
+        TopologyRecord::ExchangeDeclared(declaration) => {
+            start(Kind::Exchange, CREATED);
+            put_declaration(out, declaration);
+        }
+        TopologyRecord::ExchangesDeleted(exchanges) => {
+            start(Kind::Exchange, DELETED);
+            put_exchanges(out, exchanges);
+        }
+        TopologyRecord::Bound {
+            source, binding, ..
+        } => {
+            start(Kind::Binding, CREATED);
+            put_binding(out, *source, binding);
+        }
+        TopologyRecord::Unbound {
+            source,
+            binding,
+            exchanges,
+        } => {
+            start(Kind::Binding, DELETED);
+            put_binding(out, *source, binding);
+            put_exchanges(out, exchanges);
         }
     }
+}
 
-    pub(super) fn decode_vhost(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
-        Ok(match reader.u8()? {
-            CREATED => Self::VhostCreated(VhostId(reader.u32()?), reader.short()?.into()),
-            DELETED => match VhostId(reader.u32()?) {
-                VhostId::DEFAULT => {
-                    return Err(reader.problem("a record deletes the default virtual host"));
-                }
-                id => Self::VhostDeleted(id),
-            },
-            COUNTERS => Self::Counters {
-                next_vhost: reader.u32()?,
-                next_exchange: reader.u64()?,
-            },
-            n => return Err(reader.problem(&format!("unknown Vhost record subkind ({n})"))),
-        })
-    }
+pub(super) fn decode_vhost(reader: &mut Reader<'_>) -> Result<TopologyRecord, ReplayError> {
+    Ok(match reader.u8()? {
+        CREATED => TopologyRecord::VhostCreated(VhostId(reader.u32()?), reader.short()?.into()),
+        DELETED => match VhostId(reader.u32()?) {
+            VhostId::DEFAULT => {
+                return Err(reader.problem("a record deletes the default virtual host"));
+            }
+            id => TopologyRecord::VhostDeleted(id),
+        },
+        COUNTERS => TopologyRecord::Counters {
+            next_vhost: reader.u32()?,
+            next_exchange: reader.u64()?,
+        },
+        n => return Err(reader.problem(&format!("unknown Vhost record subkind ({n})"))),
+    })
+}
 
-    pub(super) fn decode_exchange(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
-        match reader.u8()? {
-            CREATED => read_declaration(reader).map(Self::ExchangeDeclared),
-            DELETED => read_exchanges(reader).map(Self::ExchangesDeleted),
-            n => Err(reader.problem(&format!("unknown Exchange record subkind ({n})"))),
-        }
+pub(super) fn decode_exchange(reader: &mut Reader<'_>) -> Result<TopologyRecord, ReplayError> {
+    match reader.u8()? {
+        CREATED => read_declaration(reader).map(TopologyRecord::ExchangeDeclared),
+        DELETED => read_exchanges(reader).map(TopologyRecord::ExchangesDeleted),
+        n => Err(reader.problem(&format!("unknown Exchange record subkind ({n})"))),
     }
+}
 
-    pub(super) fn decode_binding(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
-        Ok(match reader.u8()? {
-            CREATED => Self::Bound {
-                source: ExchangeId(reader.u64()?),
-                binding: read_binding(reader)?,
-                durable: true,
-            },
-            DELETED => Self::Unbound {
-                source: ExchangeId(reader.u64()?),
-                binding: read_binding(reader)?,
-                exchanges: read_exchanges(reader)?,
-            },
-            n => return Err(reader.problem(&format!("unknown Binding record subkind ({n})"))),
-        })
-    }
+pub(super) fn decode_binding(reader: &mut Reader<'_>) -> Result<TopologyRecord, ReplayError> {
+    Ok(match reader.u8()? {
+        CREATED => TopologyRecord::Bound {
+            source: ExchangeId(reader.u64()?),
+            binding: read_binding(reader)?,
+            durable: true,
+        },
+        DELETED => TopologyRecord::Unbound {
+            source: ExchangeId(reader.u64()?),
+            binding: read_binding(reader)?,
+            exchanges: read_exchanges(reader)?,
+        },
+        n => return Err(reader.problem(&format!("unknown Binding record subkind ({n})"))),
+    })
 }
 
 fn put_declaration(out: &mut Vec<u8>, it: &Declaration) {

@@ -17,7 +17,6 @@ pub(crate) mod queue;
 pub(crate) mod queues;
 pub(crate) mod settings;
 pub(crate) mod snapshot;
-pub(crate) mod topology;
 pub(crate) mod users;
 
 use std::sync::Arc;
@@ -31,7 +30,6 @@ use self::parameters::Parameters;
 use self::queue::entries::{NIL, Slot};
 use self::queues::{QueueRole, Queues};
 use self::settings::Settings;
-use self::topology::Topology;
 use self::users::Users;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
@@ -41,6 +39,8 @@ use crate::storage::segments::SegmentRefs;
 use crate::{ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject};
 use tanda_model::ids::QueueIndex;
 use tanda_model::parameter::USER_QUOTA_COMPONENT;
+pub(crate) use tanda_routing as topology;
+use tanda_routing::Topology;
 
 /// The replicated state. `Q` is a queue together with what the node's role keeps for it.
 #[derive(Debug)]

@@ -1,10 +1,10 @@
 //! All queues of the shard, by index, id and name.
 
-use core::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use ahash::RandomState;
-use hashbrown::{Equivalent, HashMap};
+use hashbrown::HashMap;
+use tanda_routing::{ScopedName, ScopedNameRef};
 
 use super::queue::QueueState;
 use super::queue::snapshot::Generation;
@@ -13,38 +13,8 @@ use crate::record::queue::{Identity, QueueRecord, Role};
 use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
 use tanda_model::ids::QueueIndex;
 
-/// Name prefix of a queue whose record has not been replayed yet; clients cannot use it.
+/// ScopedName prefix of a queue whose record has not been replayed yet; clients cannot use it.
 pub(crate) const UNNAMED: char = '\0';
-
-/// The name of a queue or an exchange in its virtual host.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Name {
-    pub(crate) vhost: VhostId,
-    pub(crate) name: Arc<str>,
-}
-
-/// A borrowed [`Name`], for lookups.
-#[derive(Clone, Copy)]
-pub(crate) struct Named<'a>(pub(crate) VhostId, pub(crate) &'a str);
-
-impl Hash for Name {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        Named(self.vhost, &self.name).hash(state);
-    }
-}
-
-impl Hash for Named<'_> {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.hash(state);
-        self.1.hash(state);
-    }
-}
-
-impl Equivalent<Name> for Named<'_> {
-    fn equivalent(&self, key: &Name) -> bool {
-        self.0 == key.vhost && self.1 == &*key.name
-    }
-}
 
 /// A queue's state together with what a role keeps for it: the leader its schedule, a replica
 /// an index by position.
@@ -61,7 +31,7 @@ pub(crate) struct Queues<Q> {
     slots: Vec<Option<Box<Q>>>,
     free: Vec<QueueIndex>,
     by_id: HashMap<QueueId, QueueIndex, RandomState>,
-    by_name: HashMap<Name, QueueIndex, RandomState>,
+    by_name: HashMap<ScopedName, QueueIndex, RandomState>,
     /// Ids are never reused.
     next_id: u32,
     /// The number of queues that are not dead-letter queues.
@@ -125,7 +95,7 @@ impl<Q: QueueRole> Queues<Q> {
     }
 
     pub(crate) fn find_in(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
-        self.by_name.get(&Named(vhost, name)).copied()
+        self.by_name.get(&ScopedNameRef(vhost, name)).copied()
     }
 
     pub(crate) fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
@@ -341,14 +311,14 @@ impl<Q: QueueRole> Queues<Q> {
 
     fn list(&mut self, index: QueueIndex) {
         let queue = self.at(index).state();
-        let (name, is_source) = (Name::of(queue.identity()), !queue.is_dead_letter());
+        let (name, is_source) = (name_of(queue.identity()), !queue.is_dead_letter());
         self.sources.add(name.vhost, usize::from(is_source));
         self.by_name.insert(name, index);
     }
 
     fn unlist(&mut self, index: QueueIndex) {
         let queue = self.at(index).state();
-        let (name, is_source) = (Name::of(queue.identity()), !queue.is_dead_letter());
+        let (name, is_source) = (name_of(queue.identity()), !queue.is_dead_letter());
         if self.by_name.get(&name) == Some(&index) {
             self.by_name.remove(&name);
         }
@@ -356,11 +326,9 @@ impl<Q: QueueRole> Queues<Q> {
     }
 }
 
-impl Name {
-    fn of(identity: &Identity) -> Self {
-        Self {
-            vhost: identity.vhost,
-            name: Arc::clone(&identity.name),
-        }
+fn name_of(identity: &Identity) -> ScopedName {
+    ScopedName {
+        vhost: identity.vhost,
+        name: Arc::clone(&identity.name),
     }
 }

@@ -13,13 +13,13 @@ use super::State;
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
-use super::topology::snapshot::Cursor;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
 use crate::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
 use tanda_model::ids::QueueIndex;
+use tanda_routing::TopologyCursor;
 
 /// A snapshot in progress.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ enum Stage {
     ApiKeyCounters,
     /// API keys after this one.
     ApiKeys(ApiKeyId),
-    Topology(Cursor),
+    Topology(TopologyCursor),
     /// Parameters after this one.
     Parameters(Option<ParameterKey>),
     /// Users after this one.
@@ -101,12 +101,13 @@ impl SnapshotProgress {
                 }
                 Stage::ApiKeys(after) => {
                     let next = state.api_keys.snapshot(after, encoder(now, out));
-                    next.map_or(Stage::Topology(Cursor::Vhosts), Stage::ApiKeys)
+                    next.map_or(Stage::Topology(TopologyCursor::Vhosts), Stage::ApiKeys)
                 }
                 Stage::Topology(cursor) => {
                     // One more, so that every step makes progress.
                     let mut budget = left.saturating_add(1);
-                    let next = cursor.advance(state, &mut budget, encoder(now, out));
+                    let (topology, logs_all) = (&state.topology, state.queues.is_replicated());
+                    let next = cursor.advance(topology, logs_all, &mut budget, encoder(now, out));
                     left = left.min(budget);
                     next.map_or(Stage::Parameters(None), Stage::Topology)
                 }

@@ -2,19 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{LastRoute, Router};
+use super::Router;
 use crate::manage::routing::RouteTrace;
-use crate::state::topology::budget::MESSAGE_STEPS_MAX;
 use crate::{PublishBatch, PublishError};
 use tanda_model::ids::ExchangeId;
 
 impl Router<'_> {
     /// Routes the first message of `batch`.
     pub(crate) fn trace(&mut self, batch: &PublishBatch) -> Result<RouteTrace, PublishError> {
-        let mut route = LastRoute::default();
-        if let Some(item) = batch.items.first() {
-            self.search_route(batch, item, MESSAGE_STEPS_MAX, &mut route);
-        }
+        let route = batch.items.first().map(|it| self.search().trace(batch, it));
+        let route = route.unwrap_or_default();
         let queues = route.queues()?.iter().map(|it| self.queues.at(*it));
         if queues.clone().any(|it| it.is_dead_letter()) {
             return Err(PublishError::ReservedQueueName);
@@ -22,8 +19,8 @@ impl Router<'_> {
         // The default exchange leaves the previous message's exchanges in `visited`.
         let default = ExchangeId::default_of(batch.vhost);
         let is_named = route.exchange.is_some_and(|it| it != default);
-        let visited = self.scratch.visited.order.iter().filter(|_| is_named);
-        let exchanges = visited.filter_map(|id| self.topology.at(*id));
+        let visited = self.scratch.search.visited(self.topology);
+        let exchanges = visited.filter(|_| is_named);
         Ok(RouteTrace {
             queues: queues.map(|it| Arc::clone(&it.identity().name)).collect(),
             exchanges: exchanges

@@ -1,36 +1,27 @@
-//! Virtual hosts, exchanges, bindings and routing.
-//!
-//! Routing runs in the engine, where messages are stored, rather than in sessions ([ADR
-//! 7](../../../../docs/adr/0007-routing-in-the-engine.md)).
+//! The catalog of virtual hosts, exchanges and bindings.
 
-pub(crate) mod budget;
-pub(crate) mod consistent_hash;
-pub(crate) mod exchange;
-pub(crate) mod header_index;
-pub(crate) mod headers;
 mod invariants;
-pub(crate) mod multiset;
+pub(crate) mod record;
 pub(crate) mod snapshot;
-pub(crate) mod topic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ahash::RandomState;
-
 use hashbrown::HashMap;
-
-use self::exchange::Exchange;
-use super::queues::{Name, Named};
-use crate::record::topology::{Declaration, TopologyRecord};
-use crate::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
 use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::ExchangeId;
+use tanda_model::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
 
-pub(crate) const ALTERNATE: &str = "alternate-exchange";
+use self::record::{Declaration, TopologyRecord};
+use crate::exchange::Exchange;
+use crate::{ScopedName, ScopedNameRef};
+
+/// The argument and policy key that names an exchange's alternate exchange.
+pub const ALTERNATE: &str = "alternate-exchange";
 
 /// The name of the virtual host that always exists.
-pub(crate) const DEFAULT_VHOST: &str = "/";
+pub const DEFAULT_VHOST: &str = "/";
 
 /// Exchanges that every virtual host has, in the order of their ids.
 const PREDECLARED: [(&str, ExchangeKind); 6] = [
@@ -44,7 +35,7 @@ const PREDECLARED: [(&str, ExchangeKind); 6] = [
 
 /// The catalog of virtual hosts, exchanges and bindings.
 #[derive(Debug)]
-pub(crate) struct Topology {
+pub struct Topology {
     hasher: RandomState,
     vhosts: BTreeMap<VhostId, Arc<str>>,
     /// Ids are never reused.
@@ -53,7 +44,7 @@ pub(crate) struct Topology {
     /// Exchange ids, in order.
     ids: BTreeSet<ExchangeId>,
     /// Excludes default exchanges.
-    by_name: HashMap<Name, ExchangeId, RandomState>,
+    by_name: HashMap<ScopedName, ExchangeId, RandomState>,
     /// Ids are never reused.
     next_exchange: u64,
     /// Per target, the number of bindings from each exchange.
@@ -68,7 +59,8 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    /// Creates a topology with only the default virtual host.
+    pub fn new(hasher: &RandomState) -> Self {
         let mut topology = Self {
             hasher: hasher.clone(),
             vhosts: BTreeMap::new(),
@@ -88,7 +80,7 @@ impl Topology {
     }
 
     /// Applies a record. Returns the name of the virtual host that it removes, if any.
-    pub(super) fn apply(&mut self, record: TopologyRecord) -> Option<Arc<str>> {
+    pub fn apply(&mut self, record: TopologyRecord) -> Option<Arc<str>> {
         match record {
             TopologyRecord::VhostCreated(id, name) => return self.add_vhost(id, name),
             TopologyRecord::VhostDeleted(id) => return self.remove_vhost(id),
@@ -119,19 +111,23 @@ impl Topology {
         None
     }
 
-    pub(crate) const fn vhosts(&self) -> &BTreeMap<VhostId, Arc<str>> {
+    /// The names of all virtual hosts.
+    pub const fn vhosts(&self) -> &BTreeMap<VhostId, Arc<str>> {
         &self.vhosts
     }
 
-    pub(crate) const fn next_vhost(&self) -> VhostId {
+    /// The id for a new virtual host.
+    pub const fn next_vhost(&self) -> VhostId {
         VhostId(self.next_vhost)
     }
 
-    pub(crate) const fn next_exchange(&self) -> ExchangeId {
+    /// The id for a new exchange.
+    pub const fn next_exchange(&self) -> ExchangeId {
         ExchangeId(self.next_exchange)
     }
 
-    pub(crate) fn shared_limit(&self, max: u32) -> SharedLimit {
+    /// A limit of `max` that the present virtual hosts share.
+    pub fn shared_limit(&self, max: u32) -> SharedLimit {
         SharedLimit {
             max: max as usize,
             vhosts: self.vhosts.len(),
@@ -139,7 +135,10 @@ impl Topology {
     }
 
     /// The predeclared exchanges count against `max`, but not against a share.
-    pub(crate) fn check_new_exchange(&self, vhost: VhostId, max: u32) -> Result<(), LimitReached> {
+    ///
+    /// # Errors
+    /// If the virtual host may not have another exchange.
+    pub fn check_new_exchange(&self, vhost: VhostId, max: u32) -> Result<(), LimitReached> {
         let mut limit = self.shared_limit(max);
         limit.max = limit
             .max
@@ -147,26 +146,29 @@ impl Topology {
         limit.check(&self.declared, &vhost, 1)
     }
 
-    pub(crate) const fn binding_counts(&self) -> &UsageByVhost {
+    /// The number of bindings in each virtual host.
+    pub const fn binding_counts(&self) -> &UsageByVhost {
         &self.bindings
     }
 
     /// The exchanges of a virtual host, by id, without the default exchange.
-    pub(crate) fn exchanges_in(&self, vhost: VhostId) -> impl Iterator<Item = &Exchange> {
+    pub fn exchanges_in(&self, vhost: VhostId) -> impl Iterator<Item = &Exchange> {
         let all = self.exchanges_from(ExchangeId(0));
         all.filter(move |exchange| exchange.declaration.vhost == vhost)
     }
 
     /// The exchanges of all virtual hosts, from the id `from` on.
-    pub(crate) fn exchanges_from(&self, from: ExchangeId) -> impl Iterator<Item = &Exchange> {
+    pub fn exchanges_from(&self, from: ExchangeId) -> impl Iterator<Item = &Exchange> {
         self.ids.range(from..).filter_map(|id| self.at(*id))
     }
 
-    pub(crate) fn vhost_name(&self, vhost: VhostId) -> Option<&Arc<str>> {
+    /// The name of a virtual host, if it exists.
+    pub fn vhost_name(&self, vhost: VhostId) -> Option<&Arc<str>> {
         self.vhosts.get(&vhost)
     }
 
-    pub(crate) fn find_vhost(&self, name: &str) -> Option<VhostId> {
+    /// Finds a virtual host by name.
+    pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
         // A scan suffices: there are few, and each connection looks up once.
         let mut all = self.vhosts.iter();
         all.find(|(_, known)| &***known == name).map(|(id, _)| *id)
@@ -205,7 +207,7 @@ impl Topology {
     }
 
     /// At the end of recovery, names a virtual host whose record was lost.
-    pub(super) fn name_lost_vhost(&mut self, id: VhostId) {
+    pub fn name_lost_vhost(&mut self, id: VhostId) {
         if self.vhosts.contains_key(&id) {
             return;
         }
@@ -227,24 +229,25 @@ impl Topology {
         Some(name)
     }
 
-    pub(crate) fn at(&self, id: ExchangeId) -> Option<&Exchange> {
+    /// Finds an exchange other than the default one by id.
+    pub fn at(&self, id: ExchangeId) -> Option<&Exchange> {
         self.exchanges.get(&id)
     }
 
     /// For the leader to apply policies.
-    pub(crate) fn at_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
+    pub fn at_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
         self.exchanges.get_mut(&id)
     }
 
     /// The first exchange with this id or a higher one, and its virtual host.
-    pub(crate) fn exchange_from(&self, from: ExchangeId) -> Option<(ExchangeId, VhostId)> {
+    pub fn exchange_from(&self, from: ExchangeId) -> Option<(ExchangeId, VhostId)> {
         let id = *self.ids.range(from..).next()?;
         Some((id, self.at(id)?.declaration.vhost))
     }
 
     /// Finds an exchange other than the default one.
-    pub(crate) fn find(&self, vhost: VhostId, name: &str) -> Option<&Exchange> {
-        let id = self.by_name.get(&Named(vhost, name))?;
+    pub fn find(&self, vhost: VhostId, name: &str) -> Option<&Exchange> {
+        let id = self.by_name.get(&ScopedNameRef(vhost, name))?;
         self.at(*id)
     }
 
@@ -313,23 +316,24 @@ impl Topology {
     }
 
     /// Removes a deleted queue's bindings.
-    pub(super) fn remove_queue(&mut self, queue: QueueId) {
+    pub fn remove_queue(&mut self, queue: QueueId) {
         self.remove_bindings_to(Target::Queue(queue));
     }
 
-    pub(super) fn remove_exchanges(&mut self, gone: &[ExchangeId]) {
+    /// Removes exchanges and all bindings from and to them.
+    pub fn remove_exchanges(&mut self, gone: &[ExchangeId]) {
         for id in gone {
             self.remove_exchange(*id);
         }
     }
 
-    /// Adds a binding, unless its arguments are invalid or an exchange is missing.
     /// The exchanges that a restart of a single node deletes.
-    pub(crate) fn transient_exchanges(&self) -> Vec<ExchangeId> {
+    pub fn transient_exchanges(&self) -> Vec<ExchangeId> {
         let is_transient = |id: &ExchangeId| self.at(*id).is_some_and(|it| !it.declaration.durable);
         self.ids.iter().copied().filter(is_transient).collect()
     }
 
+    /// Adds a binding, unless its arguments are invalid or an exchange is missing.
     fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
         if let Target::Exchange(to) = binding.target
             && !self.exchanges.contains_key(&to)
@@ -380,7 +384,7 @@ impl Topology {
     }
 
     /// At the end of recovery, removes bindings to missing queues.
-    pub(super) fn forget_lost(&mut self, exists: impl Fn(QueueId, VhostId) -> bool) {
+    pub fn forget_lost(&mut self, exists: impl Fn(QueueId, VhostId) -> bool) {
         let mut targets: Vec<_> = self.sources.keys().copied().collect();
         targets.sort_unstable();
         for target in targets {
@@ -398,7 +402,7 @@ impl Topology {
     /// Computes the auto-delete exchanges that lose their last binding, transitively. `lost` counts
     /// the removed bindings per source; the exchanges in `gone` are deleted regardless and returned
     /// first.
-    pub(crate) fn cascade(
+    pub fn cascade(
         &self,
         mut lost: BTreeMap<ExchangeId, usize>,
         gone: Vec<ExchangeId>,
@@ -437,7 +441,7 @@ impl Topology {
     }
 
     /// The exchanges that have a binding to `target`, from the id `from` on.
-    pub(crate) fn sources_from(
+    pub fn sources_from(
         &self,
         target: Target,
         from: ExchangeId,
@@ -450,7 +454,7 @@ impl Topology {
     }
 
     /// The auto-delete exchanges that deleting a queue removes.
-    pub(crate) fn cascade_of_queue(&self, queue: QueueId) -> Vec<ExchangeId> {
+    pub fn cascade_of_queue(&self, queue: QueueId) -> Vec<ExchangeId> {
         match self.sources.get(&Target::Queue(queue)) {
             Some(sources) => self.cascade(sources.clone(), Vec::new()),
             None => Vec::new(),
@@ -458,11 +462,12 @@ impl Topology {
     }
 
     /// Approximate memory usage.
-    pub(crate) const fn memory_bytes(&self) -> usize {
+    pub const fn memory_bytes(&self) -> usize {
         self.bytes
     }
 
-    pub(crate) fn memory_bytes_of(&self, vhost: VhostId) -> usize {
+    /// Approximate memory usage of one virtual host's exchanges and bindings.
+    pub fn memory_bytes_of(&self, vhost: VhostId) -> usize {
         self.vhost_bytes.get(&vhost).copied().unwrap_or(0)
     }
 
@@ -479,8 +484,8 @@ impl Topology {
     }
 }
 
-fn name_of(it: &Declaration) -> Name {
-    Name {
+fn name_of(it: &Declaration) -> ScopedName {
+    ScopedName {
         vhost: it.vhost,
         name: Arc::clone(&it.name),
     }

@@ -5,32 +5,33 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
-
 use hashbrown::HashMap;
-use tanda_wire::amqp::Table;
-
-use super::budget::{Budget, Exhausted};
-use super::consistent_hash::{HashIndex, mix};
-use super::header_index::{HeaderIndex, HeaderScratch};
-use super::headers::{MessageHeaders, Rule};
-use super::topic::{TopicScratch, TopicTree};
-use crate::record::topology::Declaration;
-use crate::{ExchangeKind, TopologyError};
 use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::ExchangeId;
+use tanda_model::{ExchangeKind, TopologyError};
+use tanda_wire::amqp::Table;
+
+use crate::Declaration;
+use crate::budget::{Budget, Exhausted};
+use crate::consistent_hash::{HashIndex, mix};
+use crate::header_index::{HeaderIndex, HeaderScratch};
+use crate::headers::{MessageHeaders, Rule};
+use crate::topic::{TopicScratch, TopicTree};
 
 /// AMQP's limit for exchange names, virtual host names and binding keys.
-pub(crate) const NAME_BYTES_MAX: usize = 255;
+pub const NAME_BYTES_MAX: usize = 255;
 
+/// An exchange with its bindings.
 #[derive(Debug)]
-pub(crate) struct Exchange {
-    pub(crate) declaration: Declaration,
+pub struct Exchange {
+    /// The declared properties.
+    pub declaration: Declaration,
     /// The alternate exchange, for unroutable messages.
-    pub(crate) alternate: Option<Arc<str>>,
+    pub alternate: Option<Arc<str>>,
     /// Not replicated: the leader derives it from the policies, with the alternate that they set.
-    pub(crate) policy: Option<Box<crate::AppliedPolicy>>,
+    pub policy: Option<Box<tanda_model::AppliedPolicy>>,
     /// The declared type, or for a delayed exchange the type that it wraps.
-    pub(crate) routes_as: ExchangeKind,
+    pub routes_as: ExchangeKind,
     /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
     routing_index: RoutingIndex,
@@ -64,7 +65,7 @@ pub(crate) struct Message<'a> {
 }
 
 impl Exchange {
-    pub(super) fn new(declaration: Declaration, hasher: &RandomState) -> Self {
+    pub(crate) fn new(declaration: Declaration, hasher: &RandomState) -> Self {
         let args = Table::new(&declaration.args).unwrap_or_default();
         let routes_as = declaration
             .kind
@@ -94,16 +95,19 @@ impl Exchange {
         }
     }
 
-    pub(crate) const fn id(&self) -> ExchangeId {
+    /// The exchange's id.
+    pub const fn id(&self) -> ExchangeId {
         self.declaration.id
     }
 
-    pub(crate) fn len(&self) -> usize {
+    /// The number of bindings.
+    #[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
+    pub fn len(&self) -> usize {
         self.bindings.len()
     }
 
     /// All bindings, each with whether it is durable.
-    pub(crate) fn bindings(&self) -> impl Iterator<Item = (&Binding, bool)> {
+    pub fn bindings(&self) -> impl Iterator<Item = (&Binding, bool)> {
         self.bindings
             .iter()
             .map(|(binding, durable)| (binding, *durable))
@@ -119,7 +123,7 @@ impl Exchange {
     }
 
     /// The bindings to `target`, or to any destination, that follow `after`.
-    pub(crate) fn bindings_to_after(
+    pub fn bindings_to_after(
         &self,
         target: Option<Target>,
         after: Option<&Binding>,
@@ -132,17 +136,18 @@ impl Exchange {
     }
 
     /// The bindings equivalent to `to`, each with whether it is durable.
-    pub(crate) fn equivalents(&self, to: &Binding) -> impl Iterator<Item = (&Binding, bool)> {
+    pub fn equivalents(&self, to: &Binding) -> impl Iterator<Item = (&Binding, bool)> {
         let from = self.bindings.range(to.first_equivalent()..);
         let equivalent = from.take_while(|(binding, _)| binding.is_equivalent(to));
         equivalent.map(|(binding, durable)| (binding, *durable))
     }
 
-    pub(crate) fn is_durable(&self, binding: &Binding) -> bool {
+    /// Whether the binding exists and is durable.
+    pub fn is_durable(&self, binding: &Binding) -> bool {
         self.bindings.get(binding) == Some(&true)
     }
 
-    pub(super) fn bindings_to(&self, target: Target) -> Vec<Binding> {
+    pub(crate) fn bindings_to(&self, target: Target) -> Vec<Binding> {
         self.bindings_to_after(Some(target), None)
             .cloned()
             .collect()
@@ -152,7 +157,7 @@ impl Exchange {
     ///
     /// # Errors
     /// If the arguments are invalid for this exchange type.
-    pub(super) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
+    pub(crate) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
         if self.bindings.contains_key(&binding) {
             return Ok(false);
         }
@@ -173,7 +178,7 @@ impl Exchange {
     }
 
     /// Returns true if the binding existed.
-    pub(super) fn unbind(&mut self, binding: &Binding) -> bool {
+    pub(crate) fn unbind(&mut self, binding: &Binding) -> bool {
         if self.bindings.remove(binding).is_none() {
             return false;
         }

@@ -3,12 +3,12 @@
 use core::cell::{Cell, OnceCell};
 use std::borrow::Cow;
 
+use tanda_model::args;
+use tanda_model::{Content, Form, TopologyCode, TopologyError};
 use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
 use tanda_wire::mapping::write_amqp_table;
 
-use super::budget::{Budget, Exhausted};
-use crate::{Content, Form, TopologyCode, TopologyError};
-use tanda_model::args;
+use crate::budget::{Budget, Exhausted};
 
 /// Headers larger than this in AMQP encoding match nothing.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
@@ -27,7 +27,7 @@ pub(crate) enum Mode {
 
 /// A parsed headers binding.
 #[derive(Debug)]
-pub(crate) struct Rule<'a> {
+pub struct Rule<'a> {
     args: Table<'a>,
     pub(crate) mode: Mode,
     /// Arguments starting with `x-` are matched too.
@@ -37,14 +37,17 @@ pub(crate) struct Rule<'a> {
 impl<'a> Rule<'a> {
     /// # Errors
     /// If the arguments or `x-match` are invalid.
-    pub(crate) fn new(args: &'a [u8]) -> Result<Self, TopologyError> {
+    pub fn new(args: &'a [u8]) -> Result<Self, TopologyError> {
         let args = args::table(args)?;
         let (mode, with_x) = mode_of(args)?;
         Ok(Self { args, mode, with_x })
     }
 
     /// Rejects a new binding with too many arguments.
-    pub(crate) fn check_size(&self) -> Result<(), TopologyError> {
+    ///
+    /// # Errors
+    /// `PreconditionFailed`, with the limit.
+    pub fn check_size(&self) -> Result<(), TopologyError> {
         let count = self.args.iter().count();
         if count <= ARGUMENTS_MAX {
             return Ok(());
@@ -102,9 +105,12 @@ pub(crate) struct MessageHeaders<'a> {
 
 /// A property that an `x-consistent-hash` exchange can hash.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum HashedProperty {
+pub enum HashedProperty {
+    /// `correlation_id`.
     CorrelationId,
+    /// `message_id`.
     MessageId,
+    /// `timestamp`.
     Timestamp,
 }
 

@@ -7,15 +7,15 @@
 
 use std::collections::BTreeMap;
 
-use tanda_wire::amqp::{Table, Value};
-
-use super::budget::{Budget, Exhausted};
-use super::exchange::Message;
-use super::headers::HashedProperty;
-use super::multiset::Multiset;
-use crate::{TopologyCode, TopologyError};
 use tanda_model::args;
 use tanda_model::binding::{Binding, Target};
+use tanda_model::{TopologyCode, TopologyError};
+use tanda_wire::amqp::{Table, Value};
+
+use crate::budget::{Budget, Exhausted};
+use crate::exchange::Message;
+use crate::headers::HashedProperty;
+use crate::multiset::Multiset;
 
 const HEADER: &str = "hash-header";
 const PROPERTY: &str = "hash-property";
@@ -24,7 +24,7 @@ const PROPERTY: &str = "hash-property";
 const FRACTION_BITS: u32 = 32;
 
 #[derive(Debug)]
-pub(super) struct HashIndex {
+pub(crate) struct HashIndex {
     input: HashInput,
     /// Seeds and destinations by weight. Within one weight the draws compare directly.
     by_weight: BTreeMap<u64, Multiset<(u64, Target)>>,
@@ -32,28 +32,31 @@ pub(super) struct HashIndex {
 
 /// The part of a message that is hashed.
 #[derive(Debug, Default)]
-pub(crate) enum HashInput {
+pub enum HashInput {
+    /// The routing key.
     #[default]
     RoutingKey,
+    /// The header with this name.
     Header(Box<[u8]>),
+    /// A message property.
     Property(HashedProperty),
 }
 
 impl HashIndex {
-    pub(super) fn new(args: Table<'_>) -> Self {
+    pub(crate) fn new(args: Table<'_>) -> Self {
         Self {
             input: HashInput::of(args).unwrap_or_default(),
             by_weight: BTreeMap::new(),
         }
     }
 
-    pub(super) fn insert(&mut self, binding: &Binding) -> Result<(), TopologyError> {
+    pub(crate) fn insert(&mut self, binding: &Binding) -> Result<(), TopologyError> {
         let group = self.by_weight.entry(weight_of(&binding.key)?).or_default();
         group.insert((binding.seed, binding.target));
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, binding: &Binding) {
+    pub(crate) fn remove(&mut self, binding: &Binding) {
         if let Ok(weight) = weight_of(&binding.key)
             && let Some(group) = self.by_weight.get_mut(&weight)
             && group.remove(&(binding.seed, binding.target))
@@ -64,12 +67,12 @@ impl HashIndex {
     }
 
     /// The number of bindings.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_weight.values().map(Multiset::total).sum()
     }
 
     /// The destination of a message. Of several bindings to one, the heaviest always wins.
-    pub(super) fn select(
+    pub(crate) fn select(
         &self,
         message: &Message<'_>,
         budget: &mut Budget,
@@ -99,10 +102,14 @@ impl HashIndex {
 }
 
 impl HashInput {
-    pub(crate) const ARGUMENTS: [&str; 2] = [HEADER, PROPERTY];
+    /// The exchange arguments that select the input.
+    pub const ARGUMENTS: [&str; 2] = [HEADER, PROPERTY];
 
     /// Reads an exchange's arguments.
-    pub(crate) fn of(args: Table<'_>) -> Result<Self, TopologyError> {
+    ///
+    /// # Errors
+    /// If they do not select one valid input.
+    pub fn of(args: Table<'_>) -> Result<Self, TopologyError> {
         let text = |key: &str| {
             let Ok(Some(value)) = args.find(key.as_bytes()) else {
                 return Ok(None);
@@ -156,7 +163,10 @@ impl HashInput {
 }
 
 /// Parses a binding key.
-pub(crate) fn weight_of(key: &str) -> Result<u64, TopologyError> {
+///
+/// # Errors
+/// If the key is not a positive integer.
+pub fn weight_of(key: &str) -> Result<u64, TopologyError> {
     key.parse().ok().filter(|it| *it > 0).ok_or_else(|| {
         refused(format!(
             "The binding key must be an integer greater than 0, such as '1', not '{key}': in an \
@@ -170,7 +180,7 @@ const fn refused(text: String) -> TopologyError {
 }
 
 /// FNV-1a, mixed.
-pub(crate) fn stable_hash(bytes: &[u8]) -> u64 {
+pub fn stable_hash(bytes: &[u8]) -> u64 {
     mix(bytes.iter().fold(0xCBF2_9CE4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01B3)
     }))

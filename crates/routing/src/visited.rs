@@ -6,8 +6,8 @@ use tanda_model::ids::ExchangeId;
 
 /// The exchanges that a message has reached, in order.
 #[derive(Debug, Default)]
-pub(super) struct Visited {
-    pub(super) order: Vec<ExchangeId>,
+pub(crate) struct Visited {
+    pub(crate) order: Vec<ExchangeId>,
     /// Those after the first [`Self::SCANNED`].
     later: BTreeSet<ExchangeId>,
 }
@@ -16,19 +16,19 @@ impl Visited {
     /// Most routes pass few exchanges, and scanning those allocates nothing.
     const SCANNED: usize = 16;
 
-    pub(super) fn restart(&mut self, first: ExchangeId) {
+    pub(crate) fn restart(&mut self, first: ExchangeId) {
         self.clear();
         self.order.push(first);
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         if self.order.len() > Self::SCANNED {
             self.later.clear();
         }
         self.order.clear();
     }
 
-    pub(super) fn add(&mut self, id: ExchangeId) {
+    pub(crate) fn add(&mut self, id: ExchangeId) {
         let is_early = self.order.iter().take(Self::SCANNED).any(|it| *it == id);
         if !is_early && (self.order.len() < Self::SCANNED || self.later.insert(id)) {
             self.order.push(id);

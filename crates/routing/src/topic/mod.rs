@@ -15,12 +15,12 @@ use core::ops::Range;
 
 use ahash::RandomState;
 use hashbrown::HashTable;
-
-use super::budget::{Budget, Exhausted};
-use super::exchange::NAME_BYTES_MAX;
-use super::multiset::Multiset;
-use crate::{TopologyCode, TopologyError};
 use search::Search;
+use tanda_model::{TopologyCode, TopologyError};
+
+use crate::budget::{Budget, Exhausted};
+use crate::exchange::NAME_BYTES_MAX;
+use crate::multiset::Multiset;
 
 /// Maximum `#` wildcards in a new pattern.
 const HASHES_MAX: usize = 8;
@@ -67,7 +67,10 @@ pub(crate) struct TopicScratch {
 }
 
 /// Rejects a new pattern with too many `#` wildcards.
-pub(crate) fn check_pattern(pattern: &str) -> Result<(), TopologyError> {
+///
+/// # Errors
+/// `PreconditionFailed`, with the limit.
+pub fn check_pattern(pattern: &str) -> Result<(), TopologyError> {
     let hashes = pattern.split('.').filter(|word| *word == "#").count();
     if hashes <= HASHES_MAX {
         return Ok(());

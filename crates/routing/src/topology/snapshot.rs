@@ -1,15 +1,15 @@
 //! Snapshots of the topology, in slices.
 
-use crate::VhostId;
-use crate::record::topology::TopologyRecord;
-use crate::state::State;
-use crate::state::queues::QueueRole;
+use tanda_model::VhostId;
 use tanda_model::binding::Binding;
 use tanda_model::ids::ExchangeId;
 
+use super::{Topology, TopologyRecord};
+
 /// The part of the topology that comes next.
 #[derive(Clone, Debug)]
-pub(in crate::state) enum Cursor {
+pub enum TopologyCursor {
+    /// The counters and all virtual hosts.
     Vhosts,
     /// Exchanges from this one on.
     Exchanges(ExchangeId),
@@ -17,15 +17,16 @@ pub(in crate::state) enum Cursor {
     Bindings(ExchangeId, Option<Binding>),
 }
 
-impl Cursor {
-    /// Emits about `left` more records. Returns `None` when done.
-    pub(in crate::state) fn advance(
+impl TopologyCursor {
+    /// Emits about `left` more records, those of transient exchanges and bindings only with
+    /// `logs_all`. Returns `None` when done.
+    pub fn advance(
         self,
-        state: &State<impl QueueRole>,
+        topology: &Topology,
+        logs_all: bool,
         left: &mut usize,
         mut emit: impl FnMut(TopologyRecord),
     ) -> Option<Self> {
-        let (topology, logs_all) = (&state.topology, state.queues.is_replicated());
         match self {
             Self::Vhosts => {
                 emit(TopologyRecord::Counters {

@@ -6,13 +6,13 @@
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_wire::amqp::{Table, Value};
-
-use super::budget::{Budget, Exhausted};
-use super::headers::{MessageHeaders, Mode, Rule};
-use super::multiset::Multiset;
 use tanda_model::args;
 use tanda_model::binding::Target;
+use tanda_wire::amqp::{Table, Value};
+
+use crate::budget::{Budget, Exhausted};
+use crate::headers::{MessageHeaders, Mode, Rule};
+use crate::multiset::Multiset;
 
 /// The routing index of a headers exchange.
 #[derive(Debug)]

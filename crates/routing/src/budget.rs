@@ -4,7 +4,7 @@
 pub(crate) const MESSAGE_STEPS_MAX: usize = 4 << 20;
 
 /// Steps charged for each queue or watch that a message is copied to.
-pub(crate) const COPY_STEPS: usize = 16;
+pub const COPY_STEPS: usize = 16;
 
 /// Bytes that are hashed or parsed in one step.
 const STEP_BYTES: usize = 16;

@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use super::{Topology, memory_of, name_of};
-use crate::{QueueId, UsageByVhost, VhostId};
 use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
+use tanda_model::{QueueId, UsageByVhost, VhostId};
+
+use super::{Topology, memory_of, name_of};
 
 impl Topology {
-    /// Panics if the catalog is inconsistent. `is_live` reports whether a queue exists.
-    pub(crate) fn assert_invariants(&self, is_live: impl Fn(QueueId, VhostId) -> bool) {
+    /// `is_live` reports whether a queue exists.
+    ///
+    /// # Panics
+    /// If the catalog is inconsistent.
+    pub fn assert_invariants(&self, is_live: impl Fn(QueueId, VhostId) -> bool) {
         assert_eq!(self.ids.len(), self.exchanges.len(), "ids of exchanges");
         assert_eq!(
             self.by_name.len(),

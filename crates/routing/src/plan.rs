@@ -1,13 +1,14 @@
-//! The routes that [`Engine::items_within`](crate::Engine::items_within) found for a batch.
+//! The routes that [`crate::RouteSearch::items_within`] found for a batch.
 //!
 //! The routes are cached for the following request, so that no message is routed twice.
 
 use core::ops::Range;
 
-use super::LastRoute;
-use crate::leader::watch::index::WatchMatch;
-use crate::{PublishBatch, PublishItem, Span, VhostId};
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{PublishBatch, PublishItem, Span, VhostId};
+
+use crate::LastRoute;
+use crate::WatchMatch;
 
 /// A plan keeps buffers of up to this many entries for the next one.
 const KEPT_MAX: usize = 1 << 14;
@@ -41,7 +42,7 @@ struct Route {
 
 impl Plan {
     /// Starts the plan of a batch.
-    pub(super) fn restart(&mut self, batch: &PublishBatch) {
+    pub(crate) fn restart(&mut self, batch: &PublishBatch) {
         self.clear();
         self.batch = BatchId::of(batch);
     }
@@ -85,7 +86,7 @@ impl Plan {
         true
     }
 
-    pub(super) fn push(&mut self, item: &PublishItem, found: &LastRoute) {
+    pub(crate) fn push(&mut self, item: &PublishItem, found: &LastRoute) {
         let (queues, watches) = (self.queues.len(), self.watches.len());
         self.queues.extend_from_slice(&found.queues);
         self.watches.extend_from_slice(&found.watches);
