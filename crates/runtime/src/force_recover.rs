@@ -20,7 +20,7 @@ pub struct ForceRefused(pub(crate) String);
 /// had are lost. The queues of a group that the node lacks are created again, empty.
 ///
 /// # Errors
-/// See [`Inspection::survivor`](crate::Inspection::survivor).
+/// See [`Inspection::survivor`](crate::repair::Inspection::survivor).
 pub fn force_recover(path: &Path) -> Result<Survivor, ForceRefused> {
     let dir = DataDir::open(path).map_err(forced)?;
     let mut groups = BTreeMap::new();

@@ -1,9 +1,9 @@
 //! Definitions: virtual hosts, users, permissions, limits, policies, exchanges, queues and bindings
 //! in one JSON document, as RabbitMQ exports and imports them.
 //!
-//! `read` turns a document into [`Definitions`] and `load` applies them. Existing objects stay, so
+//! `read` turns a document into `Definitions` and `load` applies them. Existing objects stay, so
 //! the same document can be loaded again. A bad entry fails with those that are unsafe without it,
-//! and everything that is not applied is named in the [`Report`].
+//! and everything that is not applied is named in the `Report`.
 
 mod arguments;
 mod configured;

@@ -17,7 +17,7 @@ use super::{
     routes::ErrorFormats,
 };
 
-/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless [`format_error`]
+/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless `format_error`
 /// converts it.
 #[derive(Clone, Debug)]
 pub struct Problem {

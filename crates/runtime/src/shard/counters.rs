@@ -14,7 +14,7 @@ use crate::disk::RealDisk;
 #[derive(Debug, Default)]
 pub(crate) struct NodeCounters(Mutex<BTreeMap<GroupId, GroupCounters>>);
 
-/// The sums of [`NodeCounters`].
+/// The sums of the counters of this node's groups.
 #[derive(Debug, Default)]
 pub struct CounterTotals {
     /// Only the totals are meaningful, not the rates.

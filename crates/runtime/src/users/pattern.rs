@@ -71,7 +71,7 @@ impl Pattern {
     /// Checks an expression before it is stored.
     ///
     /// # Errors
-    /// As [`Pattern::new`].
+    /// As `Pattern::new`.
     pub fn check(text: &str, of: PatternOf) -> Result<(), String> {
         let compiled = match of {
             PatternOf::Names => Self::new(text),
