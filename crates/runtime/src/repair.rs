@@ -211,7 +211,8 @@ impl Inspection {
         opened.map_err(|error| error.to_string())
     }
 
-    /// What [`force_recover`](crate::force_recover::force_recover) would do. It keeps any writes in memory.
+    /// What [`force_recover`](crate::force_recover::force_recover) would do. It keeps any writes in
+    /// memory.
     ///
     /// # Errors
     /// If the directory is not that of a member with a complete state.
