@@ -2,41 +2,36 @@
 
 use std::env;
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
-use std::thread;
+use std::process::Command;
 use std::time::{Duration, Instant};
+
+use tanda_test_support::{BrokerProcess, on_free_ports};
 
 use crate::error::BenchError;
 use crate::process::Process;
 
-/// Startup timeout, long enough for a large data directory.
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const LOG: &str = "server.log";
 
 /// A running server. One that was started here is killed, and its data removed, when dropped.
 #[derive(Debug)]
 pub(crate) struct Server {
     /// The Fila listener.
     pub(crate) addr: SocketAddr,
-    /// All listeners by name.
-    endpoints: Vec<(String, SocketAddr)>,
     /// The process, if known.
     pub(crate) process: Option<Process>,
-    /// Time from spawning to the `ready in ..` line; zero for an already running server.
+    /// Time from spawning until the server was ready; zero for an already running server.
     pub(crate) ready: Duration,
     started: Option<Started>,
 }
 
 #[derive(Debug)]
 struct Started {
-    child: Child,
+    broker: BrokerProcess,
     dir: PathBuf,
-    binary: PathBuf,
-    options: Vec<String>,
+    command: Command,
 }
 
 impl Server {
@@ -44,7 +39,6 @@ impl Server {
     pub(crate) const fn running(addr: SocketAddr, process: Option<Process>) -> Self {
         Self {
             addr,
-            endpoints: Vec::new(),
             process,
             ready: Duration::ZERO,
             started: None,
@@ -53,7 +47,8 @@ impl Server {
 
     /// The address of the listener `name`.
     pub(crate) fn endpoint(&self, name: &str) -> Result<SocketAddr, BenchError> {
-        let found = self.endpoints.iter().find(|(endpoint, _)| endpoint == name);
+        let mut listeners = self.started.iter().flat_map(|it| &it.broker.listeners);
+        let found = listeners.find(|(endpoint, _)| endpoint == name);
         found.map(|(_, addr)| *addr).ok_or_else(|| {
             BenchError::Server(format!(
                 "the server has no listener named {name}, or was not started by this program"
@@ -68,29 +63,27 @@ impl Server {
         options: &[String],
     ) -> Result<Self, BenchError> {
         fs::create_dir_all(&dir).map_err(BenchError::io("creating the data directory"))?;
+        let log = File::create(dir.join(LOG)).map_err(BenchError::io("creating the log file"))?;
+        let mut command = Command::new(binary);
+        command.args(["serve", "--data-dir"]).arg(dir.join("data"));
+        on_free_ports(&mut command).args(options).stderr(log);
         let at = Instant::now();
-        let child = spawn(binary, &dir, options)?;
+        let broker = launch(&mut command, &dir).inspect_err(|_| drop(fs::remove_dir_all(&dir)))?;
         let started = Started {
-            child,
+            broker,
             dir,
-            binary: binary.to_owned(),
-            options: options.to_vec(),
+            command,
         };
-        Self::of(started, at)
+        Ok(Self::of(started, at))
     }
 
-    fn of(mut started: Started, at: Instant) -> Result<Self, BenchError> {
-        let process = Some(Process::new(started.child.id()));
-        let endpoints = started.wait_until_ready()?;
-        let fila = endpoints.iter().find(|(name, _)| name == "fila");
-        let addr = fila.ok_or_else(|| started.did_not_start())?.1;
-        Ok(Self {
-            addr,
-            endpoints,
-            process,
+    fn of(started: Started, at: Instant) -> Self {
+        Self {
+            addr: started.broker.address("fila"),
+            process: Some(Process::new(started.broker.child.id())),
             ready: at.elapsed(),
             started: Some(started),
-        })
+        }
     }
 
     /// Kills the server and restarts it on the same directory.
@@ -100,12 +93,10 @@ impl Server {
                 "the server was not started by this program".to_owned(),
             ));
         };
-        // The process may have exited already.
-        drop(started.child.kill());
-        drop(started.child.wait());
+        started.broker.kill();
         let at = Instant::now();
-        started.child = spawn(&started.binary, &started.dir, &started.options)?;
-        *self = Self::of(started, at)?;
+        started.broker = launch(&mut started.command, &started.dir)?;
+        *self = Self::of(started, at);
         Ok(())
     }
 
@@ -116,34 +107,12 @@ impl Server {
     }
 }
 
-fn spawn(binary: &Path, dir: &Path, options: &[String]) -> Result<Child, BenchError> {
-    let log = File::options()
-        .create(true)
-        .append(true)
-        .open(dir.join("server.log"))
-        .map_err(BenchError::io("creating the server's log file"))?;
-    Command::new(binary)
-        .arg("serve")
-        .arg("--data-dir")
-        .arg(dir.join("data"))
-        .args([
-            "--fila",
-            "127.0.0.1:0",
-            "--amqp",
-            "127.0.0.1:0",
-            "--firemq",
-            "127.0.0.1:0",
-            "--amaquet",
-            "127.0.0.1:0",
-            "--http",
-            "127.0.0.1:0",
-        ])
-        .args(options)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(log)
-        .spawn()
-        .map_err(|e| BenchError::Server(format!("cannot run {}: {e}", binary.display())))
+fn launch(command: &mut Command, dir: &Path) -> Result<BrokerProcess, BenchError> {
+    BrokerProcess::start(command).map_err(|error| {
+        let binary = command.get_program().display();
+        let log = fs::read_to_string(dir.join(LOG)).unwrap_or_default();
+        BenchError::Server(format!("cannot start {binary}: {error}; its log:\n{log}"))
+    })
 }
 
 /// Ignores files that are removed during the walk.
@@ -162,50 +131,10 @@ fn allocated_bytes(dir: &Path) -> u64 {
         .sum()
 }
 
-impl Started {
-    /// Reads stdout up to `ready in ..`, and keeps draining it so that the pipe never fills.
-    fn wait_until_ready(&mut self) -> Result<Vec<(String, SocketAddr)>, BenchError> {
-        let stdout = self.child.stdout.take();
-        let (lines, incoming) = mpsc::channel();
-        thread::spawn(move || {
-            let reader = stdout.map(BufReader::new);
-            for line in reader.into_iter().flat_map(BufRead::lines) {
-                // The receiver is dropped once the server is ready.
-                let Ok(line) = line else { break };
-                drop(lines.send(line));
-            }
-        });
-        let deadline = Instant::now() + START_TIMEOUT;
-        let mut endpoints = Vec::new();
-        loop {
-            let wait = deadline.saturating_duration_since(Instant::now());
-            let Ok(line) = incoming.recv_timeout(wait) else {
-                return Err(self.did_not_start());
-            };
-            if let Some((name, addr)) = line.split_once(" listening on ")
-                && let Ok(addr) = addr.trim().parse()
-            {
-                endpoints.push((name.to_owned(), addr));
-            }
-            if line.starts_with("ready in ") {
-                return Ok(endpoints);
-            }
-        }
-    }
-
-    fn did_not_start(&self) -> BenchError {
-        let log = fs::read_to_string(self.dir.join("server.log")).unwrap_or_default();
-        BenchError::Server(format!(
-            "the server did not say `fila listening on ..` and `ready in ..`; its log:\n{log}"
-        ))
-    }
-}
-
 impl Drop for Started {
     fn drop(&mut self) {
-        // The process may have exited, and a leftover directory does not affect measurements.
-        drop(self.child.kill());
-        drop(self.child.wait());
+        self.broker.kill();
+        // A leftover directory does not affect measurements.
         drop(fs::remove_dir_all(&self.dir));
     }
 }

@@ -9,10 +9,9 @@ use std::{
     process::Command,
 };
 
-use crate::{
-    cli::broker::{Broker, new_dir},
-    cluster::harness::Cluster,
-};
+use tanda_test_support::{TempDir, certificates::Identity, temp_path};
+
+use crate::{cli::broker::Broker, cluster::harness::Cluster};
 
 /// The index of the node that a cluster's clients use.
 const FOLLOWER: usize = 2;
@@ -28,7 +27,7 @@ enum Place {
 struct Subject {
     nodes: Nodes,
     /// Holds the certificate.
-    dir: PathBuf,
+    dir: TempDir,
 }
 
 enum Nodes {
@@ -38,23 +37,14 @@ enum Nodes {
 
 impl Subject {
     fn start(place: Place, options: &[&str]) -> Self {
-        let dir = new_dir();
-        std::fs::create_dir_all(&dir).unwrap();
-        write_certificate(&dir);
-        let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
-        let mut all = listeners
-            .map(|it| format!("--{it}-tls=127.0.0.1:0"))
-            .to_vec();
-        all.extend([
-            format!("--tls-certificate={}/cert.pem", dir.display()),
-            format!("--tls-key={}/key.pem", dir.display()),
-            "--firemq-ws-origins=https://shop.example".to_owned(),
-        ]);
+        let dir = TempDir::new();
+        let mut all = Identity::self_signed().serve_flags(&dir);
+        all.push("--firemq-ws-origins=https://shop.example".to_owned());
         all.extend(options.iter().map(|it| (*it).to_owned()));
         let nodes = match place {
             Place::SingleNode => {
                 let all: Vec<_> = all.iter().map(String::as_str).collect();
-                Nodes::Single(Broker::start_with(new_dir(), &all))
+                Nodes::Single(Broker::start_with(temp_path(), &all))
             }
             Place::Follower => {
                 let mut cluster = Cluster::new(3);
@@ -88,19 +78,6 @@ impl Subject {
             listener => port(listener),
         }
     }
-}
-
-impl Drop for Subject {
-    fn drop(&mut self) {
-        std::fs::remove_dir_all(&self.dir).unwrap();
-    }
-}
-
-/// Writes a self-signed certificate and its key.
-fn write_certificate(dir: &Path) {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    std::fs::write(dir.join("cert.pem"), made.cert.pem()).unwrap();
-    std::fs::write(dir.join("key.pem"), made.signing_key.serialize_pem()).unwrap();
 }
 
 fn repository() -> PathBuf {
@@ -153,7 +130,7 @@ fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]
         .envs(over.ends_with(" tls").then_some(("TLS", "1")))
         .envs(key_file(options))
         .env("WS", broker.target("ws"))
-        .env("CA", broker.dir.join("cert.pem"))
+        .env("CA", broker.dir.join("server.pem"))
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
@@ -328,14 +305,14 @@ checks! { amaquet_tls, "amaquet_checks.py" over "amaquet tls":
 }
 
 mod amaquet_with_keys {
+    use tanda_test_support::TempDir;
+
     #[test]
     fn api_keys() {
-        let name = format!("tanda-clients-{}-amaquet.key", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        std::fs::write(&path, "0123456789-0123456789-0123456789\n").unwrap();
-        let options = ["--auth-bootstrap-apikey-file", path.to_str().unwrap()];
+        let dir = TempDir::new();
+        let path = dir.write("key", "0123456789-0123456789-0123456789\n");
+        let options = ["--auth-bootstrap-apikey-file", &path];
         super::check_with("amaquet_checks.py", "amaquet", "api_keys", &options);
-        std::fs::remove_file(&path).unwrap();
     }
 }
 

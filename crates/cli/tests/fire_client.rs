@@ -1,119 +1,79 @@
 //! The Rust FireMQ client against the binary, including recovery from a broker crash.
 
-use std::{
-    collections::BTreeSet,
-    io::{BufRead, BufReader},
-    net::TcpListener,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    time::Duration,
-};
+use std::collections::BTreeSet;
 
 use tanda_client::fire::{
     Binding, Delivery, Exchange, ExchangeKind, FireClient, Message, Published, Queue, ReplyCode,
     RequestError, Subscription, SubscriptionError,
 };
+use tanda_test_support::{BrokerProcess, PATIENCE, TempDir, wait_for};
 
-/// A URL scheme, the flag for its listener, and the flag that disables the other listener.
+use crate::cli::broker::serve;
+
+/// A URL scheme, its listener, and the flag that disables the other listener.
 #[derive(Clone, Copy)]
 struct Transport {
     scheme: &'static str,
-    listen_flag: &'static str,
+    listener: &'static str,
     disable_flag: &'static str,
 }
 
 const TCP: Transport = Transport {
     scheme: "fire",
-    listen_flag: "--firemq",
+    listener: "firemq",
     disable_flag: "--no-http",
 };
 const WEB_SOCKET: Transport = Transport {
     scheme: "ws",
-    listen_flag: "--http",
+    listener: "http",
     disable_flag: "--no-firemq",
 };
 
-/// A broker on a fixed port, so that it can restart at the same address.
+/// A broker that restarts at the same address.
 struct Broker {
-    child: Child,
-    data_dir: PathBuf,
-    port: u16,
+    process: BrokerProcess,
+    data_dir: TempDir,
     transport: Transport,
 }
 
 impl Broker {
-    fn start(name: &str, transport: Transport) -> Self {
-        let folder = format!("tanda-fire-client-{}-{name}", std::process::id());
-        let data_dir = std::env::temp_dir().join(folder);
-        // A port that was free a moment ago.
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        drop(listener);
-        let child = serve(&data_dir, port, transport);
+    fn start(transport: Transport) -> Self {
+        let data_dir = TempDir::new();
+        let process = BrokerProcess::start(serve(data_dir.path()).arg(transport.disable_flag));
         Self {
-            child,
+            process: process.unwrap(),
             data_dir,
-            port,
             transport,
         }
     }
 
     /// Sends SIGKILL and restarts on the same data.
     fn kill_and_restart(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        self.child = serve(&self.data_dir, self.port, self.transport);
+        self.process.kill();
+        let listener = self.transport.listener;
+        let address = format!("--{listener}={}", self.process.address(listener));
+        let mut command = serve(self.data_dir.path());
+        command.args([self.transport.disable_flag, &address]);
+        // Another test may have taken the port for a while.
+        self.process = wait_for("the port", || BrokerProcess::start(&mut command).ok());
     }
 
     async fn client(&self) -> FireClient {
-        let url = format!("{}://127.0.0.1:{}", self.transport.scheme, self.port);
+        let address = self.process.address(self.transport.listener);
+        let url = format!("{}://{address}", self.transport.scheme);
         FireClient::connect(url).await.unwrap()
     }
 }
 
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        std::fs::remove_dir_all(&self.data_dir).unwrap();
-    }
-}
-
-/// Starts a broker and waits until it is ready.
-fn serve(data_dir: &Path, port: u16, transport: Transport) -> Child {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_tanda"))
-        .args([
-            "serve",
-            transport.disable_flag,
-            "--no-amaquet",
-            "--fila",
-            "127.0.0.1:0",
-        ])
-        .args(["--amqp", "127.0.0.1:0", transport.listen_flag])
-        .arg(format!("127.0.0.1:{port}"))
-        .args(["--log-level", "error", "--data-dir"])
-        .arg(data_dir)
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut stdout = BufReader::new(child.stdout.take().unwrap());
-    let mut line = String::new();
-    while !line.starts_with("ready in ") {
-        line.clear();
-        assert_ne!(stdout.read_line(&mut line).unwrap(), 0, "serve has ended");
-    }
-    child
-}
-
 async fn next(subscription: &mut Subscription) -> Delivery {
-    let next = tokio::time::timeout(Duration::from_secs(30), subscription.next());
+    let next = tokio::time::timeout(PATIENCE, subscription.next());
     next.await.unwrap().unwrap().unwrap()
 }
 
 #[tokio::test]
 async fn publish_confirm_consume() {
     for transport in [TCP, WEB_SOCKET] {
-        let broker = Broker::start("consume", transport);
+        let broker = Broker::start(transport);
         let client = broker.client().await;
         publish_orders(&client).await;
         consume_orders(client).await;
@@ -184,7 +144,7 @@ async fn consume_orders(client: FireClient) {
 
 #[tokio::test]
 async fn a_deleted_queue_cancels_its_subscription() {
-    let broker = Broker::start("cancel", TCP);
+    let broker = Broker::start(TCP);
     let client = broker.client().await;
     client.declare_queue(Queue::named("q")).await.unwrap();
     let mut subscription = client.subscribe("q").open().await.unwrap();
@@ -200,7 +160,7 @@ async fn a_deleted_queue_cancels_its_subscription() {
 #[tokio::test]
 async fn a_killed_broker_comes_back_with_all_that_was_declared() {
     for transport in [TCP, WEB_SOCKET] {
-        outlive_a_kill(Broker::start("killed", transport)).await;
+        outlive_a_kill(Broker::start(transport)).await;
     }
 }
 
@@ -262,7 +222,7 @@ async fn outlive_a_kill(mut broker: Broker) {
 
 #[tokio::test]
 async fn bodies_larger_than_all_buffers_go_over_a_web_socket() {
-    let broker = Broker::start("large", WEB_SOCKET);
+    let broker = Broker::start(WEB_SOCKET);
     let client = broker.client().await;
     client.declare_queue(Queue::named("q")).await.unwrap();
     let bodies = [1, 2, 3].map(|byte| vec![byte; 9 << 20]);

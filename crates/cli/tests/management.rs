@@ -3,7 +3,9 @@
 
 use std::path::Path;
 
-use crate::cli::broker::{Broker, TANDA, clean, new_dir, run, tanda};
+use tanda_test_support::temp_path;
+
+use crate::cli::broker::{Broker, TANDA, clean, run, serve};
 
 /// Runs one module of checks against a fresh broker with authentication on.
 fn check(module: &str) {
@@ -13,17 +15,13 @@ fn check(module: &str) {
         tools.exists(),
         "run `make clients` first (`make test` does)"
     );
-    let data_dir = new_dir();
-    let mut serve = tanda();
-    serve.args(["serve", "--auth-enabled", "true", "--log-level", "error"]);
-    for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
-        serve.args([&format!("--{listener}"), "127.0.0.1:0"]);
-    }
-    serve.arg("--data-dir").arg(&data_dir);
-    serve
+    let data_dir = temp_path();
+    let mut command = serve(&data_dir);
+    command
+        .args(["--auth-enabled", "true"])
         .env("RABBITMQ_DEFAULT_USER", "admin")
         .env("RABBITMQ_DEFAULT_PASS", "admin-password");
-    let broker = Broker::spawn(serve, data_dir);
+    let broker = Broker::spawn(command, data_dir);
     let mut python = clean(tools.join("python"));
     python
         .args(["-B", "-m", "unittest", module])

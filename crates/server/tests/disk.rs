@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use crate::support::{TempDir, TestServer};
 use tanda_node::{Node, NodeConfig};
 use tanda_server::{DataDir, DataDirError, Inspection, RealDisk, RepairError};
+use tanda_test_support::{TempDir, TestServer};
 use tanda_wal::{Disk, DiskFile};
 
 const BLOCK: usize = 4096;
@@ -31,14 +31,14 @@ fn zeros_ahead_harm_no_batch_and_do_not_lengthen_the_file() {
             file.write_batch_at(expected.len() as u64, batch).unwrap();
             expected.extend_from_slice(batch);
         }
-        assert!(fs::read(dir.path().join("a")).unwrap() == expected);
+        assert!(fs::read(dir.join("a")).unwrap() == expected);
     }
 }
 
 #[test]
 fn the_identity_file_is_locked_from_its_creation_on() {
     let dir = TempDir::new();
-    let identity = || File::open(dir.path().join("identity")).unwrap();
+    let identity = || File::open(dir.join("identity")).unwrap();
     for _created_then_found in 0..2 {
         let data_dir = DataDir::open(dir.path()).unwrap();
         data_dir.shard().unwrap();
@@ -53,13 +53,13 @@ fn a_lock_on_the_identity_file_alone_keeps_brokers_and_repairs_out() {
     let dir = TempDir::new();
     // Hold the lock as a process on another NFS client would, during and after the directory's
     // creation.
-    let creating = File::create(dir.path().join("identity.new")).unwrap();
+    let creating = File::create(dir.join("identity.new")).unwrap();
     creating.try_lock().unwrap();
     let is_in_use = || matches!(DataDir::open(dir.path()), Err(DataDirError::InUse { .. }));
     assert!(is_in_use());
     drop(creating);
     DataDir::open(dir.path()).unwrap().shard().unwrap();
-    let running = File::open(dir.path().join("identity")).unwrap();
+    let running = File::open(dir.join("identity")).unwrap();
     running.try_lock().unwrap();
     assert!(is_in_use());
     let inspection = Inspection::open(dir.path());
@@ -76,7 +76,7 @@ fn an_existing_directory_keeps_its_segment_size() {
     let disk = Arc::new(data_dir.shard().unwrap());
     drop(Node::open(disk, config, tanda_engine::Millis(1)).unwrap());
     drop(data_dir);
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start_in(dir.path(), &[]);
     let mut peer = server.connect();
     peer.create_queue("jobs");
     for _ in 0..10 {

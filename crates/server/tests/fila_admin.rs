@@ -1,8 +1,10 @@
 //! Every admin frame over a socket, and the contents of its response. (fila.md, "Admin Operation
 //! Frames")
 
-use crate::support::frames::nack;
-use crate::support::{Peer, TempDir, TestServer, deliveries};
+use tanda_test_support::{
+    TestServer,
+    fila::{Peer, deliveries, frames::nack},
+};
 use tanda_wire::fila::{
     ErrorCode, MessageId, Opcode,
     cluster::{
@@ -24,16 +26,15 @@ use tanda_wire::fila::{
     stats::{GetStats, GetStatsResult},
 };
 
-fn start() -> (TempDir, TestServer, Peer) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+fn start() -> (TestServer, Peer) {
+    let server = TestServer::start(&[]);
     let peer = server.connect();
-    (dir, server, peer)
+    (server, peer)
 }
 
 #[test]
 fn queues_are_created_listed_updated_and_deleted() {
-    let (_dir, _server, mut peer) = start();
+    let (_server, mut peer) = start();
     let queue = CreateQueue {
         name: "q",
         ..CreateQueue::default()
@@ -96,7 +97,7 @@ fn depth(peer: &mut Peer, queue: &str) -> u64 {
 
 #[test]
 fn statistics_count_messages_keys_and_consumers() {
-    let (_dir, _server, mut peer) = start();
+    let (_server, mut peer) = start();
     peer.create_queue("q");
     for (key, weight, delay_ms) in [
         (Some("a"), Some(3), None),
@@ -139,7 +140,7 @@ fn statistics_count_messages_keys_and_consumers() {
 
 #[test]
 fn dead_letters_are_redriven() {
-    let (_dir, _server, mut peer) = start();
+    let (_server, mut peer) = start();
     peer.create(&CreateQueue {
         name: "q",
         max_attempts: 1,
@@ -171,7 +172,7 @@ fn dead_letters_are_redriven() {
 
 #[test]
 fn runtime_configuration_is_set_read_and_listed() {
-    let (_dir, _server, mut peer) = start();
+    let (_server, mut peer) = start();
     for (key, value) in [("b.x", "2"), ("a.y", "1"), ("a.x", ""), ("a.y", "3")] {
         let answer = peer.ask(1, &SetConfig { key, value });
         assert_eq!(answer.parse::<SetConfigResult>().error_code, ErrorCode::Ok);
@@ -195,7 +196,7 @@ fn runtime_configuration_is_set_read_and_listed() {
 
 #[test]
 fn routes_point_to_this_node_and_omit_unknown_queues() {
-    let (_dir, server, mut peer) = start();
+    let (server, mut peer) = start();
     peer.create_queue("q");
     let here = server.address("fila").to_string();
     for (asked, found) in [(vec![], vec!["q", "q.dlq"]), (vec!["none", "q"], vec!["q"])] {
@@ -216,7 +217,7 @@ fn routes_point_to_this_node_and_omit_unknown_queues() {
 
 #[test]
 fn a_single_node_cannot_transfer_leadership() {
-    let (_dir, _server, mut peer) = start();
+    let (_server, mut peer) = start();
     peer.create_queue("q");
     for node_id in [0, 1] {
         let drain = DrainNode {
@@ -242,7 +243,7 @@ fn a_single_node_cannot_transfer_leadership() {
 
 #[test]
 fn rebalancing_is_remembered_and_the_status_shows_one_node() {
-    let (dir, server, mut peer) = start();
+    let (server, mut peer) = start();
     let mode = |mode: RebalancingMode, pause_ms| SetRebalancing {
         mode: mode.to_wire(),
         pause_ms,
@@ -266,8 +267,7 @@ fn rebalancing_is_remembered_and_the_status_shows_one_node() {
         assert_status(&mut peer, shown);
     }
     drop(peer);
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[]);
+    let server = server.restart(&[]);
     assert_status(&mut server.connect(), RebalancingMode::Disabled);
 }
 

@@ -2,8 +2,13 @@
 
 use std::{collections::BTreeSet, io::Write};
 
-use crate::support::frames::{ack, bytes};
-use crate::support::{Peer, TempDir, TestServer};
+use tanda_test_support::{
+    TestServer,
+    fila::{
+        self, ENQUEUE, ERROR, Peer,
+        frames::{ack, bytes},
+    },
+};
 use tanda_wire::fila::{
     Body, Capabilities, ErrorCode, Opcode,
     cluster::{DrainNode, DrainNodeResult},
@@ -194,7 +199,7 @@ const CASES: [Case; 22] = [
         peer.send(
             <DeleteQueue<'_> as Body<'_>>::OPCODE.to_wire(),
             10,
-            &crate::support::string("q"),
+            &fila::string("q"),
         );
         let (first, second) = (peer.answer(), peer.answer());
         if first.id == 9 {
@@ -238,14 +243,11 @@ fn enqueue_scripted(peer: &mut Peer, script: &str) -> ErrorCode {
 /// Sends more requests than the inbox holds. Each rejection carries a retry delay.
 fn flood(peer: &mut Peer) -> ErrorCode {
     const REQUESTS: u32 = 1000;
-    let body = crate::support::enqueue("q", &[b"x"]);
-    let frames =
-        (1..=REQUESTS).flat_map(|id| crate::support::frame(crate::support::ENQUEUE, id, &body));
+    let body = fila::enqueue("q", &[b"x"]);
+    let frames = (1..=REQUESTS).flat_map(|id| fila::frame(ENQUEUE, id, &body));
     peer.stream.write_all(&frames.collect::<Vec<u8>>()).unwrap();
     let answers: Vec<_> = (0..REQUESTS).map(|_| peer.answer()).collect();
-    let refused = answers
-        .iter()
-        .find(|answer| answer.opcode == crate::support::ERROR);
+    let refused = answers.iter().find(|answer| answer.opcode == ERROR);
     let error: ErrorFrame<'_> = refused.unwrap().parse();
     let after = error
         .metadata
@@ -282,11 +284,9 @@ fn consume(throttle: ThrottleDeclaration<'static>) -> Consume<'static> {
 fn every_single_node_error_code_can_be_provoked() {
     let mut met = BTreeSet::new();
     for case in &CASES {
-        let dir = TempDir::new();
-        let server = TestServer::start(dir.path(), &[]);
+        let server = TestServer::start(&[]);
         server.connect().create_queue("q");
-        assert!(server.stop());
-        let server = TestServer::start(dir.path(), case.options);
+        let server = server.restart(case.options);
         assert_eq!((case.meet)(&mut server.connect()), case.code);
         met.insert(case.code);
     }

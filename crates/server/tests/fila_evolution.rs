@@ -1,8 +1,13 @@
 //! Every request may have trailing bytes that this version does not know. (fila.md, "Schema
 //! Evolution")
 
-use crate::support::frames::{ack, bytes, enqueue, extend, nack};
-use crate::support::{Frame, PING, Peer, TempDir, TestServer};
+use tanda_test_support::{
+    TestServer,
+    fila::{
+        Frame, PING, Peer,
+        frames::{ack, bytes, enqueue, extend, nack},
+    },
+};
 use tanda_wire::fila::{
     Body, Capabilities, Direction, ErrorCode, Opcode,
     cluster::{DrainNode, GetClusterStatus, GetRoutes, MoveQueueLeader, SetRebalancing},
@@ -230,8 +235,7 @@ fn trailing_bytes_change_no_answer() {
         client_capabilities: Capabilities::default(),
     });
     for tail in [&[][..], &[0], &[0xFF; 9], &[1; 5000]] {
-        let dir = TempDir::new();
-        let server = TestServer::start(dir.path(), &[]);
+        let server = TestServer::start(&[]);
         let mut peer = server.dial();
         let hello = [&greeting[..], tail].concat();
         peer.send(Opcode::Handshake.to_wire(), 0, &hello);

@@ -2,15 +2,17 @@
 
 use std::io::{ErrorKind, Write};
 
-use crate::support::{
-    DISCONNECT, ENQUEUE_RESULT, ERROR, INVALID_FRAME, PING, PONG, Peer, TempDir, TestServer,
-    deliveries, enqueue, frame,
+use tanda_test_support::{
+    TestServer,
+    fila::{
+        DISCONNECT, ENQUEUE, ENQUEUE_RESULT, ERROR, HANDSHAKE, INVALID_FRAME, PING, PONG, Peer,
+        deliveries, enqueue, frame,
+    },
 };
 
 #[test]
 fn answers_a_handshake_and_a_ping_and_closes_on_disconnect() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.send(PING, 5, &[]);
     let answer = peer.receive();
@@ -22,8 +24,7 @@ fn answers_a_handshake_and_a_ping_and_closes_on_disconnect() {
 
 #[test]
 fn a_frame_may_come_byte_by_byte() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     for byte in frame(PING, 7, &[]) {
         peer.stream.write_all(&[byte]).unwrap();
@@ -33,8 +34,7 @@ fn a_frame_may_come_byte_by_byte() {
 
 #[test]
 fn many_frames_may_come_at_once() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     let bytes: Vec<u8> = (1..=1000).flat_map(|id| frame(PING, id, &[])).collect();
     peer.stream.write_all(&bytes).unwrap();
@@ -46,8 +46,7 @@ fn many_frames_may_come_at_once() {
 
 #[test]
 fn a_first_frame_other_than_a_handshake_gets_an_error_and_a_close() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.dial();
     peer.send(PING, 9, &[]);
     let answer = peer.receive();
@@ -58,8 +57,7 @@ fn a_first_frame_other_than_a_handshake_gets_an_error_and_a_close() {
 
 #[test]
 fn garbage_closes_only_its_own_connection() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut other = server.connect();
     let garbage: [&[u8]; 4] = [
         b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
@@ -72,14 +70,12 @@ fn garbage_closes_only_its_own_connection() {
         peer.stream.write_all(bytes).unwrap();
         peer.wait_closed();
     }
-    other.send(PING, 1, &[]);
-    assert_eq!(other.receive().opcode, PONG);
+    other.ping();
 }
 
 #[test]
 fn a_length_over_the_limit_gets_an_error_and_a_close() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.max_frame", "64KiB")]);
+    let server = TestServer::start(&[("limits.max_frame", "64KiB")]);
     let mut peer = server.connect();
     peer.stream
         .write_all(&(64_u32 * 1024 + 1).to_be_bytes())
@@ -92,15 +88,13 @@ fn a_length_over_the_limit_gets_an_error_and_a_close() {
 
 #[test]
 fn a_connection_without_a_handshake_is_closed() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.handshake_timeout", "100ms")]);
+    let server = TestServer::start(&[("limits.handshake_timeout", "100ms")]);
     server.dial().wait_closed();
 }
 
 #[test]
 fn a_connection_that_stops_in_the_middle_of_a_frame_is_closed() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.frame_timeout", "100ms")]);
+    let server = TestServer::start(&[("limits.frame_timeout", "100ms")]);
     let mut peer = server.connect();
     peer.stream.write_all(&[0, 0, 0, 6, PING]).unwrap();
     peer.wait_closed();
@@ -108,12 +102,11 @@ fn a_connection_that_stops_in_the_middle_of_a_frame_is_closed() {
 
 #[test]
 fn a_peer_that_never_reads_is_closed() {
-    let dir = TempDir::new();
     let limits = [
         ("limits.frame_timeout", "100ms"),
         ("limits.replies", "64KiB"),
     ];
-    let server = TestServer::start(dir.path(), &limits);
+    let server = TestServer::start(&limits);
     let mut peer = server.connect();
     let wait = Some(std::time::Duration::from_secs(60));
     peer.stream.set_write_timeout(wait).unwrap();
@@ -129,8 +122,7 @@ fn a_peer_that_never_reads_is_closed() {
 
 #[test]
 fn connections_over_the_limit_are_refused_until_one_leaves() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.connections_max", "2")]);
+    let server = TestServer::start(&[("limits.connections_max", "2")]);
     let mut first = server.connect();
     let _second = server.connect();
     server.dial().wait_closed();
@@ -140,7 +132,7 @@ fn connections_over_the_limit_are_refused_until_one_leaves() {
     // The permit is released shortly after the peer sees the close.
     loop {
         let mut third = server.dial();
-        third.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
+        third.send(HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
         if third.try_receive().is_some() {
             break;
         }
@@ -149,13 +141,12 @@ fn connections_over_the_limit_are_refused_until_one_leaves() {
 
 #[test]
 fn messages_come_back_in_order_and_with_their_content() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("orders");
     let payloads: Vec<Vec<u8>> = (0..500_u32).map(|n| n.to_be_bytes().repeat(30)).collect();
     let borrowed: Vec<&[u8]> = payloads.iter().map(Vec::as_slice).collect();
-    peer.send(crate::support::ENQUEUE, 2, &enqueue("orders", &borrowed));
+    peer.send(ENQUEUE, 2, &enqueue("orders", &borrowed));
     assert_eq!(peer.answer().opcode, ENQUEUE_RESULT);
     peer.consume("orders", 10);
     let mut received = Vec::new();
@@ -171,8 +162,7 @@ fn messages_come_back_in_order_and_with_their_content() {
 
 #[test]
 fn a_frame_of_many_megabytes_passes() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("large");
     let payload: Vec<u8> = (0..10_u32 << 20).map(|n| (n % 251) as u8).collect();
@@ -184,8 +174,7 @@ fn a_frame_of_many_megabytes_passes() {
 
 #[test]
 fn confirmed_messages_survive_a_restart_and_acked_ones_do_not() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("kept");
     let first = peer.enqueue("kept", b"first");
@@ -196,9 +185,8 @@ fn confirmed_messages_survive_a_restart_and_acked_ones_do_not() {
         seen += deliveries(&peer.answer()).len();
     }
     peer.ack("kept", first);
-    assert!(server.stop());
     // A lease survives the restart, and must expire before the message is redelivered.
-    let server = TestServer::start(dir.path(), &[]);
+    let server = server.restart(&[]);
     let (status, queue) = server.get("/api/tanda/queues/kept");
     assert_eq!(status, 200);
     assert_eq!(queue["counts"]["in_flight"], 1, "{queue}");
@@ -208,14 +196,13 @@ fn confirmed_messages_survive_a_restart_and_acked_ones_do_not() {
 
 #[test]
 fn a_peer_that_does_not_read_holds_a_bounded_part_of_the_backlog() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.outbound", "64KiB")]);
+    let server = TestServer::start(&[("limits.outbound", "64KiB")]);
     let mut producer = server.connect();
     producer.create_queue("slow");
     let payload = vec![7; 16 << 10];
     let batch: Vec<&[u8]> = vec![&payload; 100];
     for _ in 0..20 {
-        producer.send(crate::support::ENQUEUE, 2, &enqueue("slow", &batch));
+        producer.send(ENQUEUE, 2, &enqueue("slow", &batch));
         assert_eq!(producer.answer().opcode, ENQUEUE_RESULT);
     }
     // The peer subscribes with unlimited credit and never reads. The 32 MB backlog far exceeds the
@@ -237,8 +224,7 @@ fn a_peer_that_does_not_read_holds_a_bounded_part_of_the_backlog() {
 
 #[test]
 fn shutdown_notifies_every_connection() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peers: Vec<Peer> = (0..3).map(|_| server.connect()).collect();
     let stopping = std::thread::spawn(move || server.stop());
     for peer in &mut peers {
@@ -251,14 +237,13 @@ fn shutdown_notifies_every_connection() {
 
 #[test]
 fn a_half_closed_peer_still_gets_every_response() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.requests_max", "8")]);
+    let server = TestServer::start(&[("limits.requests_max", "8")]);
     let mut peer = server.connect();
     peer.create_queue("q");
     // Far more than the in-flight limit, so that frames are still buffered at EOF.
     let mut bytes = Vec::new();
     for id in 1..=1000 {
-        bytes.extend(frame(crate::support::ENQUEUE, id, &enqueue("q", &[b"x"])));
+        bytes.extend(frame(ENQUEUE, id, &enqueue("q", &[b"x"])));
     }
     peer.stream.write_all(&bytes).unwrap();
     peer.stream.shutdown(std::net::Shutdown::Write).unwrap();
@@ -272,12 +257,11 @@ fn a_half_closed_peer_still_gets_every_response() {
 
 #[test]
 fn a_full_listener_evicts_a_connection_without_a_handshake() {
-    let dir = TempDir::new();
     let limits = [
         ("limits.connections_max", "3"),
         ("limits.handshake_timeout", "10m"),
     ];
-    let server = TestServer::start(dir.path(), &limits);
+    let server = TestServer::start(&limits);
     let mut first = server.connect();
     let mut silent = server.dial();
     let mut second = server.connect();
@@ -286,7 +270,6 @@ fn a_full_listener_evicts_a_connection_without_a_handshake() {
     // All three have completed the handshake, so none can be evicted.
     server.dial().wait_closed();
     for peer in [&mut first, &mut second, &mut third] {
-        peer.send(PING, 1, &[]);
-        assert_eq!(peer.receive().opcode, PONG);
+        peer.ping();
     }
 }

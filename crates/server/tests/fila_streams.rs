@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{
-    ENQUEUE, ENQUEUE_RESULT, ERROR, PING, PONG, Peer, TempDir, TestServer, deliveries, enqueue,
+use tanda_test_support::{
+    TestServer,
+    fila::{self, ENQUEUE, ENQUEUE_RESULT, ERROR, PING, PONG, Peer, deliveries, enqueue},
 };
 use tanda_wire::fila::{
     Capabilities, ErrorCode, Opcode,
@@ -22,12 +23,11 @@ const CONTINUATION: u8 = 1;
 
 #[test]
 fn an_idle_peer_is_pinged_and_closed_when_it_stops_answering() {
-    let dir = TempDir::new();
     let limits = [
         ("limits.ping_idle", "100ms"),
         ("limits.pong_timeout", "300ms"),
     ];
-    let server = TestServer::start(dir.path(), &limits);
+    let server = TestServer::start(&limits);
     let mut peer = server.connect();
     let mut seen = Vec::new();
     // Longer than the pong timeout.
@@ -62,8 +62,7 @@ fn connect_without_credit(server: &TestServer) -> Peer {
 
 #[test]
 fn without_the_capability_credit_is_ignored() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = connect_without_credit(&server);
     peer.create_queue("q");
     let payloads = [&b"x"[..]; 100];
@@ -84,8 +83,7 @@ fn without_the_capability_credit_is_ignored() {
 
 #[test]
 fn without_credit_a_slow_reader_gets_no_more_than_its_bound() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.outbound", "256KiB")]);
+    let server = TestServer::start(&[("limits.outbound", "256KiB")]);
     let mut other = server.connect();
     other.create_queue("q");
     let payload = [7; 64 << 10];
@@ -117,12 +115,11 @@ fn without_credit_a_slow_reader_gets_no_more_than_its_bound() {
 #[test]
 fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
     const COUNT: usize = 50_000;
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("q");
     peer.send(ENQUEUE, 2, &enqueue("q", &vec![&b"x"[..]; COUNT]));
-    peer.send(Opcode::GetStats.to_wire(), 3, &crate::support::string("q"));
+    peer.send(Opcode::GetStats.to_wire(), 3, &fila::string("q"));
     let (first, second) = (peer.answer(), peer.answer());
     let (published, stats) = if first.id == 2 {
         (first, second)
@@ -174,7 +171,7 @@ fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
 fn begin(peer: &mut Peer, bytes: usize) {
     const PART: usize = 100 << 10;
     for _ in 0..bytes / PART {
-        let mut frame = crate::support::frame(ENQUEUE, 5, &[0; PART]);
+        let mut frame = fila::frame(ENQUEUE, 5, &[0; PART]);
         if let Some(flags) = frame.get_mut(5) {
             *flags = CONTINUATION;
         }
@@ -185,9 +182,8 @@ fn begin(peer: &mut Peer, bytes: usize) {
 
 #[test]
 fn connections_above_their_share_are_closed_at_the_memory_limit() {
-    let dir = TempDir::new();
     let limits = [("limits.connections_memory", "4MiB")];
-    let server = TestServer::start(dir.path(), &limits);
+    let server = TestServer::start(&limits);
     let mut modest = server.connect();
     modest.create_queue("q");
     begin(&mut modest, 1 << 20);

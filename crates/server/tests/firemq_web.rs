@@ -1,9 +1,11 @@
 //! FireMQ over WebSocket: the connection limit, size limits and closing.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::TcpStream,
+};
 
-use crate::support::{TempDir, TestServer, dial};
+use tanda_test_support::{TestServer, dial};
 use tungstenite::{
     Error, Message, WebSocket, client,
     protocol::{CloseFrame, frame::coding::CloseCode},
@@ -51,8 +53,7 @@ fn close_code(web: &mut WebSocket<TcpStream>) -> CloseCode {
 
 #[test]
 fn a_websocket_counts_among_the_connections_until_it_ends() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.connections_max", "2")]);
+    let server = TestServer::start(&[("limits.connections_max", "2")]);
     let mut first = connect(&server).unwrap();
     first.send(hello()).unwrap();
     assert_eq!(read(&mut first).0, WELCOME);
@@ -76,8 +77,7 @@ fn a_websocket_counts_among_the_connections_until_it_ends() {
 
 #[test]
 fn shutdown_is_announced_in_firemq_and_websocket() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut web = connect(&server).unwrap();
     web.send(hello()).unwrap();
     assert_eq!(read(&mut web).0, WELCOME);
@@ -96,8 +96,7 @@ fn shutdown_is_announced_in_firemq_and_websocket() {
 
 #[test]
 fn the_subprotocol_is_selected_when_it_is_offered() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let addr = server.address("http");
     for (offers, is_selected) in [
         (&["firemq.v1"][..], true),
@@ -128,17 +127,15 @@ fn the_subprotocol_is_selected_when_it_is_offered() {
 
 #[test]
 fn firemq_over_websocket_can_be_disabled() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("no_firemq_ws", "true")]);
+    let server = TestServer::start(&[("no_firemq_ws", "true")]);
     assert_eq!(connect(&server).unwrap_err(), 404);
     assert!(server.stop());
 }
 
 #[test]
 fn a_peer_that_stalls_within_a_message_is_closed() {
-    let dir = TempDir::new();
     let options = [("limits.frame_timeout", "200ms")];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let mut web = connect(&server).unwrap();
     web.send(hello()).unwrap();
     assert_eq!(read(&mut web).0, WELCOME);

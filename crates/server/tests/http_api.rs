@@ -5,24 +5,17 @@ use std::{
     net::TcpStream,
 };
 
-use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};
+use tanda_test_support::{TempDir, TestServer, config, dial, start_error};
 
 fn code(answer: &(u16, Value)) -> (u16, &str) {
-    (
-        answer.0,
-        answer
-            .1
-            .pointer("/error/code")
-            .and_then(Value::as_str)
-            .unwrap_or_default(),
-    )
+    let code = answer.1["error"]["code"].as_str();
+    (answer.0, code.unwrap_or_default())
 }
 
 #[test]
 fn health_and_node_statistics() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let _peer = server.connect();
     let (status, health) = server.get("/api/tanda/health");
     assert_eq!(status, 200);
@@ -39,9 +32,8 @@ fn health_and_node_statistics() {
 
 #[test]
 fn a_disk_alarm_shows_in_health_and_queue_details() {
-    let dir = TempDir::new();
     // No disk has this much free space.
-    let server = TestServer::start(dir.path(), &[("disk.alarm", "1024TiB")]);
+    let server = TestServer::start(&[("disk.alarm", "1024TiB")]);
     let mut peer = server.connect();
     peer.create_queue("q");
     let health = loop {
@@ -67,8 +59,7 @@ fn a_disk_alarm_shows_in_health_and_queue_details() {
 
 #[test]
 fn queues_are_listed_shown_explained_and_purged() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     // A name that must be escaped in a path.
     peer.create_queue("mail/out 1");
@@ -109,8 +100,7 @@ fn queues_are_listed_shown_explained_and_purged() {
 
 #[test]
 fn problems_are_json_with_a_code() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let cases = [
         (
             server.get("/api/tanda/queues/none"),
@@ -155,24 +145,22 @@ fn problems_are_json_with_a_code() {
 
 #[test]
 fn cross_site_requests_are_rejected() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("http_hosts", "broker.internal")]);
+    let server = TestServer::start(&[("http_hosts", "broker.internal")]);
     server.connect().create_queue("q");
-    let rebound = server.http("GET /api/tanda/queues HTTP/1.1\r\nHost: evil.example");
+    let rebound = server.get_with("/api/tanda/queues", "Host: evil.example");
     assert_eq!(code(&rebound), (403, "host_not_allowed"));
-    let named = server.http("GET /api/tanda/queues HTTP/1.1\r\nHost: broker.internal:80");
+    let named = server.get_with("/api/tanda/queues", "Host: broker.internal:80");
     assert_eq!(named.0, 200);
-    let post = "POST /api/tanda/queues/q/purge HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0";
-    let foreign = server.http(&format!("{post}\r\nOrigin: http://evil.example"));
+    let purge = |origin| server.http("POST /api/tanda/queues/q/purge", origin, &Value::Null);
+    let foreign = purge("Origin: http://evil.example");
     assert_eq!(code(&foreign), (403, "cross_site"));
-    let own = server.http(&format!("{post}\r\nOrigin: http://localhost"));
+    let own = purge("Origin: http://localhost");
     assert_eq!(own.0, 200);
 }
 
 #[test]
 fn a_stop_does_not_wait_for_an_idle_connection() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut idle = TcpStream::connect(server.address("http")).unwrap();
     idle.write_all(b"GET /api/tanda/health HTTP/1.1\r\nHost: localhost\r\n\r\n")
         .unwrap();
@@ -184,11 +172,10 @@ fn a_stop_does_not_wait_for_an_idle_connection() {
 
 #[test]
 fn half_open_requests_do_not_keep_others_out() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut halves: Vec<TcpStream> = (0..300)
         .map(|_| {
-            let mut half = crate::support::dial(server.address("http"));
+            let mut half = dial(server.address("http"));
             half.write_all(b"GET /api/tanda/health HTTP/1.1\r\nHost: loc")
                 .unwrap();
             half
@@ -209,14 +196,13 @@ fn half_open_requests_do_not_keep_others_out() {
 
 #[test]
 fn unfinished_bodies_do_not_keep_others_out() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let head = "POST /api/tanda/scripts/check HTTP/1.1\r\nHost: localhost\r\n\
                 Content-Type: application/json\r\nContent-Length: 2\r\n\
                 Expect: 100-continue\r\nConnection: close\r\n\r\n";
     let mut halves: Vec<TcpStream> = (0..300)
         .map(|_| {
-            let mut half = crate::support::dial(server.address("http"));
+            let mut half = dial(server.address("http"));
             half.write_all(head.as_bytes()).unwrap();
             // The handler now waits for the body.
             let mut interim = [0; 25];
@@ -237,44 +223,44 @@ fn unfinished_bodies_do_not_keep_others_out() {
 
 #[test]
 fn a_client_that_does_not_read_its_response_can_be_evicted() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     // The export is larger than the socket buffers.
     let note = "x".repeat(60_000);
     let queue = |n| json!({"name": format!("q{n}"), "arguments": {"note": note}});
     let document = json!({"queues": (0..300).map(queue).collect::<Vec<_>>()});
     assert_eq!(import(&server, "/api/definitions", &document).0, 200);
     let export = "GET /api/definitions HTTP/1.1\r\nHost: localhost";
-    let mut stalled = crate::support::dial(server.address("http"));
+    let mut stalled = dial(server.address("http"));
     write!(stalled, "{export}\r\n\r\n{export}\r\n\r\n").unwrap();
     stalled.read_exact(&mut [0]).unwrap();
-    let others = (0..600).map(|_| crate::support::dial(server.address("http")));
+    let others = (0..600).map(|_| dial(server.address("http")));
     let _others: Vec<_> = others.collect();
-    let (_, whole) = server.http(export);
+    let (_, whole) = server.get("/api/definitions");
     assert_eq!(whole["queues"].as_array().unwrap().len(), 300);
     let mut received = Vec::new();
     drop(stalled.read_to_end(&mut received));
     assert!(received.len() < 300 * note.len(), "{}", received.len());
 }
 
-const ADD_APP: &str = "PUT /api/users/app HTTP/1.1\r\nHost: localhost";
-const APP: &str = r#"{"password": "pw", "tags": "monitoring"}"#;
 const GUEST: &str = "Basic Z3Vlc3Q6Z3Vlc3Q=";
 /// `app:pw` and `app:no`.
 const RIGHT: &str = "Basic YXBwOnB3";
 const WRONG: &str = "Basic YXBwOm5v";
 
 fn get(server: &TestServer, path: &str, host: &str, authorization: &str) -> (u16, Value) {
-    server.http(&format!(
-        "GET {path} HTTP/1.1\r\nHost: {host}\r\nAuthorization: {authorization}"
-    ))
+    let headers = format!("Host: {host}\nAuthorization: {authorization}");
+    server.get_with(path, &headers)
+}
+
+fn put_monitor(server: &TestServer, name: &str) -> u16 {
+    let user = json!({"password": "pw", "tags": "monitoring"});
+    server.put(&format!("/api/users/{name}"), &user)
 }
 
 #[test]
 fn presented_credentials_are_checked_while_authentication_is_off() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
-    assert_eq!(server.http_with(ADD_APP, APP).0, 201);
+    let server = TestServer::start(&[]);
+    assert_eq!(put_monitor(&server, "app"), 201);
     let get = |path, authorization| get(&server, path, "localhost", authorization);
     for wrong in [WRONG, "Bearer no", "Bearer", "Basic !", "Digest x"] {
         for path in ["/api/users", "/api/tanda/health"] {
@@ -289,9 +275,8 @@ fn presented_credentials_are_checked_while_authentication_is_off() {
 
 #[test]
 fn a_service_name_works_for_health_checks_and_valid_logins() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
-    assert_eq!(server.http_with(ADD_APP, APP).0, 201);
+    let server = TestServer::start(&[]);
+    assert_eq!(put_monitor(&server, "app"), 201);
     let get = |path, authorization| get(&server, path, "broker:15672", authorization);
     for path in [
         "/api/tanda/health",
@@ -308,36 +293,31 @@ fn a_service_name_works_for_health_checks_and_valid_logins() {
         let answer = get("/api/overview", authorization);
         assert_eq!(code(&answer), (403, "host_not_allowed"), "{authorization}");
     }
-    let change = "PUT /api/users/guest HTTP/1.1\r\nHost: localhost";
-    assert_eq!(server.http_with(change, APP).0, 204);
+    assert_eq!(put_monitor(&server, "guest"), 204);
     // guest:pw
     assert_eq!(get("/api/overview", "Basic Z3Vlc3Q6cHc=").0, 200);
 }
 
 #[test]
 fn health_names_the_listeners_that_users_do_not_protect() {
-    let dir = TempDir::new();
     let warnings = |server: &TestServer| server.get("/api/tanda/health").1["warnings"].clone();
-    let server = TestServer::start(dir.path(), &[("no_amaquet", "true")]);
+    let server = TestServer::start(&[("no_amaquet", "true")]);
     assert_eq!(warnings(&server), json!([]));
-    assert_eq!(server.http_with(ADD_APP, APP).0, 201);
+    assert_eq!(put_monitor(&server, "app"), 201);
     let warning = warnings(&server).to_string();
     assert!(warning.contains("listeners: fila, http. "), "{warning}");
     assert!(warning.contains("auth.bootstrap_apikey_file"), "{warning}");
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[("auth.enabled", "true")]);
+    let server = server.restart(&[("auth.enabled", "true")]);
     assert_eq!(warnings(&server), json!([]));
 }
 
 fn import(server: &TestServer, path: &str, document: &Value) -> (u16, Value) {
-    let head = format!("POST {path} HTTP/1.1\r\nHost: localhost");
-    server.http_with(&head, &document.to_string())
+    server.http(&format!("POST {path}"), "", document)
 }
 
 #[test]
 fn a_failed_topic_permission_clears_earlier_permissions() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let document = json!({
         "topic_permissions": [
             {"user": "guest", "vhost": "/", "exchange": "x", "write": "(", "read": ""},
@@ -353,8 +333,7 @@ fn a_failed_topic_permission_clears_earlier_permissions() {
 
 #[test]
 fn definitions_move_from_one_virtual_host_to_another() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let document = json!({"vhosts": [{"name": "a/b"}], "queues": [{"name": "q"}]});
     assert_eq!(import(&server, "/api/definitions", &document).0, 200);
     let (_, exported) = server.get("/api/definitions/%2F");
@@ -372,32 +351,32 @@ fn definitions_move_from_one_virtual_host_to_another() {
 #[test]
 fn startup_continues_after_skipped_and_refused_definitions() {
     let dir = TempDir::new();
-    let file = dir.path().join("definitions.json");
+    let file = dir.join("definitions.json");
     let queues = json!([{"name": "amq.gen-1"}, {"name": "s", "type": "stream"}, {"name": "q"}]);
     std::fs::write(&file, json!({ "queues": queues }).to_string()).unwrap();
-    let data_dir = dir.path().join("data");
+    let data_dir = dir.join("data");
     let options = [("load_definitions", file.to_str().unwrap())];
-    let server = TestServer::start(&data_dir, &options);
+    let server = TestServer::start_in(&data_dir, &options);
     assert_eq!(server.get("/api/queues/%2F/q").0, 200);
     assert!(server.stop());
     std::fs::write(&file, "{").unwrap();
-    let error = crate::support::start_error(crate::support::config(&data_dir, &options));
+    let error = start_error(config(&data_dir, &options));
     assert!(error.contains("not valid JSON"), "{error}");
 }
 
 #[test]
 fn a_start_stops_when_a_refused_user_would_keep_its_password() {
     let dir = TempDir::new();
-    let file = dir.path().join("definitions.json");
+    let file = dir.join("definitions.json");
     let write = |name: &str| {
         let user = json!({"name": name, "password_hash": "x", "hashing_algorithm": "md5"});
         std::fs::write(&file, json!({"users": [user]}).to_string()).unwrap();
     };
-    let data_dir = dir.path().join("data");
+    let data_dir = dir.join("data");
     let options = [("load_definitions", file.to_str().unwrap())];
     write("new");
-    assert!(TestServer::start(&data_dir, &options).stop());
+    assert!(TestServer::start_in(&data_dir, &options).stop());
     write("guest");
-    let error = crate::support::start_error(crate::support::config(&data_dir, &options));
+    let error = start_error(config(&data_dir, &options));
     assert!(error.contains(r#""guest" would keep its old"#), "{error}");
 }

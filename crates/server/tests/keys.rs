@@ -1,14 +1,15 @@
 //! Authentication, permissions and keys of a running server.
 
-use std::{
-    path::Path,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::support::api_keys::{REVOKE_KEY, ask, create_key, enter, handshake, revoke, set_acl};
-use crate::support::{
-    CONSUME, DELIVERY, ENQUEUE, ERROR, Frame, HANDSHAKE, PING, PONG, Peer, TempDir, TestServer,
-    config, deliveries, enqueue, start_error, string,
+use tanda_test_support::{
+    TempDir, TestServer, config,
+    fila::{
+        CONSUME, DELIVERY, ENQUEUE, ERROR, Frame, HANDSHAKE, PING, Peer,
+        api_keys::{REVOKE_KEY, ask, create_key, enter, handshake, revoke, set_acl},
+        deliveries, enqueue, string,
+    },
+    start_error,
 };
 
 const LIST_KEYS: u8 = 0xE9;
@@ -19,9 +20,7 @@ const KEY_NOT_FOUND: u8 = 0x0F;
 
 const BOOTSTRAP: &str = "the-first-key-of-this-test-0123456789";
 
-fn start(dir: &Path) -> TestServer {
-    TestServer::start(dir, &[("auth.bootstrap_apikey", BOOTSTRAP)])
-}
+const AUTH: &[(&str, &str)] = &[("auth.bootstrap_apikey", BOOTSTRAP)];
 
 /// Connects with `key` and returns the handshake response.
 fn try_handshake(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
@@ -52,8 +51,7 @@ fn enqueue_codes(peer: &mut Peer, queues: &[&str]) -> Vec<u8> {
 
 #[test]
 fn only_valid_keys_are_accepted() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     for key in [None, Some(""), Some("wrong"), Some(&BOOTSTRAP[1..])] {
         assert_rejected(&server, key);
     }
@@ -75,8 +73,7 @@ fn only_valid_keys_are_accepted() {
 
 #[test]
 fn a_mixed_batch_is_refused_item_by_item() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     for queue in ["orders.eu", "orders.us", "bills"] {
         root.create_queue(queue);
@@ -110,8 +107,7 @@ fn a_mixed_batch_is_refused_item_by_item() {
 
 #[test]
 fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
     let key = create_key(&mut root, "worker", 0, false);
@@ -152,14 +148,12 @@ fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
     assert!(idle.try_receive().is_none());
     assert_rejected(&server, Some(&key.secret));
     // Other connections are unaffected.
-    root.send(PING, 6, &[]);
-    assert_eq!(root.receive().opcode, PONG);
+    root.ping();
 }
 
 #[test]
 fn the_next_request_after_a_revocation_is_unauthorized() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     let key = create_key(&mut root, "second", 0, true);
     let mut peer = enter(&server, &key.secret);
@@ -175,8 +169,7 @@ fn the_next_request_after_a_revocation_is_unauthorized() {
 
 #[test]
 fn a_key_expires_on_a_live_connection() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -196,8 +189,7 @@ fn a_key_expires_on_a_live_connection() {
 
 #[test]
 fn permissions_that_are_taken_away_end_a_live_subscription() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
     let key = create_key(&mut root, "worker", 0, false);
@@ -215,8 +207,7 @@ fn permissions_that_are_taken_away_end_a_live_subscription() {
 
 #[test]
 fn keys_and_authentication_survive_a_restart_without_the_option() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
     let kept = create_key(&mut root, "kept", 0, false);
@@ -225,38 +216,34 @@ fn keys_and_authentication_survive_a_restart_without_the_option() {
     revoke(&mut root, &gone.id);
     revoke(&mut root, "k1");
     drop(root);
-    assert!(server.stop());
 
-    let server = TestServer::start(dir.path(), &[]);
+    let server = server.restart(&[]);
     assert_rejected(&server, None);
     assert_rejected(&server, Some(BOOTSTRAP));
     assert_rejected(&server, Some(&gone.secret));
     let mut peer = enter(&server, &kept.secret);
     assert_eq!(enqueue_codes(&mut peer, &["q", "r"]), [OK, FORBIDDEN]);
     drop(peer);
-    assert!(server.stop());
 
     // A revoked bootstrap key stays revoked, another one is a new key.
-    let server = start(dir.path());
+    let server = server.restart(AUTH);
     assert_rejected(&server, Some(BOOTSTRAP));
-    assert!(server.stop());
     let other = "another-first-key-of-this-test-0123456789";
-    let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", other)]);
+    let server = server.restart(&[("auth.bootstrap_apikey", other)]);
     let mut root = enter(&server, other);
     let next = create_key(&mut root, "next", 0, false);
     assert_eq!(next.id, "k5", "ids are not used again");
     drop(root);
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[("auth.enabled", "false")]);
+    let server = server.restart(&[("auth.enabled", "false")]);
     server.connect().enqueue("q", b"anybody may");
 }
 
 #[test]
 fn the_bootstrap_key_can_be_read_from_a_file() {
     let dir = TempDir::new();
-    let file = dir.path().join("bootstrap.key");
+    let file = dir.join("bootstrap.key");
     let path = file.display().to_string();
-    let data = dir.path().join("data");
+    let data = dir.join("data");
     let options = [("auth.bootstrap_apikey_file", &*path)];
     let error = start_error(config(&data, &options));
     assert!(error.contains("bootstrap.key"), "{error}");
@@ -265,26 +252,24 @@ fn the_bootstrap_key_can_be_read_from_a_file() {
     let error = start_error(config(&data, &options));
     assert!(error.contains("32") && !error.contains(short), "{error}");
     std::fs::write(&file, format!("{BOOTSTRAP}\n")).unwrap();
-    let server = TestServer::start(&data, &options);
+    let server = TestServer::start_in(&data, &options);
     enter(&server, BOOTSTRAP);
     assert_rejected(&server, None);
 }
 
 fn http(server: &TestServer, request: &str, authorization: &str) -> (u16, serde_json::Value) {
+    let header = format!("Authorization: {authorization}");
     let header = if authorization.is_empty() {
-        String::new()
+        ""
     } else {
-        format!("\r\nAuthorization: {authorization}")
+        &header
     };
-    server.http(&format!(
-        "{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0{header}"
-    ))
+    server.http(request, header, &serde_json::Value::Null)
 }
 
 #[test]
 fn the_http_api_requires_the_same_keys() {
-    let dir = TempDir::new();
-    let server = start(dir.path());
+    let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     for queue in ["a", "b"] {
         root.create_queue(queue);
@@ -349,13 +334,11 @@ fn the_http_api_requires_the_same_keys() {
 
 #[test]
 fn without_authentication_any_client_can_create_keys() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut anyone = server.connect();
     let key = create_key(&mut anyone, "early", 0, true);
     drop(anyone);
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[("auth.enabled", "true")]);
+    let server = server.restart(&[("auth.enabled", "true")]);
     assert_rejected(&server, None);
     enter(&server, &key.secret);
 }

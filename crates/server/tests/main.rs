@@ -2,7 +2,6 @@
 //! together.
 #![expect(
     clippy::unwrap_used,
-    clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
     reason = "a test stops at the first surprise"
@@ -26,7 +25,6 @@ mod messages;
 mod monitoring;
 mod public_api;
 mod scripts;
-mod support;
 mod tls;
 mod tls_files;
 mod web_ui;

@@ -3,11 +3,10 @@
 use std::io::{Read, Write};
 
 use serde_json::{Value, json};
-
-use crate::support::{
-    TempDir, TestServer,
-    api_keys::{create_key, enter, revoke, set_acl},
-    dial,
+use tanda_test_support::{
+    TestServer, dial,
+    fila::api_keys::{create_key, enter, revoke, set_acl},
+    http::{basic_auth, bearer},
 };
 
 const ROOT: &str = "a-bootstrap-key-that-is-long-enough-for-the-check";
@@ -16,30 +15,22 @@ const REDRIVES: &str = "/api/tanda/vhosts/%2F/queues/q.dlq/redrives";
 
 struct Broker {
     server: TestServer,
-    _dir: TempDir,
 }
 
 impl Broker {
     /// A broker with the queue `q`, which holds these messages.
     fn with(payloads: &[&[u8]]) -> Self {
-        let dir = TempDir::new();
-        let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+        let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
         let mut peer = enter(&server, ROOT);
         peer.create_queue("q");
         for payload in payloads {
             peer.enqueue("q", payload);
         }
-        Self { server, _dir: dir }
+        Self { server }
     }
 
     fn call_as(&self, key: &str, request: &str, body: &Value) -> (u16, Value) {
-        let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}");
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
-        self.server.http_with(&head, &body)
+        self.server.http(request, &bearer(key), body)
     }
 
     fn call(&self, request: &str, body: &Value) -> Value {
@@ -181,12 +172,12 @@ fn a_monitoring_user_sees_no_payload() {
     let broker = Broker::with(&[b"a"]);
     let user = json!({"password": "pw", "tags": "monitoring"});
     broker.call("PUT /api/users/eye", &user);
-    let head = "GET /api/tanda/queues/q/messages HTTP/1.1\r\nHost: localhost\r\n\
-                Authorization: Basic ZXllOnB3";
-    assert_eq!(broker.server.http(head).0, 403);
+    let (path, login) = ("/api/tanda/queues/q/messages", basic_auth("eye:pw"));
+    let peek = || broker.server.get_with(path, &login);
+    assert_eq!(peek().0, 403);
     let read = json!({"configure": "", "write": "", "read": "^q$"});
     broker.call("PUT /api/permissions/%2F/eye", &read);
-    assert_eq!(broker.server.http(head).1["messages"][0]["payload"], "a");
+    assert_eq!(peek().1["messages"][0]["payload"], "a");
 }
 
 #[test]

@@ -1,17 +1,11 @@
 //! The HTTP monitoring endpoints, and queues in any virtual host.
 
-pub(crate) mod blocked;
+mod blocked;
 mod restricted;
 mod statistics;
 
-use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};
-
-fn started(options: &[(&str, &str)]) -> (TempDir, TestServer) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), options);
-    (dir, server)
-}
+use tanda_test_support::{TestServer, wait_until};
 
 /// Creates the queue `jobs` in `/`, with two messages, and in `dev`.
 fn with_queues(server: &TestServer) {
@@ -26,24 +20,13 @@ fn with_queues(server: &TestServer) {
              "arguments": {"x-max-length": 7}},
         ],
     });
-    let head = "POST /api/definitions HTTP/1.1\r\nHost: localhost";
-    let (status, answer) = server.http_with(head, &definitions.to_string());
+    let (status, answer) = server.http("POST /api/definitions", "", &definitions);
     assert_eq!(status, 200, "{answer}");
-}
-
-fn delete(server: &TestServer, path: &str) -> u16 {
-    let head = format!("DELETE {path} HTTP/1.1\r\nHost: localhost");
-    let mut stream = std::net::TcpStream::connect(server.address("http")).unwrap();
-    let request = format!("{head}\r\nConnection: close\r\n\r\n");
-    std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    std::io::Read::read_to_string(&mut stream, &mut answer).unwrap();
-    answer.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
 #[test]
 fn the_overview_counts_objects_and_messages() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     with_queues(&server);
     let _peer = server.connect();
     let (status, it) = server.get("/api/overview");
@@ -67,7 +50,7 @@ fn the_overview_counts_objects_and_messages() {
 
 #[test]
 fn the_node_reports_its_statistics() {
-    let (_dir, server) = started(&[("memory.limit", "1GiB"), ("disk.alarm", "1MiB")]);
+    let server = TestServer::start(&[("memory.limit", "1GiB"), ("disk.alarm", "1MiB")]);
     let (status, nodes) = server.get("/api/nodes");
     assert_eq!(status, 200);
     let (_, node) = server.get("/api/nodes/tanda");
@@ -91,7 +74,7 @@ fn the_node_reports_its_statistics() {
 
 #[test]
 fn health_checks_report_their_status() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let port = server.address("amqp").port();
     let check = |path: &str| server.get(&format!("/api/health/checks/{path}"));
     let ok = json!({"status": "ok"});
@@ -122,7 +105,7 @@ fn health_checks_report_their_status() {
 #[test]
 fn alarms_fail_their_checks() {
     // No disk has this much free space.
-    let (_dir, server) = started(&[("disk.alarm", "1024TiB")]);
+    let server = TestServer::start(&[("disk.alarm", "1024TiB")]);
     let failed = loop {
         let (status, answer) = server.get("/api/health/checks/alarms");
         // The free space is polled shortly after startup.
@@ -143,7 +126,7 @@ fn alarms_fail_their_checks() {
 
 #[test]
 fn queues_of_one_name_in_two_virtual_hosts_are_separate() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     with_queues(&server);
     let depth = |vhost: &str| {
         let path = format!("/api/tanda/vhosts/{vhost}/queues/jobs");
@@ -168,21 +151,21 @@ fn queues_of_one_name_in_two_virtual_hosts_are_separate() {
     );
     let (status, purged) = server.post("/api/tanda/vhosts/dev/queues/jobs/purge");
     assert_eq!((status, &purged["purged"]), (200, &json!(0)));
-    assert_eq!(delete(&server, "/api/queues/dev/jobs?if-unused=maybe"), 400);
-    assert_eq!(delete(&server, "/api/queues/dev/jobs?if-unused=true"), 204);
-    assert_eq!(delete(&server, "/api/queues/dev/jobs"), 404);
+    assert_eq!(server.delete("/api/queues/dev/jobs?if-unused=maybe"), 400);
+    assert_eq!(server.delete("/api/queues/dev/jobs?if-unused=true"), 204);
+    assert_eq!(server.delete("/api/queues/dev/jobs"), 404);
     assert_eq!(depth("dev").0, 404);
     assert_eq!(depth("none").0, 404);
     assert_eq!(depth("%2F"), (200, json!(2)));
-    assert_eq!(delete(&server, "/api/queues/%2F/jobs?if-empty=true"), 400);
-    assert_eq!(delete(&server, "/api/queues/%2F/jobs.dlq"), 400);
-    assert_eq!(delete(&server, "/api/queues/%2F/jobs"), 204);
+    assert_eq!(server.delete("/api/queues/%2F/jobs?if-empty=true"), 400);
+    assert_eq!(server.delete("/api/queues/%2F/jobs.dlq"), 400);
+    assert_eq!(server.delete("/api/queues/%2F/jobs"), 204);
     assert_eq!(server.get("/api/queues").1, json!([]));
 }
 
 #[test]
 fn long_lists_come_in_pages() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     with_queues(&server);
     let page = |query: &str| server.get(&format!("/api/queues?{query}"));
     let (status, first) = page("page=1&page_size=2");
@@ -208,16 +191,15 @@ fn long_lists_come_in_pages() {
 #[test]
 fn a_refusal_for_lack_of_memory_names_memory() {
     // A running broker restricts the cause early, so only a lowered limit can be exceeded.
-    let (dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let (mut peer, queues) = (server.connect(), 900);
     for number in 1..=queues {
         peer.create_queue(&format!("q{number}"));
     }
     drop(peer);
-    server.stop();
-    let server = TestServer::start(dir.path(), &[("memory.limit", "1MiB")]);
-    blocked::wait_until(|| server.get("/api/tanda/health").1["status"] == "memory_full");
-    let (status, answer) = server.http("PUT /api/vhosts/dev HTTP/1.1\r\nHost: localhost");
+    let server = server.restart(&[("memory.limit", "1MiB")]);
+    wait_until(|| server.get("/api/tanda/health").1["status"] == "memory_full");
+    let (status, answer) = server.http("PUT /api/vhosts/dev", "", &Value::Null);
     assert_eq!(status, 507);
     assert_eq!(answer["error"]["message"], "memory.limit is reached");
     assert_eq!(
@@ -225,7 +207,7 @@ fn a_refusal_for_lack_of_memory_names_memory() {
         json!(["memory"])
     );
     for number in 1..=queues {
-        delete(&server, &format!("/api/queues/%2F/q{number}"));
+        server.delete(&format!("/api/queues/%2F/q{number}"));
     }
-    blocked::wait_until(|| server.get("/api/tanda/health").1["status"] == "ok");
+    wait_until(|| server.get("/api/tanda/health").1["status"] == "ok");
 }

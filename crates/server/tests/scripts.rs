@@ -3,8 +3,10 @@
 
 use std::io::ErrorKind;
 
-use crate::support::frames::nack;
-use crate::support::{Frame, Peer, TempDir, TestServer};
+use tanda_test_support::{
+    TestServer,
+    fila::{DELIVERY, ENQUEUE, Frame, Peer, frames::nack},
+};
 use tanda_wire::fila::{
     ErrorCode, Opcode,
     config::{SetConfig, SetConfigResult},
@@ -61,7 +63,7 @@ fn enqueue(peer: &mut Peer, queue: &str, tenant: &str, count: usize) -> Vec<Erro
 
 /// Key, weight, attempt and id of the first message of a delivery.
 fn first(frame: &Frame) -> (String, u32, u32, [u8; 16]) {
-    assert_eq!(frame.opcode, crate::support::DELIVERY, "{frame:?}");
+    assert_eq!(frame.opcode, DELIVERY, "{frame:?}");
     let mut batch = DeliveryBatch::decode_header(&frame.body).unwrap();
     let message = batch.next().unwrap().unwrap();
     let meta = message.meta;
@@ -71,8 +73,7 @@ fn first(frame: &Frame) -> (String, u32, u32, [u8; 16]) {
 
 #[test]
 fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let mut peer = server.connect();
     assert_eq!(
         create(&mut peer, &scripted("orders", BY_TENANT)),
@@ -105,8 +106,7 @@ fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
 
 #[test]
 fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let mut peer = server.connect();
     for source in [
         "function on_enqueue(",
@@ -138,11 +138,9 @@ fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
 /// Fila cannot carry the reason, so the CLI asks over HTTP.
 #[test]
 fn script_errors_are_reported_over_http() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let check = |scripts: serde_json::Value| {
-        let head = "POST /api/tanda/scripts/check HTTP/1.1\r\nHost: localhost";
-        let (status, answer) = server.http_with(head, &scripts.to_string());
+        let (status, answer) = server.http("POST /api/tanda/scripts/check", "", &scripts);
         assert_eq!(status, 200, "{answer}");
         answer
     };
@@ -161,8 +159,7 @@ fn script_errors_are_reported_over_http() {
 /// script.
 #[test]
 fn a_parked_message_is_classified_by_a_later_script() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let mut peer = server.connect();
     let broken = "function on_enqueue(msg) error('no') end";
     let queue = |name| CreateQueue {
@@ -226,8 +223,7 @@ fn a_parked_message_is_classified_by_a_later_script() {
 
 #[test]
 fn a_message_on_which_the_script_fails_is_refused_alone() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let mut peer = server.connect();
     let source = "function on_enqueue(msg)
         local tenant = msg.headers.tenant
@@ -254,8 +250,7 @@ fn a_message_on_which_the_script_fails_is_refused_alone() {
 
 #[test]
 fn on_failure_decides_what_follows() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT]);
+    let server = TestServer::start(&[TIME_LIMIT]);
     let mut peer = server.connect();
     let source = "function on_failure(msg)
         if msg.attempts < 5 then return { action = 'retry', delay_ms = 0 } end
@@ -286,8 +281,7 @@ fn on_failure_decides_what_follows() {
 /// message. The broker then stops without waiting for those calls.
 #[test]
 fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[TIME_LIMIT, ("limits.ping_idle", "1h")]);
+    let server = TestServer::start(&[TIME_LIMIT, ("limits.ping_idle", "1h")]);
     let mut bad = server.connect();
     let mut good = server.connect();
     assert_eq!(
@@ -298,11 +292,7 @@ fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
         create(&mut good, &scripted("orders", BY_TENANT)),
         ErrorCode::Ok
     );
-    bad.send(
-        crate::support::ENQUEUE,
-        2,
-        &messages("endless", "acme", 10_000),
-    );
+    bad.send(ENQUEUE, 2, &messages("endless", "acme", 10_000));
     for _ in 0..10 {
         let codes = enqueue(&mut good, "orders", "acme", 1000);
         assert!(codes.iter().all(|code| *code == ErrorCode::Ok));

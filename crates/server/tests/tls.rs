@@ -7,28 +7,21 @@ use std::{
     process::Command,
 };
 
-use crate::support::certificates::{Authority, Client, Identity, login_by_certificate, write};
-use crate::support::{DISCONNECT, PING, PONG, Peer, TempDir, TestServer, deliveries};
 use rustls::{
     ProtocolVersion, SupportedProtocolVersion,
     version::{TLS12, TLS13},
 };
+use serde_json::json;
+use tanda_test_support::{
+    TempDir, TestServer,
+    certificates::{Authority, Client, login_by_certificate},
+    dial,
+    fila::{DISCONNECT, HANDSHAKE, PING, PONG, Peer, deliveries},
+    wait_until,
+};
 
 static ONLY_1_2: [&SupportedProtocolVersion; 1] = [&TLS12];
 static ONLY_1_3: [&SupportedProtocolVersion; 1] = [&TLS13];
-
-/// Starts a server with a Fila TLS listener on a free port, and these options.
-fn start(dir: &TempDir, identity: &Identity, options: &[(&str, &str)]) -> TestServer {
-    let files = identity.write(dir.path());
-    let mut all: Vec<(&str, &str)> = files.iter().map(|(k, v)| (*k, v.as_str())).collect();
-    all.push(("fila_tls", "127.0.0.1:0"));
-    all.push(("amqp_tls", "127.0.0.1:0"));
-    all.push(("firemq_tls", "127.0.0.1:0"));
-    all.push(("amaquet_tls", "127.0.0.1:0"));
-    all.push(("http_tls", "127.0.0.1:0"));
-    all.extend(options);
-    TestServer::start(&dir.path().join("data"), &all)
-}
 
 fn talk<S: Read + Write>(peer: &mut Peer<S>, queue: &str) {
     peer.create_queue(queue);
@@ -40,9 +33,8 @@ fn talk<S: Read + Write>(peer: &mut Peer<S>, queue: &str) {
 
 #[test]
 fn tls_1_2_and_1_3_carry_the_protocol() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let addr = server.address("fila tls");
     let cases = [
         (&ONLY_1_2, ProtocolVersion::TLSv1_2),
@@ -61,9 +53,8 @@ fn tls_1_2_and_1_3_carry_the_protocol() {
 
 #[test]
 fn closing_sends_close_notify() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let mut peer = authority.client().connect(server.address("fila tls"));
     peer.send(DISCONNECT, 1, &[]);
     // Without one rustls reads `UnexpectedEof` here.
@@ -72,9 +63,8 @@ fn closing_sends_close_notify() {
 
 #[test]
 fn a_client_that_ends_its_side_still_gets_its_answers() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let mut peer = authority.client().connect(server.address("fila tls"));
     for id in 1..=100 {
         peer.send(PING, id, &[]);
@@ -91,9 +81,8 @@ fn a_client_that_ends_its_side_still_gets_its_answers() {
 
 #[test]
 fn megabytes_flow_both_ways() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let mut peer = authority.client().connect(server.address("fila tls"));
     peer.create_queue("q");
     let payload: Vec<u8> = (0..12_000_000_u32).map(|i| i.to_le_bytes()[1]).collect();
@@ -104,26 +93,23 @@ fn megabytes_flow_both_ways() {
 
 #[test]
 fn plaintext_on_the_tls_listener_closes_only_that_connection() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let addr = server.address("fila tls");
     let mut peer = authority.client().connect(addr);
     let mut plain = Peer::dial(addr);
-    plain.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
+    plain.send(HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
     // The server sends a TLS alert and closes.
     let mut rest = Vec::new();
     let read = plain.stream.read_to_end(&mut rest);
     assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
-    peer.send(PING, 1, &[]);
-    assert_eq!(peer.receive().opcode, PONG);
+    peer.ping();
 }
 
 #[test]
 fn a_client_that_trusts_another_ca_rejects_the_server() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let addr = server.address("fila tls");
     let refusal = Authority::new("theirs").client().refusal(addr);
     assert!(refusal.contains("UnknownIssuer"), "{refusal}");
@@ -134,16 +120,15 @@ fn a_client_that_trusts_another_ca_rejects_the_server() {
 fn with_client_ca_only_its_certificates_get_in() {
     let dir = TempDir::new();
     let (authority, clients) = (Authority::new("ours"), Authority::new("clients"));
-    let client_ca = write(dir.path(), "clients.pem", &clients.pem());
+    let client_ca = dir.write("clients.pem", clients.pem());
     let options = [("tls.client_ca", client_ca.as_str())];
-    let server = start(&dir, &authority.issue(), &options);
+    let server = TestServer::start_tls(&authority.issue(), &options);
     let addr = server.address("fila tls");
     for versions in [&ONLY_1_2, &ONLY_1_3] {
         let client = authority.client().speaking(versions);
         let known = client.clone().showing(&clients.issue());
         let mut peer = known.connect(addr);
-        peer.send(PING, 1, &[]);
-        assert_eq!(peer.receive().opcode, PONG);
+        peer.ping();
         assert_refused(&client, addr, "none");
         let foreign = client.clone().showing(&Authority::new("clients").issue());
         assert_refused(&foreign, addr, "foreign");
@@ -166,12 +151,12 @@ fn assert_refused(client: &Client, addr: std::net::SocketAddr, what: &str) {
 fn an_optional_certificate_may_be_missing_but_not_foreign() {
     let dir = TempDir::new();
     let (authority, clients) = (Authority::new("ours"), Authority::new("clients"));
-    let client_ca = write(dir.path(), "clients.pem", &clients.pem());
+    let client_ca = dir.write("clients.pem", clients.pem());
     let options = [
         ("tls.client_ca", client_ca.as_str()),
         ("tls.client_auth", "optional"),
     ];
-    let server = start(&dir, &authority.issue(), &options);
+    let server = TestServer::start_tls(&authority.issue(), &options);
     let addr = server.address("fila tls");
     authority.client().connect(addr);
     authority.client().showing(&clients.issue()).connect(addr);
@@ -181,74 +166,61 @@ fn an_optional_certificate_may_be_missing_but_not_foreign() {
 
 #[test]
 fn an_expired_certificate_is_served_and_refused_by_clients() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue_until(2001), &[]);
+    let server = TestServer::start_tls(&authority.issue_until(2001), &[]);
     let refusal = authority.client().refusal(server.address("fila tls"));
     assert!(refusal.contains("expired"), "{refusal}");
 }
 
 #[test]
 fn a_changed_certificate_applies_only_to_new_connections() {
-    let dir = TempDir::new();
     let (before, after) = (Authority::new("before"), Authority::new("after"));
     let options = [("tls.reload_interval", "10ms")];
-    let server = start(&dir, &before.issue(), &options);
+    let server = TestServer::start_tls(&before.issue(), &options);
     let addr = server.address("fila tls");
     let mut old = before.client().connect(addr);
-    after.issue().write(dir.path());
-    wait_until(|| before.client().is_refused(addr));
+    after.issue().write(server.dir(), "server");
+    wait_until(|| is_refused(&before.client(), addr));
     talk(&mut after.client().connect(addr), "new");
     talk(&mut old, "old");
 }
 
 #[test]
 fn a_requested_reload_keeps_the_old_certificate_if_the_new_is_bad() {
-    let dir = TempDir::new();
     let (before, after) = (Authority::new("before"), Authority::new("after"));
     // Effectively disable polling.
     let options = [("tls.reload_interval", "1d")];
-    let server = start(&dir, &before.issue(), &options);
+    let server = TestServer::start_tls(&before.issue(), &options);
     let addr = server.address("fila tls");
     server.server().reload_certificates();
     // A key of another certificate.
-    write(dir.path(), "server.key", &after.issue().key);
+    server.dir().write("server.key", after.issue().key);
     server.server().reload_certificates();
     before.client().connect(addr);
-    after.issue().write(dir.path());
+    after.issue().write(server.dir(), "server");
     server.server().reload_certificates();
-    wait_until(|| before.client().is_refused(addr));
+    wait_until(|| is_refused(&before.client(), addr));
     after.client().connect(addr);
 }
 
-impl Client {
-    fn is_refused(&self, addr: std::net::SocketAddr) -> bool {
-        self.stream(addr).write_all(&[0; 4]).is_err()
-    }
-}
-
-/// Retries until the condition holds. Each try is a full handshake, so this does not spin.
-fn wait_until(mut is_so: impl FnMut() -> bool) {
-    while !is_so() {
-        std::thread::yield_now();
-    }
+fn is_refused(client: &Client, addr: std::net::SocketAddr) -> bool {
+    client.stream(addr).write_all(&[0; 4]).is_err()
 }
 
 #[test]
 fn half_a_handshake_costs_only_its_own_connection() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
     let options = [
         ("limits.handshake_timeout", "200ms"),
         ("limits.connections_max", "64"),
     ];
-    let server = start(&dir, &authority.issue(), &options);
+    let server = TestServer::start_tls(&authority.issue(), &options);
     let addr = server.address("fila tls");
     let mut peer = authority.client().connect(addr);
     // Some send nothing, and some stop inside a record.
     let halves: Vec<TcpStream> = (0..32)
         .map(|index| {
-            let mut half = crate::support::dial(addr);
+            let mut half = dial(addr);
             if index % 2 == 0 {
                 half.write_all(&[0x16, 3, 1, 2, 0, 1]).unwrap();
             }
@@ -257,8 +229,7 @@ fn half_a_handshake_costs_only_its_own_connection() {
         .collect();
     // Meanwhile new clients can connect, and existing ones are served.
     talk(&mut authority.client().connect(addr), "q");
-    peer.send(PING, 1, &[]);
-    assert_eq!(peer.receive().opcode, PONG);
+    peer.ping();
     // All of them are closed at the handshake timeout.
     for mut half in halves {
         let read = half.read_to_end(&mut Vec::new());
@@ -268,20 +239,18 @@ fn half_a_handshake_costs_only_its_own_connection() {
 
 #[test]
 fn unfinished_handshakes_count_and_are_evicted_at_the_limit() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
     let options = [
         ("limits.handshake_timeout", "10m"),
         ("limits.connections_max", "4"),
     ];
-    let server = start(&dir, &authority.issue(), &options);
+    let server = TestServer::start_tls(&authority.issue(), &options);
     let addr = server.address("fila tls");
     let mut first = authority.client().connect(addr);
-    let halves: Vec<TcpStream> = (0..8).map(|_| crate::support::dial(addr)).collect();
+    let halves: Vec<TcpStream> = (0..8).map(|_| dial(addr)).collect();
     let mut second = authority.client().connect(addr);
     for peer in [&mut first, &mut second] {
-        peer.send(PING, 1, &[]);
-        assert_eq!(peer.receive().opcode, PONG);
+        peer.ping();
     }
     // Only two permits are left for the partial handshakes, so the oldest were evicted.
     for mut half in halves.into_iter().take(6) {
@@ -292,9 +261,8 @@ fn unfinished_handshakes_count_and_are_evicted_at_the_limit() {
 
 #[test]
 fn https_answers_like_http() {
-    let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let mut stream = authority.client().stream(server.address("http tls"));
     stream
         .write_all(
@@ -326,8 +294,8 @@ with context.wrap_socket(raw, server_hostname="localhost") as tls:
 fn python_with_openssl_gets_in() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let server = start(&dir, &authority.issue(), &[]);
-    let ca = write(dir.path(), "ca.pem", &authority.pem());
+    let server = TestServer::start_tls(&authority.issue(), &[]);
+    let ca = dir.write("ca.pem", authority.pem());
     let port = server.address("fila tls").port().to_string();
     let python = Command::new("python3")
         .args(["-c", PYTHON, &port, &ca])
@@ -342,11 +310,10 @@ fn python_with_openssl_gets_in() {
 fn a_certificate_is_a_login_of_the_user_it_names() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let ca = write(dir.path(), "ca.pem", &authority.pem());
-    let server = start(&dir, &authority.issue(), &[("tls.client_ca", &ca)]);
-    let body = r#"{"password_hash": "", "tags": []}"#;
-    let head = "PUT /api/users/anna HTTP/1.1\r\nHost: localhost";
-    assert_eq!(server.http_with(head, body).0, 201);
+    let ca = dir.write("ca.pem", authority.pem());
+    let server = TestServer::start_tls(&authority.issue(), &[("tls.client_ca", &ca)]);
+    let anna = json!({"password_hash": "", "tags": []});
+    assert_eq!(server.put("/api/users/anna", &anna), 201);
     let addr = server.address("amqp tls");
     let stream = |name| {
         let identity = authority.issue_named(name);
@@ -362,12 +329,12 @@ fn a_certificate_is_a_login_of_the_user_it_names() {
 fn a_distinguished_name_logs_in_under_either_spelling() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
-    let ca = write(dir.path(), "ca.pem", &authority.pem());
+    let ca = dir.write("ca.pem", authority.pem());
     let options = [
         ("tls.client_ca", ca.as_str()),
         ("auth.certificate_name", "distinguished_name"),
     ];
-    let server = start(&dir, &authority.issue(), &options);
+    let server = TestServer::start_tls(&authority.issue(), &options);
     let identity = authority.issue_named("Jörg");
     let logs_in = || {
         let client = authority.client().showing(&identity);
@@ -376,19 +343,17 @@ fn a_distinguished_name_logs_in_under_either_spelling() {
     // `CN=Jörg`, and RabbitMQ's `CN=J\C3\B6rg`.
     for user in ["CN=J%C3%B6rg", "CN=J%5CC3%5CB6rg"] {
         assert!(!logs_in(), "{user}");
-        let head = |method| format!("{method} /api/users/{user} HTTP/1.1\r\nHost: localhost");
-        let created = server.http_with(&head("PUT"), r#"{"password_hash": ""}"#);
-        assert_eq!(created.0, 201);
+        let path = format!("/api/users/{user}");
+        assert_eq!(server.put(&path, &json!({"password_hash": ""})), 201);
         assert!(logs_in(), "{user}");
-        assert_eq!(server.http(&head("DELETE")).0, 204);
+        assert_eq!(server.delete(&path), 204);
     }
 }
 
 #[test]
 fn idle_connections_to_one_http_listener_leave_the_other_open() {
-    let dir = TempDir::new();
-    let server = start(&dir, &Authority::new("ours").issue(), &[]);
-    let idle = (0..300).map(|_| crate::support::dial(server.address("http tls")));
+    let server = TestServer::start_tls(&Authority::new("ours").issue(), &[]);
+    let idle = (0..300).map(|_| dial(server.address("http tls")));
     let mut idle: Vec<_> = idle.collect();
     // The listener is full once it has evicted its oldest connection.
     assert!(matches!(idle[0].read(&mut [0]), Ok(0) | Err(_)));

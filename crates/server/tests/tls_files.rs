@@ -2,8 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::support::TempDir;
-use crate::support::certificates::{Authority, write};
+use tanda_test_support::{TempDir, certificates::Authority, config, start_error};
 
 /// A valid certificate and key, and a directory for invalid ones.
 struct Files {
@@ -17,7 +16,7 @@ impl Files {
     fn new() -> Self {
         let dir = TempDir::new();
         let authority = Authority::new("ours");
-        let [(_, certificate), (_, key)] = authority.issue().write(dir.path());
+        let [certificate, key] = authority.issue().write(&dir, "server");
         Self {
             dir,
             authority,
@@ -27,7 +26,7 @@ impl Files {
     }
 
     fn write(&self, text: &str) -> String {
-        write(self.dir.path(), "bad", text)
+        self.dir.write("bad", text)
     }
 
     /// The error that both startup and `check_tls_files` report for these files.
@@ -36,15 +35,10 @@ impl Files {
             ("tls.certificate", certificate),
             ("tls.key", key),
             ("tls.client_ca", client_ca),
-            ("fila_tls", "127.0.0.1:0"),
-            ("amqp_tls", "127.0.0.1:0"),
-            ("firemq_tls", "127.0.0.1:0"),
-            ("amaquet_tls", "127.0.0.1:0"),
-            ("http_tls", "127.0.0.1:0"),
         ];
-        let config = crate::support::config(&self.dir.path().join("data"), &options);
+        let config = config(&self.dir.join("data"), &options);
         let checked = tanda_server::check_tls_files(&config).unwrap_err();
-        let said = crate::support::start_error(config);
+        let said = start_error(config);
         assert_eq!(said, checked.to_string());
         said
     }
@@ -57,7 +51,7 @@ fn pem(section: &str) -> String {
 #[test]
 fn a_bad_certificate_is_named_with_what_is_wrong() {
     let files = Files::new();
-    let missing: PathBuf = files.dir.path().join("missing");
+    let missing: PathBuf = files.dir.join("missing");
     let folder = files.dir.path();
     let unreadable: [(&Path, &str); 2] = [
         (
@@ -156,7 +150,7 @@ fn suspicious_files_are_warned_of() {
         ("tls.certificate", files.certificate.as_str()),
         ("tls.key", files.key.as_str()),
     ];
-    let config = crate::support::config(files.dir.path(), &options);
+    let config = config(files.dir.path(), &options);
     let warnings = || tanda_server::check_tls_files(&config).unwrap();
     permit(&files.key, 0o640);
     assert!(warnings().is_empty());
@@ -164,7 +158,10 @@ fn suspicious_files_are_warned_of() {
     let said = warnings();
     assert_eq!(said.len(), 1, "{said:?}");
     assert!(said[0].contains("mode 644"), "{said:?}");
-    files.authority.issue_until(2001).write(files.dir.path());
+    files
+        .authority
+        .issue_until(2001)
+        .write(&files.dir, "server");
     permit(&files.key, 0o600);
     let said = warnings();
     assert_eq!(said.len(), 1, "{said:?}");
@@ -201,6 +198,6 @@ fn files_with_a_bom_or_in_utf16_are_read() {
         ("tls.certificate", &*files.certificate),
         ("tls.key", &*files.key),
     ];
-    let config = crate::support::config(&files.dir.path().join("data"), &options);
+    let config = config(&files.dir.join("data"), &options);
     tanda_server::check_tls_files(&config).unwrap();
 }

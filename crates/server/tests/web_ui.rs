@@ -3,15 +3,17 @@
 use std::io::{Read, Write};
 
 use serde_json::{Value, json};
+use tanda_test_support::{
+    TestServer, dial,
+    http::{self, bearer},
+};
 use tanda_wire::fila::consume::{Consume, ThrottleDeclaration, ThrottleLimit};
-
-use crate::support::{TempDir, TestServer, dial};
 
 const ROOT: &str = "the-first-key-of-this-test-0123456789";
 const ANNA: &str = "Authorization: Basic YW5uYTpzZWNyZXQ=";
 
-fn start(dir: &TempDir) -> TestServer {
-    let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+fn start() -> TestServer {
+    let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
     put_anna(
         &server,
         &json!({"password": "secret", "tags": ["management"]}),
@@ -20,28 +22,17 @@ fn start(dir: &TempDir) -> TestServer {
 }
 
 fn as_root(server: &TestServer, request: &str, body: &Value) -> (u16, Value) {
-    let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}");
-    server.http_with(&head, &body.to_string())
+    server.http(request, &bearer(ROOT), body)
 }
 
 fn put_anna(server: &TestServer, user: &Value) {
     assert!(as_root(server, "PUT /api/users/anna", user).0 < 300);
 }
 
-/// The head of the response to a request under a service name.
-fn head(server: &TestServer, request: &str, headers: &str) -> String {
-    let mut stream = dial(server.address("http"));
-    let fixed = "HTTP/1.1\r\nHost: broker:80\r\nConnection: close";
-    let request = format!("{request} {fixed}\r\n{headers}\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer.split_once("\r\n\r\n").unwrap().0.to_owned()
-}
-
-fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
-    let mut lines = head.lines();
-    lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+/// Sends a request under a service name.
+fn send(server: &TestServer, request: &str, headers: &str) -> http::Response {
+    let headers = format!("Host: broker:80\n{headers}");
+    http::send(server.address("http"), request, &headers, "")
 }
 
 /// A browser that has logged in.
@@ -52,17 +43,16 @@ struct Browser<'a> {
 
 impl<'a> Browser<'a> {
     fn log_in(server: &'a TestServer, credentials: &str) -> Self {
-        let head = head(server, "POST /api/tanda/session", credentials);
-        let cookie = header(&head, "set-cookie").expect(&head);
+        let response = send(server, "POST /api/tanda/session", credentials);
+        let cookie = response.header("set-cookie").unwrap();
         assert!(cookie.ends_with("; HttpOnly; SameSite=Strict"), "{cookie}");
         let cookie = format!("Cookie: {}", cookie.split(';').next().unwrap());
         Self { server, cookie }
     }
 
     fn send(&self, request: &str) -> (u16, Value) {
-        let fixed = "HTTP/1.1\r\nHost: broker:80\r\nX-Tanda-UI: 1";
-        let head = format!("{request} {fixed}\r\n{}", self.cookie);
-        self.server.http(&head)
+        let headers = format!("Host: broker:80\nX-Tanda-UI: 1\n{}", self.cookie);
+        self.server.http(request, &headers, &Value::Null)
     }
 
     fn account(&self) -> Value {
@@ -72,8 +62,7 @@ impl<'a> Browser<'a> {
 
 #[test]
 fn a_session_follows_its_user_and_ends_with_the_credentials() {
-    let dir = TempDir::new();
-    let server = start(&dir);
+    let server = start();
     let browser = Browser::log_in(&server, ANNA);
     assert_eq!(browser.account()["name"], "anna");
     assert_eq!(browser.send("GET /api/tanda/node").0, 403);
@@ -101,20 +90,18 @@ fn a_session_follows_its_user_and_ends_with_the_credentials() {
 
 #[test]
 fn a_cookie_needs_the_header_and_a_write_needs_the_same_origin() {
-    let dir = TempDir::new();
-    let server = start(&dir);
+    let server = start();
     let cookie = Browser::log_in(&server, &format!("Authorization: Bearer {ROOT}")).cookie;
-    let status = |headers: &str| head(&server, "PUT /api/vhosts/new", headers)[9..12].to_owned();
-    assert_eq!(status(&cookie), "403");
+    let status = |headers: &str| send(&server, "PUT /api/vhosts/new", headers).status;
+    assert_eq!(status(&cookie), 403);
     let from = |origin| format!("{cookie}\r\nX-Tanda-UI: 1\r\nOrigin: {origin}");
-    assert_eq!(status(&from("http://broker:81")), "403");
-    assert_eq!(status(&from("http://broker:80")), "201");
+    assert_eq!(status(&from("http://broker:81")), 403);
+    assert_eq!(status(&from("http://broker:80")), 201);
 }
 
 #[test]
 fn a_refused_login_sets_no_cookie_and_opens_no_browser_prompt() {
-    let dir = TempDir::new();
-    let server = start(&dir);
+    let server = start();
     put_anna(&server, &json!({"tags": []}));
     for credentials in [
         "Authorization: Bearer wrong",
@@ -123,9 +110,9 @@ fn a_refused_login_sets_no_cookie_and_opens_no_browser_prompt() {
         ANNA,
     ] {
         let headers = format!("X-Tanda-UI: 1\r\n{credentials}");
-        let head = head(&server, "POST /api/tanda/session", &headers);
-        assert!(head.starts_with("HTTP/1.1 40"), "{head}");
-        assert_eq!(header(&head, "set-cookie"), None);
+        let response = send(&server, "POST /api/tanda/session", &headers);
+        assert!(response.status / 10 == 40, "{response:?}");
+        assert_eq!(response.header("set-cookie"), None);
     }
     let mut stream = dial(server.address("http"));
     let request = "GET /api/whoami HTTP/1.1\r\nHost: localhost\r\nX-Tanda-UI: 1\r\n\r\n";
@@ -137,8 +124,7 @@ fn a_refused_login_sets_no_cookie_and_opens_no_browser_prompt() {
 
 #[test]
 fn keys_are_listed_granted_and_revoked_by_an_administrator() {
-    let dir = TempDir::new();
-    let server = start(&dir);
+    let server = start();
     let (_, key) = as_root(&server, "POST /api/tanda/keys", &json!({"name": "app"}));
     let (id, secret) = (
         key["key_id"].as_str().unwrap(),
@@ -167,8 +153,7 @@ fn keys_are_listed_granted_and_revoked_by_an_administrator() {
 
 #[test]
 fn throttles_are_listed_with_their_buckets() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("q");
     for _ in 0..3 {
@@ -204,17 +189,16 @@ fn throttles_are_listed_with_their_buckets() {
 
 #[test]
 fn assets_need_no_login_and_every_response_has_the_security_headers() {
-    let dir = TempDir::new();
-    let server = start(&dir);
-    for (path, status) in [("/", "200"), ("/ui/app.js", "200"), ("/api/whoami", "403")] {
-        let head = head(&server, &format!("GET {path}"), "Accept: */*");
-        assert_eq!(&head[9..12], status, "{head}");
-        let policy = header(&head, "content-security-policy").unwrap();
+    let server = start();
+    for (path, status) in [("/", 200), ("/ui/app.js", 200), ("/api/whoami", 403)] {
+        let response = send(&server, &format!("GET {path}"), "Accept: */*");
+        assert_eq!(response.status, status, "{response:?}");
+        let policy = response.header("content-security-policy").unwrap();
         assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"));
-        assert_eq!(header(&head, "x-content-type-options"), Some("nosniff"));
+        assert_eq!(response.header("x-content-type-options"), Some("nosniff"));
     }
-    let first = head(&server, "GET /ui/app.css", "If-None-Match: \"old\"");
-    let known = format!("If-None-Match: {}", header(&first, "etag").unwrap());
-    assert_eq!(&first[9..12], "200");
-    assert_eq!(&head(&server, "GET /ui/app.css", &known)[9..12], "304");
+    let first = send(&server, "GET /ui/app.css", "If-None-Match: \"old\"");
+    let known = format!("If-None-Match: {}", first.header("etag").unwrap());
+    assert_eq!(first.status, 200);
+    assert_eq!(send(&server, "GET /ui/app.css", &known).status, 304);
 }

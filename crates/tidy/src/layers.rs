@@ -124,6 +124,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-client",
         ],
     ),
+    outer("tanda-test-support", &["tanda-wire", "tanda-server"]),
     outer(
         "tanda-bench",
         &[
@@ -133,6 +134,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-script",
             "tanda-server",
             "tanda-client",
+            "tanda-test-support",
         ],
     ),
     pure(

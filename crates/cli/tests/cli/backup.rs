@@ -1,34 +1,10 @@
 //! `tanda backup` of a running broker, and `tanda restore`.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::Path};
+
+use tanda_test_support::TempDir;
 
 use crate::cli::broker::{Broker, CommandOutput, run, tanda};
-
-/// A directory that is removed when dropped.
-struct TempDir(PathBuf);
-
-impl TempDir {
-    fn new(name: &str) -> Self {
-        let name = format!("tanda-backup-{name}-{}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        drop(fs::remove_dir_all(&path));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
-    }
-
-    fn file(&self, name: &str) -> String {
-        self.0.join(name).display().to_string()
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
 
 fn restore(file: &str, data_dir: &Path) -> CommandOutput {
     let mut command = tanda();
@@ -42,7 +18,7 @@ fn lines(count: u32) -> String {
 
 #[test]
 fn a_restore_has_queued_messages_and_no_acked_ones() {
-    let dir = TempDir::new("whole");
+    let dir = TempDir::new();
     let broker = Broker::start();
     broker.ok("queue create jobs");
     broker.ok("config set region eu");
@@ -56,7 +32,7 @@ fn a_restore_has_queued_messages_and_no_acked_ones() {
     broker.ok_with("send jobs", "later\n");
     assert!(!Path::new(&format!("{file}.partial")).exists());
 
-    let data_dir = dir.0.join("restored");
+    let data_dir = dir.join("restored");
     let ran = restore(&file, &data_dir);
     assert_eq!(ran.code, 0, "{ran:?}");
     let restored = Broker::start_in(data_dir);
@@ -71,7 +47,7 @@ fn a_restore_has_queued_messages_and_no_acked_ones() {
 
 #[test]
 fn backup_overwrites_nothing_and_partial_files_are_rejected() {
-    let dir = TempDir::new("refused");
+    let dir = TempDir::new();
     let broker = Broker::start();
     broker.ok("queue create jobs");
     broker.ok_with("send jobs", &lines(100));
@@ -80,7 +56,7 @@ fn backup_overwrites_nothing_and_partial_files_are_rejected() {
     let again = broker.run(&format!("backup {file}"));
     assert_eq!(again.code, 2, "{again:?}");
 
-    let full = dir.0.join("full");
+    let full = dir.join("full");
     fs::create_dir_all(&full).unwrap();
     fs::write(full.join("mine"), "x").unwrap();
     let ran = restore(&file, &full);
@@ -94,11 +70,11 @@ fn backup_overwrites_nothing_and_partial_files_are_rejected() {
     for len in [0, 10, whole.len() / 2, whole.len() - 1] {
         let cut = dir.file("cut.tanda");
         fs::write(&cut, &whole[..len]).unwrap();
-        let target = dir.0.join("from-cut");
+        let target = dir.join("from-cut");
         let ran = restore(&cut, &target);
         assert_eq!(ran.code, 1, "{len}: {ran:?}");
-        assert!(!target.exists() && !dir.0.join("from-cut.restoring").exists());
+        assert!(!target.exists() && !dir.join("from-cut.restoring").exists());
     }
-    let missing = restore(&dir.file("none"), &dir.0.join("new"));
+    let missing = restore(&dir.file("none"), &dir.join("new"));
     assert_eq!(missing.code, 1, "{missing:?}");
 }

@@ -3,24 +3,21 @@
 use std::{
     ffi::OsStr,
     fs,
-    io::{BufRead, BufReader, Write},
+    io::Write,
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
+    process::{Command, ExitStatus, Stdio},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
+use tanda_test_support::{BrokerProcess, on_free_ports, temp_path};
 
 pub(crate) const TANDA: &str = env!("CARGO_BIN_EXE_tanda");
 
-static NEWEST: AtomicU32 = AtomicU32::new(0);
-
 /// A running `tanda serve`; killed, and its data removed, when dropped.
 pub(crate) struct Broker {
-    child: Child,
+    pub(crate) process: BrokerProcess,
     data_dir: PathBuf,
-    listeners: Vec<String>,
     pub(crate) addr: String,
     pub(crate) http: String,
 }
@@ -36,6 +33,14 @@ pub(crate) struct CommandOutput {
 /// The binary, isolated from the test environment's variables.
 pub(crate) fn tanda() -> Command {
     clean(TANDA)
+}
+
+/// `tanda serve` on free ports.
+pub(crate) fn serve(data_dir: &Path) -> Command {
+    let mut command = tanda();
+    on_free_ports(&mut command).env("TANDA_LOG_LEVEL", "error");
+    command.args(["serve", "--data-dir"]).arg(data_dir);
+    command
 }
 
 /// A command that inherits none of the variables that Tanda reads.
@@ -71,16 +76,9 @@ pub(crate) fn run(mut command: Command, input: &[u8]) -> CommandOutput {
     }
 }
 
-/// A unique data directory path that does not exist yet.
-pub(crate) fn new_dir() -> PathBuf {
-    let number = NEWEST.fetch_add(1, Ordering::Relaxed);
-    let name = format!("tanda-cli-test-{}-{number}", std::process::id());
-    std::env::temp_dir().join(name)
-}
-
 impl Broker {
     pub(crate) fn start() -> Self {
-        Self::start_in(new_dir())
+        Self::start_in(temp_path())
     }
 
     pub(crate) fn start_in(data_dir: PathBuf) -> Self {
@@ -89,123 +87,65 @@ impl Broker {
 
     /// Starts a broker with extra options.
     pub(crate) fn start_with(data_dir: PathBuf, options: &[&str]) -> Self {
-        let mut command = tanda();
-        command
-            .args([
-                "serve",
-                "--fila",
-                "127.0.0.1:0",
-                "--amqp",
-                "127.0.0.1:0",
-                "--firemq",
-                "127.0.0.1:0",
-                "--amaquet",
-                "127.0.0.1:0",
-                "--http",
-                "127.0.0.1:0",
-            ])
-            .args(["--log-level", "error", "--data-dir"])
-            .arg(&data_dir)
-            .args(options);
+        let mut command = serve(&data_dir);
+        command.args(options);
         Self::spawn(command, data_dir)
     }
 
     /// Runs a complete `serve` command and waits until the broker is ready.
     pub(crate) fn spawn(mut command: Command, data_dir: PathBuf) -> Self {
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut listeners = Vec::new();
-        loop {
-            let line = lines
-                .next()
-                .expect("serve ended before it was ready")
-                .unwrap();
-            if line.starts_with("ready in ") {
-                break;
-            }
-            listeners.push(line);
-        }
-        let mut broker = Self {
-            addr: String::new(),
-            http: String::new(),
-            listeners,
-            child,
+        let process = BrokerProcess::start(&mut command).unwrap();
+        Self {
+            addr: process.address("fila").to_string(),
+            http: format!("http://{}", process.address("http")),
+            process,
             data_dir,
-        };
-        broker.addr = broker.address("fila");
-        broker.http = format!("http://{}", broker.address("http"));
-        broker
+        }
     }
 
     /// Sends SIGTERM and waits for the exit.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
-        self.signal(Signal::TERM);
-        self.child.wait().unwrap()
+        self.process.stop(Signal::TERM)
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+        self.process.signal(signal);
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.child.id()
     }
 
     /// `None` while the broker runs.
     pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().unwrap()
+        self.process.child.try_wait().unwrap()
     }
 
     /// Sends SIGKILL and restarts on the same data.
     pub(crate) fn kill_and_restart(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        let fresh = Self::start_in(self.data_dir.clone());
-        let mut old = std::mem::replace(self, fresh);
-        // The new broker owns the directory now.
-        old.data_dir = PathBuf::new();
+        self.process.kill();
+        *self = Self::start_in(std::mem::take(&mut self.data_dir));
     }
 
     /// Stops the broker and starts another on the same data.
     pub(crate) fn stop_and_start(mut self, options: &[&str]) -> Self {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.process.kill();
         Self::start_with(std::mem::take(&mut self.data_dir), options)
     }
 
     /// Stops the broker, asserts that a restart fails, and returns the error output.
     pub(crate) fn refuses_to_start(mut self, options: &[&str]) -> String {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        let mut command = tanda();
-        command.args([
-            "serve",
-            "--no-fila",
-            "--no-amqp",
-            "--no-firemq",
-            "--no-amaquet",
-        ]);
-        command
-            .args(["--http", "127.0.0.1:0", "--data-dir"])
-            .arg(&self.data_dir);
-        let ran = {
-            command.args(options);
-            run(command, b"")
-        };
+        self.process.kill();
+        let mut command = serve(&self.data_dir);
+        command.args(options);
+        let ran = run(command, b"");
         assert_ne!(ran.code, 0, "{ran:?}");
         ran.err
     }
 
     /// The address of a listener.
     pub(crate) fn address(&self, name: &str) -> String {
-        let prefix = format!("{name} listening on ");
-        let found = self
-            .listeners
-            .iter()
-            .find_map(|line| line.strip_prefix(&prefix));
-        found
-            .unwrap_or_else(|| panic!("no {name} listener in {:?}", self.listeners))
-            .to_owned()
+        self.process.address(name).to_string()
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -253,8 +193,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
+        self.process.kill();
         drop(fs::remove_dir_all(&self.data_dir));
     }
 }

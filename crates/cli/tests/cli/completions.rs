@@ -2,7 +2,9 @@
 
 use std::{fs, process::Command};
 
-use super::broker::{new_dir, run, tanda};
+use tanda_test_support::temp_path;
+
+use super::broker::{run, tanda};
 
 fn output(arguments: &[&str]) -> String {
     let mut command = tanda();
@@ -41,7 +43,7 @@ fn bash_completes_subcommands_and_flags() {
 
 #[test]
 fn every_command_has_a_man_page() {
-    let directory = new_dir();
+    let directory = temp_path();
     output(&["man-pages", directory.to_str().unwrap()]);
     let mut pending = vec![String::new()];
     let mut count = 0;

@@ -1,9 +1,9 @@
 //! `tanda connection` and `tanda consumer`.
 
 use serde_json::json;
+use tanda_test_support::amqp::{AmqpPeer, short};
 use tanda_wire::amqp::basic;
 
-use crate::cli::amqp_peer::{AmqpPeer, short};
 use crate::cli::broker::Broker;
 
 /// A connection that consumes from `queue` under a tag with control characters.

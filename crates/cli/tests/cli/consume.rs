@@ -5,6 +5,8 @@ use std::{
     process::{Command, Stdio},
 };
 
+use tanda_test_support::{TempDir, temp_path};
+
 use crate::cli::broker::{Broker, run};
 
 #[test]
@@ -99,14 +101,12 @@ fn commands_run_in_parallel() {
     broker.ok("queue create q");
     broker.ok("send q a b");
     // Each command waits for the other, so they would deadlock if run sequentially.
-    let dir = std::env::temp_dir().join(format!("tanda-parallel-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let dir = TempDir::new();
     let script = r#"me=$(cat); touch "$DIR/$me"
         until [ -e "$DIR/a" ] && [ -e "$DIR/b" ]; do sleep 0.01; done"#;
     let mut command = broker.command("consume q --count 2 --parallel 2 --exec");
-    command.arg(script).env("DIR", &dir);
+    command.arg(script).env("DIR", dir.path());
     let ran = run(command, b"");
-    std::fs::remove_dir_all(&dir).unwrap();
     assert!(ran.err.contains("2 done"), "{ran:?}");
 }
 
@@ -115,7 +115,7 @@ fn a_lease_is_extended_while_the_command_runs() {
     let broker = Broker::start();
     broker.ok("queue create q --visibility-timeout 3s");
     broker.ok("send q a");
-    let go = go_file("extended");
+    let go = temp_path();
     let mut command = broker.command("consume q --count 1 --exec");
     let mut child = command
         .arg(UNTIL_GO)
@@ -144,7 +144,7 @@ fn a_signal_lets_running_commands_finish() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok("send q a b");
-    let go = go_file("signal");
+    let go = temp_path();
     let mut command = broker.command("consume q --exec");
     let mut child = command
         .arg(UNTIL_GO)
@@ -193,10 +193,6 @@ fn a_second_signal_stops_commands_and_what_they_started() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     // EOF means that every holder of the pipe has exited, including the `sleep`.
     assert!(lines.next().is_none(), "process {started} lives");
-}
-
-fn go_file(name: &str) -> std::path::PathBuf {
-    std::env::temp_dir().join(format!("tanda-{name}-{}", std::process::id()))
 }
 
 fn signal(pid: u32) {

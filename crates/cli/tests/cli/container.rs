@@ -4,14 +4,11 @@ use std::{
     fs::{self, File},
     path::Path,
     process::Command,
-    thread,
-    time::{Duration, Instant},
 };
 
-use super::{
-    amqp_peer::AmqpPeer,
-    broker::{Broker, new_dir, run, tanda},
-};
+use tanda_test_support::{amqp::AmqpPeer, on_free_ports, temp_path, wait_until};
+
+use super::broker::{Broker, run, tanda};
 
 struct Dockerfile(String);
 
@@ -54,7 +51,7 @@ fn the_data_directory_is_the_volume() {
 #[test]
 fn the_entry_command_creates_the_user_and_stops_on_sigterm() {
     let dockerfile = Dockerfile::read();
-    let directory = new_dir();
+    let directory = temp_path();
     fs::create_dir(&directory).unwrap();
     let log = directory.join("log");
     let mut entry = dockerfile.command(&["ENTRYPOINT", "CMD"]);
@@ -64,11 +61,10 @@ fn the_entry_command_creates_the_user_and_stops_on_sigterm() {
         .env("RABBITMQ_DEFAULT_VHOST", "shop")
         .env("TANDA_DATA_DIR", directory.join("data"))
         .stderr(File::create(&log).unwrap());
-    for listener in ["FILA", "AMQP", "FIREMQ", "AMAQUET", "HTTP"] {
-        entry.env(format!("TANDA_{listener}"), "127.0.0.1:0");
-    }
+    on_free_ports(&mut entry);
     let mut broker = Broker::spawn(entry, directory);
-    wait_for_line(&log, "Server startup complete");
+    let logged = || fs::read_to_string(&log).unwrap();
+    wait_until(|| logged().contains("Server startup complete"));
 
     let amqp = broker.address("amqp");
     AmqpPeer::open_in(&amqp, "admin", "s3cret", "shop").unwrap();
@@ -84,12 +80,4 @@ fn the_entry_command_creates_the_user_and_stops_on_sigterm() {
     assert_eq!(probe(), 0);
     assert!(broker.terminate().success());
     assert_eq!(probe(), 1);
-}
-
-fn wait_for_line(log: &Path, line: &str) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !fs::read_to_string(log).unwrap().contains(line) {
-        assert!(Instant::now() < deadline, "the log has no line {line:?}");
-        thread::sleep(Duration::from_millis(10));
-    }
 }

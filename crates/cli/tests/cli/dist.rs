@@ -1,21 +1,18 @@
 //! The archive and the Debian package, built from the test binary and unpacked outside the
 //! checkout.
 
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
-use super::broker::{Broker, TANDA, clean, new_dir, run};
+use tanda_test_support::{TempDir, on_free_ports};
+
+use super::broker::{Broker, TANDA, clean, run};
 
 /// A temporary directory with the output of `dist.sh` in `dist`.
-struct Dist(PathBuf);
+struct Dist(TempDir);
 
 impl Dist {
     fn build() -> Self {
-        let dist = Self(new_dir());
+        let dist = Self(TempDir::new());
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/dist.sh");
         let mut command = clean(script);
         command.arg(TANDA).arg(dist.0.join("dist"));
@@ -28,7 +25,7 @@ impl Dist {
 
     fn shell(&self, line: &str) -> String {
         let mut command = clean("sh");
-        command.args(["-ec", line]).current_dir(&self.0);
+        command.args(["-ec", line]).current_dir(self.0.path());
         succeed(command)
     }
 
@@ -47,10 +44,7 @@ impl Dist {
         self.shell(r#"grep -x 'data_dir = "/var/lib/tanda"' root/etc/tanda/tanda.toml"#);
         let data_dir = root.join("var/lib/tanda");
         command.env("TANDA_DATA_DIR", &data_dir);
-        for listener in ["FILA", "AMQP", "FIREMQ", "AMAQUET", "HTTP"] {
-            command.env(format!("TANDA_{listener}"), "127.0.0.1:0");
-        }
-        command.env("TANDA_LOG_LEVEL", "error");
+        on_free_ports(&mut command).env("TANDA_LOG_LEVEL", "error");
         Broker::spawn(command, data_dir)
     }
 
@@ -63,12 +57,6 @@ impl Dist {
             broker.addr
         ));
         assert!(received.ends_with(" hello\n"), "{received}");
-    }
-}
-
-impl Drop for Dist {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
     }
 }
 

@@ -3,8 +3,9 @@
 use std::{fs, net::TcpListener, path::Path};
 
 use serde_json::Value;
+use tanda_test_support::temp_path;
 
-use super::broker::{Broker, new_dir, run, tanda};
+use super::broker::{Broker, run, tanda};
 
 /// The exit code, and the results as `level check: text`.
 fn doctor(data_dir: &Path, options: &[&str]) -> (i32, Vec<String>) {
@@ -36,7 +37,7 @@ fn assert_has(results: &[String], start: &str, part: &str) {
 
 #[test]
 fn a_new_directory_passes_and_is_not_created() {
-    let dir = new_dir();
+    let dir = temp_path();
     let (code, results) = doctor(&dir, &["--http", "127.0.0.1:0"]);
     assert_eq!(code, 0, "{results:#?}");
     assert_has(&results, "ok data_dir", "can be created");
@@ -85,7 +86,7 @@ fn each_problem_is_named() {
         ),
     ];
     for (options, wanted, start, part) in cases {
-        let (code, results) = doctor(&new_dir(), options);
+        let (code, results) = doctor(&temp_path(), options);
         assert_has(&results, start, part);
         assert_eq!(code, wanted, "{results:#?}");
     }
@@ -93,7 +94,7 @@ fn each_problem_is_named() {
 
 #[test]
 fn an_unusable_directory_is_an_error() {
-    let dir = new_dir();
+    let dir = temp_path();
     fs::create_dir(&dir).unwrap();
     fs::write(dir.join("identity"), "something else").unwrap();
     let damaged = doctor(&dir, &["--http", "127.0.0.1:0"]).1;

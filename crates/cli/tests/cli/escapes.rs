@@ -1,11 +1,9 @@
 //! Client-supplied names and payloads are never printed as control sequences.
 
 use serde_json::Value;
+use tanda_test_support::amqp::AmqpPeer;
 
-use crate::cli::{
-    amqp_peer::AmqpPeer,
-    broker::{Broker, CommandOutput, run},
-};
+use crate::cli::broker::{Broker, CommandOutput, run};
 
 const NAME: &str = "a\x1b[31m\u{9b}2J\x7f\rb\nFORGED";
 

@@ -1,8 +1,8 @@
 //! Exit codes and error messages.
 
+use tanda_test_support::amqp::{AmqpPeer, short};
 use tanda_wire::amqp::queue;
 
-use crate::cli::amqp_peer::{AmqpPeer, short};
 use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 fn alone(line: &str) -> CommandOutput {

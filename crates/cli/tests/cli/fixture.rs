@@ -1,30 +1,30 @@
 //! Unpacks and opens the stored data in `fixtures`.
 
-use std::{fs, path::PathBuf, process::Command};
+use std::{fs, process::Command};
 
 use serde_json::Value;
+use tanda_test_support::{TempDir, temp_path};
 
-use crate::cli::broker::{Broker, new_dir, run, tanda};
+use crate::cli::broker::{Broker, run, tanda};
 
 /// The unpacked fixture; removed when dropped.
-pub(super) struct Fixture(PathBuf);
+pub(super) struct Fixture(TempDir);
 
 impl Fixture {
     pub(super) fn unpack(version: u32) -> Self {
         let root = env!("CARGO_MANIFEST_DIR");
         let archive = format!("{root}/tests/fixtures/format-{version}.tar.gz");
-        let dir = new_dir();
-        fs::create_dir_all(&dir).unwrap();
+        let dir = TempDir::new();
         let mut tar = Command::new("tar");
         tar.args(["--no-same-owner", "-xzf", &archive, "-C"])
-            .arg(&dir);
+            .arg(dir.path());
         assert!(tar.status().unwrap().success());
         Self(dir)
     }
 
     /// Starts a broker on the data directory.
     pub(super) fn open(&self, options: &[&str]) -> Broker {
-        let data_dir = new_dir();
+        let data_dir = temp_path();
         fs::rename(self.0.join("data"), &data_dir).unwrap();
         // The second start reads what the first one added.
         let broker = Broker::start_with(data_dir, options).stop_and_start(options);
@@ -34,7 +34,7 @@ impl Fixture {
 
     /// Starts a broker on the restored backup.
     pub(super) fn restore(&self) -> Broker {
-        let data_dir = new_dir();
+        let data_dir = temp_path();
         let mut restore = tanda();
         restore.arg("restore").arg(self.0.join("backup.tanda"));
         restore.arg("--data-dir").arg(&data_dir);
@@ -60,11 +60,5 @@ impl Fixture {
                 assert!(found, "{name} lacks {entry}");
             }
         }
-    }
-}
-
-impl Drop for Fixture {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
     }
 }

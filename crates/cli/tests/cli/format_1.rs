@@ -2,7 +2,9 @@
 //!
 //! `fixtures/README.md` describes their contents.
 
-use crate::cli::{amqp_peer::AmqpPeer, broker::Broker, fixture::Fixture};
+use tanda_test_support::amqp::AmqpPeer;
+
+use crate::cli::{broker::Broker, fixture::Fixture};
 
 fn assert_contents(broker: &Broker) {
     let jobs: String = (10..=10_000).map(|n| format!("job {n}\n")).collect();

@@ -9,8 +9,9 @@ use std::{
 
 use serde_json::json;
 use tanda_client::fire::{Exchange, ExchangeKind, Fields, FireClient, Queue, ReplyCode};
+use tanda_test_support::temp_path;
 
-use crate::cli::broker::{Broker, CommandOutput, new_dir, run};
+use crate::cli::broker::{Broker, CommandOutput, run};
 
 /// A broker that requires API keys, and a file with a superadmin key.
 struct Guarded {
@@ -22,10 +23,10 @@ const SECRET: &str = "0123456789-0123456789-0123456789";
 
 impl Guarded {
     fn start() -> Self {
-        let root = new_dir().with_extension("key");
+        let root = temp_path().with_extension("key");
         fs::write(&root, format!("{SECRET}\n")).unwrap();
         let path = root.display().to_string();
-        let broker = Broker::start_with(new_dir(), &["--auth-bootstrap-apikey-file", &path]);
+        let broker = Broker::start_with(temp_path(), &["--auth-bootstrap-apikey-file", &path]);
         Self { broker, root }
     }
 

@@ -3,15 +3,16 @@
 use std::fs;
 
 use serde_json::json;
+use tanda_test_support::temp_path;
 
-use crate::cli::broker::{Broker, new_dir, run};
+use crate::cli::broker::{Broker, run};
 
 const KEY: &str = "0123456789-0123456789-0123456789";
 const PASSWORD: &str = "s3cret:/@%ü";
 
 /// A broker that requires credentials, with the administrator `anna` and the virtual host `shop`.
 fn closed_broker() -> Broker {
-    let broker = Broker::start_with(new_dir(), &["--auth-bootstrap-apikey", KEY]);
+    let broker = Broker::start_with(temp_path(), &["--auth-bootstrap-apikey", KEY]);
     for line in [
         &format!("user add anna --tag administrator,monitoring --password {PASSWORD}"),
         "vhost add shop",
@@ -151,7 +152,7 @@ fn unsupported_login_flags_are_rejected_without_showing_passwords() {
 
 #[test]
 fn top_shows_the_virtual_host_that_is_named() {
-    let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
+    let broker = Broker::start_with(temp_path(), &["--fila-vhost", "shop"]);
     broker.ok("queue create q");
     broker.ok("send q later --delay 1h");
     broker.ok("queue create ready");
@@ -215,7 +216,7 @@ fn firemq_prefers_the_login_of_the_url_and_guest_to_an_api_key() {
 #[test]
 fn commands_without_a_broker_accept_an_api_key() {
     let broker = Broker::start();
-    let (file, copy) = (broker.data_dir().with_extension("backup"), new_dir());
+    let (file, copy) = (broker.data_dir().with_extension("backup"), temp_path());
     broker.ok(&format!("backup {}", file.display()));
     for line in [
         &format!("restore {} --data-dir {}", file.display(), copy.display()),

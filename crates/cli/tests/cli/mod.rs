@@ -2,7 +2,6 @@
 
 mod amaquet;
 mod amaquet_client;
-pub(crate) mod amqp_peer;
 mod backup;
 pub(crate) mod broker;
 mod completions;

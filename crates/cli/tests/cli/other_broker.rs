@@ -1,7 +1,6 @@
 //! A command acts only on the broker that the user named. No test here uses a default address.
 
 use std::{
-    fs,
     io::{self, Read, Write},
     net::{Shutdown, TcpListener, TcpStream},
     sync::{Arc, Mutex},
@@ -9,8 +8,9 @@ use std::{
 };
 
 use tanda_api::identity;
+use tanda_test_support::{TempDir, temp_path};
 
-use super::broker::{Broker, CommandOutput, new_dir, run, tanda};
+use super::broker::{Broker, CommandOutput, run, tanda};
 
 const VARIABLES: [&str; 4] = ["TANDA_ADDR", "TANDA_HTTP", "TANDA_FIREMQ", "TANDA_AMAQUET"];
 const LISTENERS: [&str; 4] = ["fila", "http", "firemq", "amaquet"];
@@ -50,9 +50,8 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
 #[test]
 fn no_command_uses_an_address_of_another_broker() {
     let (named, other) = (Mock::start(), Mock::start());
-    let directory = new_dir();
-    fs::create_dir(&directory).unwrap();
-    fs::write(directory.join("1"), "{}").unwrap();
+    let directory = TempDir::new();
+    directory.write("1", "{}");
     let (lines, mut wrong) = (command_lines(""), Vec::new());
     assert!(lines.len() > 60, "{lines:?}");
     for line in lines {
@@ -64,7 +63,7 @@ fn no_command_uses_an_address_of_another_broker() {
             let mut command = tanda();
             command
                 .args(line.split_whitespace())
-                .current_dir(&directory);
+                .current_dir(directory.path());
             command.envs(VARIABLES.map(|name| (name, &other.address)));
             if !line.contains("--password") {
                 command.env("TANDA_API_KEY", KEY);
@@ -76,7 +75,6 @@ fn no_command_uses_an_address_of_another_broker() {
             }
         }
     }
-    fs::remove_dir_all(directory).unwrap();
     assert!(
         wrong.is_empty(),
         "add these to ARGUMENTS or OFFLINE: {wrong:#?}"
@@ -86,7 +84,7 @@ fn no_command_uses_an_address_of_another_broker() {
 #[test]
 fn forwarded_ports_work_only_if_they_lead_to_the_named_broker() {
     for options in [&[][..], &["--auth-bootstrap-apikey", KEY]] {
-        let brokers = [(); 2].map(|()| Broker::start_with(new_dir(), options));
+        let brokers = [(); 2].map(|()| Broker::start_with(temp_path(), options));
         for release in [Release::Current, Release::WithoutIdentity] {
             let [own, other] = brokers
                 .each_ref()

@@ -1,8 +1,9 @@
 //! Policies, queue arguments, virtual host metadata and their definitions through the CLI.
 
 use serde_json::json;
+use tanda_test_support::temp_path;
 
-use crate::cli::broker::{Broker, new_dir};
+use crate::cli::broker::Broker;
 
 #[track_caller]
 fn assert_has(text: &str, parts: &[&str]) {
@@ -189,7 +190,7 @@ fn definitions_carry_fila_queues_and_policies_to_another_broker() {
 
 #[test]
 fn a_dry_run_names_the_queues_that_would_lose_messages() {
-    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    let broker = Broker::start_with(temp_path(), &["--shards", "2"]);
     broker.ok("queue declare jobs");
     broker.ok("queue declare empty");
     broker.ok("send jobs 1 2 3");
@@ -241,7 +242,7 @@ fn a_dry_run_names_the_queues_that_would_lose_messages() {
 
 #[test]
 fn an_import_applies_its_policies_together_and_after_their_routes() {
-    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    let broker = Broker::start_with(temp_path(), &["--shards", "2"]);
     broker.ok("queue declare jobs");
     broker.ok("send jobs 1 2 3");
     let document = json!({

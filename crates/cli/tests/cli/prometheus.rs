@@ -3,14 +3,13 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::{Read, Write},
-    net::TcpStream,
     path::{Path, PathBuf},
 };
 
 use serde_json::{Value, json};
+use tanda_test_support::{http, temp_path};
 
-use super::broker::{Broker, clean, new_dir, run};
+use super::broker::{Broker, clean, run};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -30,24 +29,16 @@ fn promtool(arguments: &[&str], input: &str) {
 }
 
 fn http(broker: &Broker, request: &str, body: &Value) -> String {
-    let mut stream = TcpStream::connect(broker.http.trim_start_matches("http://")).unwrap();
-    let body = body.to_string();
-    let head = format!(
-        "Host: localhost\r\nConnection: close\r\nContent-Length: {}",
-        body.len()
-    );
-    write!(stream, "{request} HTTP/1.1\r\n{head}\r\n\r\n{body}").unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    assert!(response.starts_with("HTTP/1.1 20"), "{request}: {response}");
-    response.split_once("\r\n\r\n").unwrap().1.to_owned()
+    let response = http::send(broker.address("http"), request, "", &body.to_string());
+    assert_eq!(response.status / 100, 2, "{request}: {response:?}");
+    response.text
 }
 
 /// Scrapes a broker with room for two of its three queues. The longest has a name that needs
 /// escaping, two fairness keys and a dead letter.
 fn scrape() -> String {
     let options = ["--metrics-queues-max", "2", "--metrics-keys-max", "1"];
-    let broker = Broker::start_with(new_dir(), &options);
+    let broker = Broker::start_with(temp_path(), &options);
     let arguments = json!({"x-fairness-key": "tenant", "x-dead-letter-exchange": "amq.fanout"});
     for path in ["a%22%5Cb", "second", "third"] {
         http(
@@ -82,7 +73,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn one_virtual_host_cannot_take_all_series() {
-    let broker = Broker::start_with(new_dir(), &["--metrics-queues-max", "20"]);
+    let broker = Broker::start_with(temp_path(), &["--metrics-queues-max", "20"]);
     for number in 0..20 {
         let request = format!("PUT /api/queues/%2F/{number}");
         http(&broker, &request, &json!({}));

@@ -7,27 +7,9 @@ use std::{
 };
 
 use serde_json::Value;
+use tanda_test_support::TempDir;
 
-use crate::cli::broker::{Broker, CommandOutput, run, tanda};
-
-/// A directory that is removed when dropped.
-struct TempDir(PathBuf);
-
-impl TempDir {
-    fn new(name: &str) -> Self {
-        let name = format!("tanda-repair-{name}-{}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        drop(fs::remove_dir_all(&path));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
+use crate::cli::broker::{Broker, CommandOutput, run, serve, tanda};
 
 fn repair(args: &[&str], data_dir: &Path) -> CommandOutput {
     let mut command = tanda();
@@ -75,9 +57,9 @@ fn flip(file: &Path, offset: usize) {
 
 #[test]
 fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
-    let dir = TempDir::new("old");
+    let dir = TempDir::new();
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/tests/fixtures/v1/queues");
-    let data = dir.0.join("data");
+    let data = dir.join("data");
     copy_dir(&fixture, &data);
 
     let before = contents(&data);
@@ -103,7 +85,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
     assert_eq!(found["faults"][0]["offset"], 8_192);
     assert_eq!(found["messages"], 46);
 
-    let new = dir.0.join("new");
+    let new = dir.join("new");
     let to = new.to_str().unwrap();
     let salvaged = repair(&["salvage", "--to", to], &data);
     assert_eq!(salvaged.code, 0, "{salvaged:?}");
@@ -118,7 +100,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
 
 #[test]
 fn salvaged_messages_are_served_from_the_new_directory() {
-    let dir = TempDir::new("served");
+    let dir = TempDir::new();
     let broker = Broker::start();
     broker.ok("queue create q");
     for payload in ["one", "two", "three"] {
@@ -127,7 +109,7 @@ fn salvaged_messages_are_served_from_the_new_directory() {
     let used = repair(&["verify"], broker.data_dir());
     assert_eq!(used.code, 1);
     assert!(used.err.contains("a broker uses"), "{used:?}");
-    let data = dir.0.join("data");
+    let data = dir.join("data");
     copy_dir(broker.data_dir(), &data);
     drop(broker);
 
@@ -138,28 +120,13 @@ fn salvaged_messages_are_served_from_the_new_directory() {
     let payload = payload.unwrap();
     flip(&segment, payload);
     let batch = format!("byte {}", payload / 4096 * 4096);
-    let mut command = tanda();
-    command.args([
-        "serve",
-        "--fila",
-        "127.0.0.1:0",
-        "--amqp",
-        "127.0.0.1:0",
-        "--firemq",
-        "127.0.0.1:0",
-        "--amaquet",
-        "127.0.0.1:0",
-        "--http",
-        "127.0.0.1:0",
-    ]);
-    command.arg("--data-dir").arg(&data);
-    let refused = run(command, b"");
+    let refused = run(serve(&data), b"");
     assert_eq!(refused.code, 1, "{refused:?}");
     for part in ["000001.seg", &batch, "tanda repair"] {
         assert!(refused.err.contains(part), "{part}: {refused:?}");
     }
 
-    let new = dir.0.join("new");
+    let new = dir.join("new");
     let salvaged = repair(&["salvage", "--to", new.to_str().unwrap()], &data);
     assert_eq!(salvaged.code, 0, "{salvaged:?}");
     assert!(salvaged.out.starts_with("2 messages"), "{salvaged:?}");
@@ -170,11 +137,11 @@ fn salvaged_messages_are_served_from_the_new_directory() {
 
 #[test]
 fn an_invalid_data_directory_is_reported() {
-    let dir = TempDir::new("none");
+    let dir = TempDir::new();
     for command in ["show", "verify"] {
-        let ran = repair(&[command], &dir.0.join("nothing"));
+        let ran = repair(&[command], &dir.join("nothing"));
         assert_eq!(ran.code, 1);
         assert!(ran.err.contains("nothing"), "{ran:?}");
     }
-    assert!(!dir.0.join("nothing").exists());
+    assert!(!dir.join("nothing").exists());
 }

@@ -1,33 +1,25 @@
 //! Queue scripts loaded from files: their effect, errors and display. The `script` crate tests the
 //! sandbox.
 
-use std::{fs, path::PathBuf};
+use tanda_test_support::TempDir;
 
-use crate::cli::broker::{Broker, CommandOutput, new_dir, run};
+use crate::cli::broker::{Broker, CommandOutput, run};
 
 /// A folder with scripts, from which commands are run.
 struct Folder {
     broker: Broker,
-    path: PathBuf,
+    dir: TempDir,
 }
 
 impl Folder {
     fn new() -> Self {
-        let path = new_dir();
-        fs::create_dir_all(&path).unwrap();
-        Self {
-            broker: Broker::start(),
-            path,
-        }
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        fs::write(self.path.join(name), text).unwrap();
+        let (broker, dir) = (Broker::start(), TempDir::new());
+        Self { broker, dir }
     }
 
     fn run(&self, line: &str) -> CommandOutput {
         let mut command = self.broker.command(line);
-        command.current_dir(&self.path);
+        command.current_dir(self.dir.path());
         run(command, b"")
     }
 
@@ -38,21 +30,19 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.path));
-    }
-}
-
 const TENANT: &str =
     "function on_enqueue(msg)\n  return { fairness_key = msg.headers.t:upper() }\nend\n";
 
 #[test]
 fn a_script_that_cannot_be_used_is_named_with_its_line() {
     let folder = Folder::new();
-    folder.write("bad.lua", "function on_enqueue(msg)\n  return {{\nend\n");
-    folder.write("other.lua", "function on_failure(msg) end\n");
-    folder.write("good.lua", TENANT);
+    folder
+        .dir
+        .write("bad.lua", "function on_enqueue(msg)\n  return {{\nend\n");
+    folder
+        .dir
+        .write("other.lua", "function on_failure(msg) end\n");
+    folder.dir.write("good.lua", TENANT);
     let ran = folder.run("queue create q --on-enqueue bad.lua");
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(ran.err.contains("on_enqueue:3:"), "{ran:?}");
@@ -71,7 +61,7 @@ fn a_script_that_cannot_be_used_is_named_with_its_line() {
 #[test]
 fn scripts_are_shown_and_removed() {
     let folder = Folder::new();
-    folder.write("tenant.lua", TENANT);
+    folder.dir.write("tenant.lua", TENANT);
     folder.ok("queue create q --on-enqueue tenant.lua --script-failure park");
     let details = folder.broker.json("queue inspect q");
     assert_eq!(details["config"]["on_enqueue"]["text"], TENANT);
@@ -109,7 +99,7 @@ fn scripts_are_shown_and_removed() {
 #[test]
 fn a_message_that_a_script_rejects_names_the_script() {
     let folder = Folder::new();
-    folder.write("tenant.lua", TENANT);
+    folder.dir.write("tenant.lua", TENANT);
     folder.ok("queue create q --on-enqueue tenant.lua");
     let ran = folder.run("send q x");
     assert_eq!(ran.code, 1, "{ran:?}");

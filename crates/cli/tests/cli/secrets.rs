@@ -1,100 +1,34 @@
 //! Manages keys through the CLI and checks that no secret reaches the broker's log.
 
-use std::{
-    fs::{self, File},
-    io::{BufRead, BufReader, Read, Write},
-    net::TcpStream,
-    path::PathBuf,
-    process::{Child, Command, Stdio},
+use std::fs::{self, File};
+
+use tanda_test_support::{
+    TempDir,
+    http::{self, basic_auth, bearer},
 };
 
-use crate::cli::broker::{CommandOutput, new_dir, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, serve, tanda};
 
 const BOOTSTRAP: &str = "bootstrap-secret-of-the-command-line-tests";
 
-/// A broker whose log is captured.
-struct Broker {
-    child: Child,
-    folder: PathBuf,
-    addr: String,
-    http: String,
+/// Starts a broker that logs everything to a file in `dir`.
+fn start(dir: &TempDir) -> Broker {
+    let mut command = serve(&dir.join("data"));
+    command
+        .args(["--log-level", "trace"])
+        .env("TANDA_AUTH_BOOTSTRAP_APIKEY", BOOTSTRAP)
+        .stderr(File::create(dir.join("log")).unwrap());
+    Broker::spawn(command, dir.join("data"))
 }
 
-impl Broker {
-    fn start() -> Self {
-        let folder = new_dir();
-        fs::create_dir_all(&folder).unwrap();
-        let mut child = tanda()
-            .args([
-                "serve",
-                "--fila",
-                "127.0.0.1:0",
-                "--amqp",
-                "127.0.0.1:0",
-                "--firemq",
-                "127.0.0.1:0",
-                "--amaquet",
-                "127.0.0.1:0",
-                "--http",
-                "127.0.0.1:0",
-            ])
-            .args(["--log-level", "trace", "--data-dir"])
-            .arg(folder.join("data"))
-            .env("TANDA_AUTH_BOOTSTRAP_APIKEY", BOOTSTRAP)
-            .stdout(Stdio::piped())
-            .stderr(File::create(folder.join("log")).unwrap())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut address_of = |name: &str| {
-            let line = lines.next().unwrap().unwrap();
-            let addr = line.strip_prefix(&format!("{name} listening on "));
-            addr.unwrap_or_else(|| panic!("{line}")).to_owned()
-        };
-        let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
-        let [addr, _, _, _, http] = listeners.map(&mut address_of);
-        // Read all startup lines, or the broker would exit on a closed pipe.
-        assert!(lines.next().unwrap().unwrap().starts_with("ready in "));
-        Self {
-            child,
-            folder,
-            addr,
-            http,
-        }
-    }
-
-    /// Sends one raw request and returns the whole response.
-    fn http(&self, authorization: &str) -> String {
-        self.request("GET /api/tanda/node", authorization)
-    }
-
-    fn request(&self, what: &str, authorization: &str) -> String {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
-        let request = format!(
-            "{what} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-             Authorization: {authorization}\r\n\r\n"
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
-    }
-
-    /// Stops the broker, which writes its log in the background, and returns the complete log.
-    fn log(mut self) -> String {
-        let kill = format!("kill -TERM {}", self.child.id());
-        let killed = Command::new("sh").args(["-c", &kill]).status().unwrap();
-        assert!(killed.success() && self.child.wait().unwrap().success());
-        fs::read_to_string(self.folder.join("log")).unwrap()
-    }
+/// Stops the broker, which writes its log in the background, and returns the complete log.
+fn complete_log(mut broker: Broker, dir: &TempDir) -> String {
+    assert!(broker.terminate().success());
+    fs::read_to_string(dir.join("log")).unwrap()
 }
 
-impl Drop for Broker {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
-        drop(fs::remove_dir_all(&self.folder));
-    }
+fn status(broker: &Broker, request: &str, login: &str) -> u16 {
+    http::send(broker.address("http"), request, login, "").status
 }
 
 fn ask(broker: &Broker, key: &str, line: &str) -> CommandOutput {
@@ -114,7 +48,8 @@ fn printed(ran: &CommandOutput) -> String {
 
 #[test]
 fn the_log_says_what_happened_to_keys_and_no_secret() {
-    let broker = Broker::start();
+    let dir = TempDir::new();
+    let broker = start(&dir);
     let worker = printed(&ask(
         &broker,
         BOOTSTRAP,
@@ -136,20 +71,13 @@ fn the_log_says_what_happened_to_keys_and_no_secret() {
     for key in [BOOTSTRAP, wrong] {
         assert_ne!(ask(&broker, key, "queue list").code, 0);
     }
-    assert!(
-        broker
-            .http(&format!("Bearer {second}"))
-            .starts_with("HTTP/1.1 200")
-    );
-    assert!(
-        broker
-            .http(&format!("Bearer {worker}"))
-            .starts_with("HTTP/1.1 403")
-    );
+    let get = |login: &str| status(&broker, "GET /api/tanda/node", login);
+    assert_eq!(get(&bearer(&second)), 200);
+    assert_eq!(get(&bearer(&worker)), 403);
     let basic = "Basic YWRtaW46dGhlLXdyb25nLXBhc3N3b3Jk";
-    assert!(broker.http(basic).starts_with("HTTP/1.1 401"));
+    assert_eq!(get(&format!("Authorization: {basic}")), 401);
 
-    let log = broker.log();
+    let log = complete_log(broker, &dir);
     let secrets = [
         BOOTSTRAP, wrong, &worker, &second, "Bearer", basic, "YWRtaW46",
     ];
@@ -176,19 +104,17 @@ fn the_log_says_what_happened_to_keys_and_no_secret() {
 
 #[test]
 fn changes_over_http_name_the_user() {
-    let broker = Broker::start();
+    let dir = TempDir::new();
+    let broker = start(&dir);
     for user in ["anna --tag administrator", "bert --tag management"] {
-        let http = format!("http://{}", broker.http);
+        let http = &broker.http;
         let line = format!("user add {user} --password pw-of-both --http {http}");
         printed(&ask(&broker, BOOTSTRAP, &line));
     }
-    // anna:pw-of-both, bert:pw-of-both
-    let (anna, bert) = ("Basic YW5uYTpwdy1vZi1ib3Ro", "Basic YmVydDpwdy1vZi1ib3Ro");
-    let made = broker.request("PUT /api/vhosts/shop", anna);
-    assert!(made.starts_with("HTTP/1.1 201"), "{made}");
-    let refused = broker.request("DELETE /api/vhosts/shop", bert);
-    assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
-    let log = broker.log();
+    let [anna, bert] = ["anna:pw-of-both", "bert:pw-of-both"].map(basic_auth);
+    assert_eq!(status(&broker, "PUT /api/vhosts/shop", &anna), 201);
+    assert_eq!(status(&broker, "DELETE /api/vhosts/shop", &bert), 403);
+    let log = complete_log(broker, &dir);
     let line = |action: &str, by: &str| {
         let mut lines = log.lines().filter(|line| line.contains("audit: "));
         let said = lines.any(|line| line.contains(action) && line.contains(by));
@@ -208,16 +134,9 @@ fn changes_over_http_name_the_user() {
 
 #[test]
 fn check_config_shows_no_secret() {
-    let dir = new_dir();
-    fs::create_dir_all(&dir).unwrap();
-    let file = dir.join("tanda.toml");
-    fs::write(
-        &file,
-        format!("[auth]\nbootstrap_apikey = \"{BOOTSTRAP}\"\n"),
-    )
-    .unwrap();
+    let dir = TempDir::new();
     let check = |text: &str| {
-        fs::write(&file, text).unwrap();
+        let file = dir.write("tanda.toml", text);
         let mut command = tanda();
         command.arg("check-config").arg("--config").arg(&file);
         run(command, b"")
@@ -233,5 +152,4 @@ fn check_config_shows_no_secret() {
             "{ran:?}"
         );
     }
-    fs::remove_dir_all(&dir).unwrap();
 }

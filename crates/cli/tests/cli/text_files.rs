@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use crate::cli::broker::{Broker, new_dir, run};
+use tanda_test_support::temp_path;
+
+use crate::cli::broker::{Broker, run};
 
 const KEY: &str = "0123456789-0123456789-0123456789";
 
@@ -18,7 +20,7 @@ fn utf16(text: &str) -> Vec<u8> {
 #[test]
 fn every_input_gives_the_result_of_a_clean_one() {
     for encode in [utf8, utf16] {
-        let folder = new_dir();
+        let folder = temp_path();
         fs::create_dir_all(&folder).unwrap();
         let save = |name: &str, text: &str| {
             fs::write(folder.join(name), encode(text)).unwrap();
@@ -29,7 +31,7 @@ fn every_input_gives_the_result_of_a_clean_one() {
             "[auth]\nbootstrap_apikey_file = {key:?}\n\
              [[users]]\nname = \"anna\"\npassword_file = {password:?}\n"
         );
-        let broker = Broker::start_with(new_dir(), &["--config", &save("tanda.toml", &config)]);
+        let broker = Broker::start_with(temp_path(), &["--config", &save("tanda.toml", &config)]);
         let ok = |line: &str, input: &str| {
             let mut command = broker.command(line);
             command

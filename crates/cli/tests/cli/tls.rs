@@ -1,80 +1,36 @@
 //! Commands over TLS: server verification, client certificates and error messages.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use tanda_test_support::{TempDir, certificates::Authority, temp_path};
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-
-use crate::cli::broker::{Broker, CommandOutput, new_dir, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 /// A folder with a CA and the broker and client certificates that it signed.
-struct Files(PathBuf);
+struct Files {
+    dir: TempDir,
+    serve_flags: Vec<String>,
+}
 
 impl Files {
     fn new() -> Self {
-        let dir = new_dir();
-        fs::create_dir_all(&dir).unwrap();
-        let files = Self(dir);
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().unwrap();
-        let authority = CertifiedIssuer::self_signed(params, key).unwrap();
-        files.write("ca.pem", &authority.pem());
-        for (file, name) in [("broker", "broker.example"), ("client", "client")] {
-            let mut names = vec![name.to_owned()];
-            if file == "broker" {
-                names.push("127.0.0.1".to_owned());
-            }
-            let key = KeyPair::generate().unwrap();
-            let params = CertificateParams::new(names).unwrap();
-            let certificate = params.signed_by(&key, &authority).unwrap();
-            files.write(&format!("{file}.pem"), &certificate.pem());
-            files.write(&format!("{file}.key"), &key.serialize_pem());
-        }
-        files
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        fs::write(self.0.join(name), text).unwrap();
+        let (dir, authority) = (TempDir::new(), Authority::new("ours"));
+        dir.write("ca.pem", authority.pem());
+        authority.issue_named("client").write(&dir, "client");
+        let serve_flags = authority.issue().serve_flags(&dir);
+        Self { dir, serve_flags }
     }
 
     fn broker(&self, options: &[&str]) -> Broker {
-        let path = |name: &str| self.0.join(name).display().to_string();
-        let (certificate, key) = (path("broker.pem"), path("broker.key"));
-        let listeners = [
-            "--fila-tls",
-            "127.0.0.1:0",
-            "--amqp-tls",
-            "127.0.0.1:0",
-            "--firemq-tls",
-            "127.0.0.1:0",
-            "--amaquet-tls",
-            "127.0.0.1:0",
-            "--http-tls",
-            "127.0.0.1:0",
-        ];
-        let files = ["--tls-certificate", &certificate, "--tls-key", &key];
-        Broker::start_with(new_dir(), &[&listeners[..], &files, options].concat())
+        let flags: Vec<_> = self.serve_flags.iter().map(String::as_str).collect();
+        Broker::start_with(temp_path(), &[&flags, options].concat())
     }
 
     /// Runs a command in the folder.
     fn run(&self, line: &str) -> CommandOutput {
-        run_in(&self.0, line)
+        let mut command = tanda();
+        command.args(line.split_whitespace());
+        command.current_dir(self.dir.path());
+        run(command, b"")
     }
-}
-
-impl Drop for Files {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
-
-fn run_in(folder: &Path, line: &str) -> CommandOutput {
-    let mut command = tanda();
-    command.args(line.split_whitespace()).current_dir(folder);
-    run(command, b"")
 }
 
 #[test]
@@ -88,7 +44,7 @@ fn fila_and_http_commands_use_tls() {
         format!("queue create q {fila} --ca ca.pem"),
         format!("--ca ca.pem queue inspect q {fila} {http}"),
         format!("queue explain q --ca ca.pem {http}"),
-        format!("queue list {fila} --ca ca.pem --server-name broker.example"),
+        format!("queue list {fila} --ca ca.pem --server-name localhost"),
         format!("amaquet server.ping {amaquet} --ca ca.pem"),
         // The flag before the command has the lower precedence, so its address is checked.
         format!("{http} queue explain q --ca ca.pem {fila}"),
@@ -102,7 +58,7 @@ fn fila_and_http_commands_use_tls() {
     command
         .args(["send", "q", "x"])
         .env("TANDA_ADDR", broker.address("fila tls"))
-        .env("TANDA_CA", files.0.join("ca.pem"));
+        .env("TANDA_CA", files.dir.join("ca.pem"));
     let ran = run(command, b"");
     assert_eq!(ran.code, 0, "{ran:?}");
 }
@@ -165,10 +121,10 @@ fn tls_errors_suggest_a_fix() {
     }
     for (line, code, said) in [
         ("queue list --ca none.pem", 1, "none.pem"),
-        ("queue list --ca broker.key", 2, "certificate authority"),
+        ("queue list --ca server.key", 2, "certificate authority"),
         ("queue list --cert client.pem", 2, "go together"),
         (
-            "queue list --ca ca.pem --cert client.pem --key broker.key",
+            "queue list --ca ca.pem --cert client.pem --key server.key",
             2,
             "client.pem",
         ),
@@ -183,7 +139,7 @@ fn tls_errors_suggest_a_fix() {
 #[test]
 fn a_broker_that_wants_certificates_gets_one() {
     let files = Files::new();
-    let ca = files.0.join("ca.pem").display().to_string();
+    let ca = files.dir.join("ca.pem").display().to_string();
     let broker = files.broker(&["--tls-client-ca", &ca]);
     let fila = format!(
         "queue list --ca ca.pem --addr {}",

@@ -1,16 +1,11 @@
 //! Users and permissions: set through the CLI and enforced on AMQP connections.
 
-use std::{
-    fs,
-    io::{self, Write},
-    net::TcpStream,
-    path::Path,
-};
+use std::{fs, path::Path};
 
 use serde_json::json;
+use tanda_test_support::{amqp::AmqpPeer, http, temp_path};
 
-use crate::cli::amqp_peer::AmqpPeer;
-use crate::cli::broker::{Broker, new_dir, run};
+use crate::cli::broker::{Broker, run};
 
 fn open(broker: &Broker, user: &str, password: &str) -> Result<AmqpPeer, String> {
     AmqpPeer::open(&broker.address("amqp"), user, password)
@@ -137,7 +132,7 @@ fn holds(folder: &Path, bytes: &[u8]) -> bool {
 fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
     let root = "0123456789-0123456789-0123456789";
     let options = ["--auth-bootstrap-apikey", root];
-    let broker = Broker::start_with(new_dir(), &options);
+    let broker = Broker::start_with(temp_path(), &options);
     refusal(&broker, "guest", "guest");
     let as_root = |line: &str| broker.ok(&format!("{line} --api-key {root}"));
     let refused = broker.run("user list");
@@ -215,7 +210,7 @@ password_file = "BERTS"
 
 #[test]
 fn configured_users_are_created_once() {
-    let folder = new_dir();
+    let folder = temp_path();
     fs::create_dir_all(&folder).unwrap();
     let (file, secret) = (folder.join("tanda.toml"), folder.join("bert.password"));
     fs::write(&secret, "pw-of-bert\n").unwrap();
@@ -301,7 +296,7 @@ const EXPORTED: &str = r#"{
 
 #[test]
 fn rabbitmq_definitions_can_be_imported_repeatedly() {
-    let file = new_dir().with_extension("json");
+    let file = temp_path().with_extension("json");
     fs::write(&file, EXPORTED).unwrap();
     let import = format!("definitions import {}", file.display());
     let mut broker = Broker::start();
@@ -339,10 +334,10 @@ fn rabbitmq_definitions_can_be_imported_repeatedly() {
     anna.declare("more").unwrap_err();
 
     // Another broker can load the export at startup.
-    let other = new_dir().with_extension("json");
+    let other = temp_path().with_extension("json");
     fs::write(&other, exported.to_string()).unwrap();
     let path = other.display().to_string();
-    let second = Broker::start_with(new_dir(), &["--load-definitions", &path]);
+    let second = Broker::start_with(temp_path(), &["--load-definitions", &path]);
     open(&second, "anna", "test12").unwrap();
     assert_eq!(second.json("vhost list"), broker.json("vhost list"));
     assert_eq!(second.json("policy list")[0]["name"], "ha");
@@ -369,7 +364,7 @@ fn the_setting_that_the_warning_names_leaves_an_administrator() {
         assert!(ran.err.contains("fila, amaquet, http"), "{ran:?}");
         assert!(ran.err.contains("--auth-bootstrap-apikey-file"), "{ran:?}");
     }
-    let file = new_dir().with_extension("key");
+    let file = temp_path().with_extension("key");
     fs::write(&file, "0123456789-0123456789-0123456789\n").unwrap();
     let key = file.display().to_string();
     let broker = broker.stop_and_start(&["--auth-bootstrap-apikey-file", &key]);
@@ -384,7 +379,7 @@ fn the_setting_that_the_warning_names_leaves_an_administrator() {
 
 #[test]
 fn check_config_imports_the_definitions_file_in_memory() {
-    let (data_dir, file) = (new_dir(), new_dir().with_extension("json"));
+    let (data_dir, file) = (temp_path(), temp_path().with_extension("json"));
     let unbound = r#"{"bindings": [{"source": "amq.topic", "destination": "q"}]}"#;
     for (document, code, says) in [
         (EXPORTED, 0, "has no effect"),
@@ -412,17 +407,15 @@ fn amqp_logins_are_counted() {
     let broker = Broker::start();
     open(&broker, "guest", "guest").unwrap();
     refusal(&broker, "guest", "wrong");
-    let mut socket = TcpStream::connect(broker.address("http")).unwrap();
-    let request = "GET /api/auth/attempts/tanda HTTP/1.1\r\nHost: localhost\r\nConnection: close";
-    write!(socket, "{request}\r\n\r\n").unwrap();
-    let response = io::read_to_string(socket).unwrap();
+    let request = "GET /api/auth/attempts/tanda";
+    let response = http::send(broker.address("http"), request, "", "");
     let counts = json!([{
         "protocol": "amqp091",
         "auth_attempts": 2,
         "auth_attempts_failed": 1,
         "auth_attempts_succeeded": 1,
     }]);
-    assert!(response.ends_with(&counts.to_string()), "{response}");
+    assert_eq!(response.json(), counts);
 }
 
 #[test]

@@ -1,17 +1,12 @@
 //! Virtual hosts through the CLI: their contents and their deletion.
 
-use std::{
-    fs,
-    io::{Read, Write},
-    net::TcpStream,
-    process::Stdio,
-    time::Duration,
-};
+use std::{fs, io::Read, process::Stdio};
 
 use serde_json::{Value, json};
+use tanda_test_support::{amqp::AmqpPeer, firemq::FirePeer, temp_path};
+use tanda_wire::firemq::Op;
 
-use crate::cli::amqp_peer::AmqpPeer;
-use crate::cli::broker::{Broker, new_dir, run};
+use crate::cli::broker::{Broker, run};
 
 /// A broker with the virtual host `shop`, open to guest.
 fn with_shop() -> Broker {
@@ -178,7 +173,7 @@ const TWO_VHOSTS: &str = r#"{
 
 #[test]
 fn definitions_of_all_virtual_hosts_round_trip() {
-    let file = new_dir().with_extension("json");
+    let file = temp_path().with_extension("json");
     let path = file.display().to_string();
     fs::write(&file, TWO_VHOSTS).unwrap();
     let import = format!("definitions import {path}");
@@ -214,49 +209,18 @@ fn definitions_of_all_virtual_hosts_round_trip() {
     fs::remove_file(file).unwrap();
 }
 
-const WELCOME: u8 = 2;
-const CLOSE: u8 = 5;
-
-/// A FireMQ connection to the virtual host `shop`.
-fn fire_in_shop(broker: &Broker) -> TcpStream {
-    let header = b"\x83\xa3ver\x01\xa5vhost\xa4shop\xa4auth\x83\xa4mech\xa5plain\xa4user\xa5guest\
-                   \xa4pass\xa5guest";
-    let header_len = u32::try_from(header.len()).unwrap();
-    let mut hello = b"FMQ1".to_vec();
-    hello.extend((header_len + 5).to_be_bytes());
-    hello.push(1);
-    hello.extend(header_len.to_be_bytes());
-    hello.extend(header);
-    let mut fire = TcpStream::connect(broker.address("firemq")).unwrap();
-    fire.set_read_timeout(Some(Duration::from_secs(60)))
-        .unwrap();
-    fire.write_all(&hello).unwrap();
-    assert_eq!(next_frame(&mut fire).0, WELCOME);
-    fire
-}
-
-/// The op and the header of the next frame.
-fn next_frame(fire: &mut TcpStream) -> (u8, Vec<u8>) {
-    let mut len = [0; 4];
-    fire.read_exact(&mut len).unwrap();
-    let mut frame = vec![0; u32::from_be_bytes(len) as usize];
-    fire.read_exact(&mut frame).unwrap();
-    let op = frame.first().copied().unwrap();
-    (op, frame.split_off(5))
-}
-
 #[test]
 fn deleting_a_virtual_host_closes_its_connections() {
     let broker = with_shop();
     let mut outside = open(&broker, "/");
     let mut shop = open(&broker, "shop");
     shop.declare("jobs").unwrap();
-    let mut fire = fire_in_shop(&broker);
+    let mut fire = FirePeer::open_in(broker.address("firemq"), "shop");
 
     broker.ok("vhost delete shop --yes");
     shop.expect("CONNECTION_FORCED - vhost \\'shop\\' is deleted");
-    let (op, header) = next_frame(&mut fire);
-    assert_eq!(op, CLOSE);
+    let (op, header, _) = fire.frame();
+    assert_eq!(op, Op::Close);
     // {"code": 320, ...
     let starts = header.starts_with(b"\x82\xa4code\xcd\x01\x40");
     let told = String::from_utf8_lossy(&header).into_owned();
@@ -294,7 +258,7 @@ fn limits_name_their_option() {
         "--limits-bindings-max",
         "1",
     ];
-    let broker = Broker::start_with(new_dir(), &options);
+    let broker = Broker::start_with(temp_path(), &options);
     broker.ok("vhost add shop");
     let says = |line: &str, text: &str| {
         let ran = broker.run(line);
@@ -342,7 +306,7 @@ fn commands_on_queues_take_a_virtual_host() {
 
 #[test]
 fn fila_serves_the_configured_virtual_host() {
-    let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
+    let broker = Broker::start_with(temp_path(), &["--fila-vhost", "shop"]);
     broker.ok("queue create orders");
     broker.ok("send orders one two three");
     assert_eq!(broker.ok("consume orders --ack --raw --count 1"), "one\n");
@@ -365,7 +329,7 @@ fn fila_serves_the_configured_virtual_host() {
 
 #[test]
 fn throttles_are_shown_in_any_virtual_host() {
-    let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
+    let broker = Broker::start_with(temp_path(), &["--fila-vhost", "shop"]);
     broker.ok("queue create orders");
     broker.ok("send orders one two three");
     let mut worker = broker.command("consume orders --ack --throttle printer=1/1h");

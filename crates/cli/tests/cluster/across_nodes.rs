@@ -1,11 +1,15 @@
 //! Features that involve one connection work between clients of different nodes.
 
 use tanda_client::amaquet::AmaquetClient;
+use tanda_test_support::{
+    PATIENCE,
+    amqp::{AmqpPeer, short},
+    wait_for,
+};
 use tanda_wire::amqp::queue;
 use tokio::time::timeout;
 
-use super::harness::{Cluster, PATIENCE, wait_for};
-use crate::cli::amqp_peer::{AmqpPeer, short};
+use super::harness::Cluster;
 
 const DIRECT: &str = "amq.rabbitmq.reply-to";
 

@@ -3,12 +3,10 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use serde_json::Value;
+use tanda_test_support::{temp_path, wait_for};
 
-use super::{
-    harness::{Cluster, wait_for},
-    status::get,
-};
-use crate::cli::broker::{Broker, CommandOutput, new_dir, run, tanda};
+use super::{harness::Cluster, status::get};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 /// Each queue has over 1 MiB, so that a backup from another node has several parts.
 const MESSAGES: usize = 300;
@@ -104,7 +102,7 @@ fn succeed(line: &str, data_dir: &Path) -> String {
 }
 
 fn back_up_and_restore(node: &Broker) -> Broker {
-    let (file, data_dir) = (new_dir(), new_dir());
+    let (file, data_dir) = (temp_path(), temp_path());
     node.ok(&format!("backup {}", file.display()));
     succeed(&format!("restore {}", file.display()), &data_dir);
     fs::remove_file(file).unwrap();
@@ -129,7 +127,7 @@ fn a_backup_of_five_nodes_has_the_groups_that_its_node_lacks() {
 
 #[test]
 fn a_backup_of_three_shards_restores_to_one() {
-    let broker = Broker::start_with(new_dir(), &["--shards", "3"]);
+    let broker = Broker::start_with(temp_path(), &["--shards", "3"]);
     let queues = fill(&broker, 3);
     broker.ok("config set region eu");
     let restored = back_up_and_restore(&broker);
@@ -139,7 +137,7 @@ fn a_backup_of_three_shards_restores_to_one() {
 
 #[test]
 fn repair_reads_every_group_and_names_the_queues_of_a_missing_one() {
-    let mut broker = Broker::start_with(new_dir(), &["--shards", "3"]);
+    let mut broker = Broker::start_with(temp_path(), &["--shards", "3"]);
     let queues = fill(&broker, 3);
     assert!(broker.terminate().success());
     let data_dir = broker.data_dir();
@@ -149,7 +147,7 @@ fn repair_reads_every_group_and_names_the_queues_of_a_missing_one() {
     fs::remove_dir_all(data_dir.join("groups/2")).unwrap();
     let ran = offline("repair verify", data_dir);
     assert!(ran.code == 1 && ran.out.contains("groups/2"), "{ran:?}");
-    let to = new_dir();
+    let to = temp_path();
     let said = succeed(&format!("repair salvage --to {}", to.display()), data_dir);
     let salvaged = Broker::start_in(to);
     for (name, group) in &queues {

@@ -2,7 +2,9 @@
 
 use std::{fs, os::unix::fs::FileExt, path::Path};
 
-use super::harness::{Cluster, wait_for};
+use tanda_test_support::wait_for;
+
+use super::harness::Cluster;
 use crate::cli::broker::{run, tanda};
 
 const BODY: &str = "the-body-that-the-test-damages";

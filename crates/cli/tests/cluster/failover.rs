@@ -6,14 +6,15 @@ use tanda_client::{
     Client, Message,
     admin::{DeliveryDurability, QueueSettings},
 };
+use tanda_test_support::{
+    PATIENCE,
+    amqp::{AmqpPeer, Delivered, short},
+    wait_for,
+};
 use tanda_wire::amqp::{confirm, queue};
 use tokio::time::timeout;
 
-use super::{
-    across_nodes::amqp,
-    harness::{Cluster, PATIENCE, wait_for},
-};
-use crate::cli::amqp_peer::{AmqpPeer, Delivered, short};
+use super::{across_nodes::amqp, harness::Cluster};
 
 /// An AMQP consumer that holds an unacknowledged message, and a publisher on the same node.
 struct Holder {

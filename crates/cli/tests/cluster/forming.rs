@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::harness::{Cluster, wait_for};
+use tanda_test_support::wait_for;
+
+use super::harness::Cluster;
 use crate::cli::broker::{Broker, run};
 
 /// Creates the queue `orders` with one message.

@@ -7,18 +7,12 @@ use std::{
 
 use serde_json::Value;
 use tanda_client::{Client, Message, Subscription, Throttle};
+use tanda_test_support::{PATIENCE, amqp::AmqpPeer, temp_path, wait_for};
 use tanda_wire::amqp::{basic, confirm, tx};
 use tokio::time::timeout;
 
-use super::{
-    across_nodes::amqp,
-    harness::{Cluster, PATIENCE, wait_for},
-    status::get,
-};
-use crate::cli::{
-    amqp_peer::AmqpPeer,
-    broker::{Broker, new_dir},
-};
+use super::{across_nodes::amqp, harness::Cluster, status::get};
+use crate::cli::broker::Broker;
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
     let status = node.json("cluster status");
@@ -142,7 +136,7 @@ fn a_fanout_a_transaction_and_a_dead_letter_reach_other_groups() {
 
 #[test]
 fn a_transaction_that_one_group_refuses_names_that_cause() {
-    let broker = Broker::start_with(new_dir(), &["--shards", "2"]);
+    let broker = Broker::start_with(temp_path(), &["--shards", "2"]);
     let limit = "--arg x-max-length=1 --arg x-overflow=reject-publish";
     let mut number = 0;
     let mut declare_outside = |groups: &[u64]| {

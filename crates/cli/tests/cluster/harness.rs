@@ -7,19 +7,20 @@ use std::{
     path::PathBuf,
     process::{Command, ExitStatus},
     thread,
-    time::{Duration, Instant},
 };
 
-pub(crate) use super::{network::Cut, status::Status};
-use super::{network::Network, status::get};
-use crate::cli::broker::{Broker, TANDA, clean, new_dir};
+use tanda_test_support::{TempDir, on_free_ports, wait_for};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+use super::{network::Network, status::get};
+use crate::cli::broker::{Broker, TANDA, clean};
+
+pub(crate) use super::{network::Cut, status::Status};
+
 pub(crate) const SECRET: &str = "the-secret-of-the-cluster-under-test";
 
 /// Dropping it kills the nodes and removes their data. A failed test prints their logs.
 pub(crate) struct Cluster {
-    dir: PathBuf,
+    dir: TempDir,
     nodes: Vec<Option<Broker>>,
     network: Network,
     /// Further options for every node.
@@ -28,19 +29,6 @@ pub(crate) struct Cluster {
     pub(crate) program: PathBuf,
     /// Set it to keep the logs after the test.
     pub(crate) log_dir: Option<PathBuf>,
-}
-
-/// Polls until `found` returns a value.
-#[track_caller]
-pub(crate) fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(value) = found() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        thread::sleep(Duration::from_millis(20));
-    }
 }
 
 impl Cluster {
@@ -52,14 +40,13 @@ impl Cluster {
     /// Nodes that have not started.
     pub(crate) fn new(nodes: usize) -> Self {
         let cluster = Self {
-            dir: new_dir(),
+            dir: TempDir::new(),
             nodes: (0..nodes).map(|_| None).collect(),
             network: Network::new(nodes),
             options: Vec::new(),
             program: TANDA.into(),
             log_dir: None,
         };
-        fs::create_dir_all(&cluster.dir).unwrap();
         cluster.file("secret", &format!("{SECRET}\n"));
         cluster
     }
@@ -81,14 +68,13 @@ impl Cluster {
 
     /// Writes a private file, and returns its path.
     pub(crate) fn file(&self, name: &str, text: &str) -> String {
-        let path = self.dir.join(name);
-        fs::write(&path, text).unwrap();
+        let path = self.dir.write(name, text);
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
-        path.to_str().unwrap().to_owned()
+        path
     }
 
     pub(crate) fn data_dir(&self, index: usize) -> PathBuf {
-        self.dir.join(format!("node-{index}"))
+        self.dir.join(&format!("node-{index}"))
     }
 
     /// The address that other nodes dial.
@@ -99,10 +85,7 @@ impl Cluster {
     /// `serve` on a node's directory, without cluster options.
     pub(crate) fn single_node_command(&self, index: usize) -> Command {
         let mut command = clean(&self.program);
-        for listener in ["FILA", "AMQP", "FIREMQ", "AMAQUET", "HTTP"] {
-            command.env(format!("TANDA_{listener}"), "127.0.0.1:0");
-        }
-        command
+        on_free_ports(&mut command)
             .args(["serve", "--data-dir"])
             .arg(self.data_dir(index));
         command
@@ -124,7 +107,7 @@ impl Cluster {
         command
     }
 
-    /// Starts a node, and waits for `ready in`, which needs no quorum.
+    /// Starts a node, and waits until it is ready, which needs no quorum.
     pub(crate) fn start_node(&mut self, index: usize, options: &[&str]) {
         let mut command = self.command(index);
         let log = File::options()
@@ -275,7 +258,7 @@ impl Cluster {
     }
 
     fn log_path(&self, index: usize) -> PathBuf {
-        let dir = self.log_dir.as_ref().unwrap_or(&self.dir);
+        let dir = self.log_dir.as_deref().unwrap_or_else(|| self.dir.path());
         dir.join(format!("node-{index}.log"))
     }
 }
@@ -291,6 +274,5 @@ impl Drop for Cluster {
                 eprintln!("--- node at index {index}\n{}", last.join("\n"));
             }
         }
-        drop(fs::remove_dir_all(&self.dir));
     }
 }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tanda_test_support::wait_for;
 
-use super::{
-    harness::{Cluster, wait_for},
-    status::get,
-};
+use super::{harness::Cluster, status::get};
 use crate::cli::broker::Broker;
 
 fn get_json(node: &Broker, path: &str) -> Value {

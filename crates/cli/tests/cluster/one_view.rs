@@ -1,30 +1,22 @@
 //! Every node shows and changes the connections, redrive jobs and UI sessions of all nodes.
 
-use std::{
-    io::{Read, Write},
-    net::TcpStream,
-    thread,
-};
+use std::thread;
 
-use data_encoding::BASE64;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
+use tanda_test_support::{
+    amqp::AmqpPeer,
+    http::{self, Response, basic_auth},
+    wait_for,
+};
 
-use super::harness::{Cluster, Cut, PATIENCE, wait_for};
-use crate::cli::amqp_peer::AmqpPeer;
+use super::harness::{Cluster, Cut};
 
 const SESSION: &str = "/api/tanda/session";
 const REDRIVES: &str = "/api/tanda/queues/q/redrives";
 
 /// The headers of a client's requests.
 struct Caller(String);
-
-#[derive(Debug)]
-struct Reply {
-    status: u16,
-    head: String,
-    body: Value,
-}
 
 impl Caller {
     fn administrator() -> Self {
@@ -33,8 +25,8 @@ impl Caller {
 
     /// Under an unknown host name, a request has only the permissions of its credentials.
     fn user(name: &str) -> Self {
-        let pair = BASE64.encode(format!("{name}:secret").as_bytes());
-        Self(format!("Host: lb.test\r\nAuthorization: Basic {pair}"))
+        let login = basic_auth(&format!("{name}:secret"));
+        Self(format!("Host: lb.test\r\n{login}"))
     }
 
     fn log_in(&self, node: &str) -> Self {
@@ -50,45 +42,27 @@ impl Caller {
         ))
     }
 
-    fn send(&self, node: &str, method: &str, path: &str, body: &str) -> Reply {
-        let mut socket = TcpStream::connect(node).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let headers = format!("{}\r\nContent-Length: {}", self.0, body.len());
-        let request = format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}");
-        socket.write_all(request.as_bytes()).unwrap();
-        let mut response = String::new();
-        socket.read_to_string(&mut response).unwrap();
-        let (head, body) = response.split_once("\r\n\r\n").unwrap();
-        Reply {
-            status: head[9..12].parse().unwrap(),
-            head: head.to_owned(),
-            body: serde_json::from_str(body).unwrap_or_default(),
-        }
+    fn send(&self, node: &str, method: &str, path: &str, body: &str) -> Response {
+        http::send(node, &format!("{method} {path}"), &self.0, body)
     }
 
-    fn get(&self, node: &str, path: &str) -> Reply {
+    fn get(&self, node: &str, path: &str) -> Response {
         self.send(node, "GET", path, "")
     }
 
-    fn delete(&self, node: &str, path: &str) -> Reply {
+    fn delete(&self, node: &str, path: &str) -> Response {
         self.send(node, "DELETE", path, "")
     }
 
     /// The body of a complete answer.
     fn read(&self, node: &str, path: &str) -> Value {
-        let is_complete = |it: &Reply| it.status == 200 && it.header("x-tanda-partial").is_none();
-        wait_for(path, || Some(self.get(node, path)).filter(is_complete)).body
+        let is_complete =
+            |it: &Response| it.status == 200 && it.header("x-tanda-partial").is_none();
+        wait_for(path, || Some(self.get(node, path)).filter(is_complete)).json()
     }
 
     fn is_logged_in(&self, node: &str) -> bool {
         !self.read(node, SESSION)["account"].is_null()
-    }
-}
-
-impl Reply {
-    fn header(&self, name: &str) -> Option<&str> {
-        let mut lines = self.head.lines();
-        lines.find_map(|it| it.strip_prefix(name)?.strip_prefix(": "))
     }
 }
 
@@ -218,7 +192,7 @@ fn one_redrive_runs_and_any_node_cancels_it(cluster: &Cluster) {
     let other = replies.iter().position(|it| it.status == 409).unwrap();
     replies.sort_by_key(|it| it.status);
     assert_eq!(replies.each_ref().map(|it| it.status), [201, 409, 409]);
-    let (job, cli) = (&replies[0].body, cluster.node(other));
+    let (job, cli) = (&replies[0].json(), cluster.node(other));
     assert!(
         cli.ok("redrive q --exact --list")
             .contains(job["node"].as_str().unwrap())
@@ -238,12 +212,12 @@ fn a_missing_node_is_reported(cluster: &mut Cluster) {
     let names = column(&admin.read(node, all), "/name");
     let job = admin
         .send(lost, "POST", REDRIVES, r#"{"dry_run": true}"#)
-        .body;
+        .json();
     cluster.kill(2);
     let cause = format!("{name} did not answer");
     let partial = |path: &str| {
-        let is_partial = |it: &Reply| it.header("x-tanda-partial") == Some(&cause);
-        wait_for(path, || Some(admin.get(node, path)).filter(is_partial)).body
+        let is_partial = |it: &Response| it.header("x-tanda-partial") == Some(&cause);
+        wait_for(path, || Some(admin.get(node, path)).filter(is_partial)).json()
     };
     assert_eq!(column(&partial(all), "/name"), json!([names[0], names[1]]));
     for path in [
@@ -258,7 +232,7 @@ fn a_missing_node_is_reported(cluster: &mut Cluster) {
     for path in [&connection(2), &path_of(REDRIVES, &job["id"]), all] {
         let reply = admin.delete(node, path);
         assert_eq!(reply.status, 503);
-        assert!(reply.body.to_string().contains(&cause), "{reply:?}");
+        assert!(reply.json().to_string().contains(&cause), "{reply:?}");
     }
     peers[1].expect("CONNECTION_FORCED");
     cluster.wait_for_log(0, "a node did not confirm");

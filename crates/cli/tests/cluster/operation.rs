@@ -1,14 +1,10 @@
 //! What operators see and do: the CLI, health checks, metrics and lists, on every node.
 
 use serde_json::{Value, json};
+use tanda_test_support::{amqp::AmqpPeer, wait_for};
 
-use super::{
-    across_nodes::amqp,
-    harness::{Cluster, wait_for},
-    status::get,
-};
+use super::{across_nodes::amqp, harness::Cluster, status::get};
 use crate::cli::{
-    amqp_peer::AmqpPeer,
     broker::Broker,
     other_broker::{Release, forward},
 };

@@ -1,8 +1,10 @@
 //! What the clients of a node see when its links fail.
 
+use tanda_test_support::wait_for;
+
 use super::{
     across_nodes::amqp,
-    harness::{Cluster, Cut, wait_for},
+    harness::{Cluster, Cut},
 };
 
 #[test]

@@ -1,6 +1,8 @@
 //! Rotation of the cluster secret.
 
-use super::harness::{Cluster, SECRET, wait_for};
+use tanda_test_support::wait_for;
+
+use super::harness::{Cluster, SECRET};
 
 const NEW: &str = "the-next-secret-of-the-cluster-under-test";
 

@@ -1,13 +1,11 @@
 //! What the configuration creates at startup, and what a node serves without a quorum.
 
 use serde_json::json;
+use tanda_test_support::{amqp::AmqpPeer, wait_for};
 
-use super::{
-    across_nodes::amqp,
-    harness::{Cluster, wait_for},
-};
+use super::{across_nodes::amqp, harness::Cluster};
 use crate::{
-    cli::{amqp_peer::AmqpPeer, broker::Broker},
+    cli::broker::Broker,
     kill9::keys::peer::{Outcome, Peer},
 };
 

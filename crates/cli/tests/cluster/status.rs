@@ -1,13 +1,8 @@
 //! A node's view of its cluster, over HTTP.
 
-use std::{
-    io::{Read, Write},
-    net::TcpStream,
-};
-
 use serde_json::Value;
+use tanda_test_support::http;
 
-use super::harness::PATIENCE;
 use crate::cli::broker::Broker;
 
 #[derive(Debug)]
@@ -65,11 +60,6 @@ fn is_whole(group: &Value, count: usize) -> bool {
 
 /// The body of a successful response.
 pub(crate) fn get(node: &Broker, path: &str) -> Option<String> {
-    let mut socket = TcpStream::connect(node.address("http")).ok()?;
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(socket, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").ok()?;
-    let mut response = String::new();
-    socket.read_to_string(&mut response).ok()?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    head.starts_with("HTTP/1.0 200").then(|| body.to_owned())
+    let response = http::try_send(node.address("http"), &format!("GET {path}"), "", "").ok()?;
+    (response.status == 200).then_some(response.text)
 }

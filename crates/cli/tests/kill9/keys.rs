@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::server::{self, Server};
+use crate::cli::broker::Broker;
 use items::Items;
 use lock::Lock;
 use peer::Peer;
@@ -30,27 +30,24 @@ fn acknowledged_commands_survive_a_crash() {
         .enable_all()
         .build()
         .unwrap();
-    let dir = server::fresh_dir("kill9-keys");
+    let mut broker = Broker::start();
     let mut known = Known::default();
     for round in 0..rounds {
-        let mut server = Server::start(&dir);
         runtime.block_on(async {
-            let addr = server.amaquet.clone();
+            let addr = broker.address("amaquet");
             known.check(&addr).await;
             // Each round is killed at a different time.
             let life = Duration::from_millis(40 + (round * 67) % 400);
             timeout(life, known.change(&addr)).await.unwrap_err();
-            server.kill();
+            broker.kill_and_restart();
         });
     }
-    let mut server = Server::start(&dir);
     runtime.block_on(async {
-        let addr = server.amaquet.clone();
+        let addr = broker.address("amaquet");
         known.check(&addr).await;
         known.items.drain(&addr).await;
         known.queue.drain(&addr).await;
     });
-    server.kill();
     let confirmed: u64 = known.things.iter().flatten().map(|it| it.confirmed).sum();
     assert!(
         confirmed > 0,

@@ -4,20 +4,20 @@
 
 pub(crate) mod keys;
 pub(crate) mod ledger;
-mod server;
 
 use std::{
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
-use ledger::Ledger;
-use server::Server;
 use tanda_client::{
     Client, Message, PropertyKey, ReconnectPolicy, RequestError,
     admin::{Backoff, Ordering, QueueSettings},
 };
 use tokio::time::timeout;
+
+use crate::cli::broker::Broker;
+use ledger::Ledger;
 
 pub(crate) const QUEUES: [&str; 3] = ["plain", "ordered", "unique"];
 const LEASE: Duration = Duration::from_secs(5);
@@ -32,24 +32,21 @@ fn nothing_confirmed_is_lost_and_nothing_acked_comes_back() {
         .enable_all()
         .build()
         .unwrap();
-    let dir = server::fresh_dir("kill9");
+    let mut broker = Broker::start();
     let ledger = Shared::default();
     for round in 0..rounds {
-        let mut server = Server::start(&dir);
         runtime.block_on(async {
             if round == 0 {
-                create_queues(&server.address).await;
+                create_queues(&broker.addr).await;
             }
-            let work = under_load(&server.address, round, &ledger);
+            let work = under_load(&broker.addr, round, &ledger);
             // Each round is killed at a different time.
             let life = Duration::from_millis(40 + (round * 67) % 400);
             timeout(life, work).await.unwrap_err();
-            server.kill();
+            broker.kill_and_restart();
         });
     }
-    let mut server = Server::start(&dir);
-    runtime.block_on(drain(&server.address, &ledger));
-    server.kill();
+    runtime.block_on(drain(&broker.addr, &ledger));
     let ledger = ledger.lock().unwrap();
     ledger.assert_all_confirmed_came();
     println!("{rounds} rounds: {ledger}");

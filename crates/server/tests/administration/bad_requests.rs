@@ -3,9 +3,9 @@
 use std::io::{BufRead, BufReader, Write};
 
 use serde_json::{Value, json};
+use tanda_test_support::dial;
 
 use super::{Api, ROOT_KEY};
-use crate::support::dial;
 
 #[test]
 fn a_response_announces_the_close_that_an_unread_body_causes() {

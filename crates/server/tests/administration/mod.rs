@@ -9,10 +9,8 @@ mod quotas;
 mod routing;
 mod users;
 
-use data_encoding::BASE64;
 use serde_json::{Value, json};
-
-use crate::support::{TempDir, TestServer};
+use tanda_test_support::{TestServer, http::basic_auth};
 
 const ROOT_KEY: &str = "root-key-of-the-administration-tests";
 /// From RabbitMQ's documentation: the hash of `test12`.
@@ -21,14 +19,12 @@ const HASH: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
 /// A broker that requires credentials.
 struct Api {
     server: TestServer,
-    _dir: TempDir,
 }
 
 impl Api {
     fn start() -> Self {
-        let dir = TempDir::new();
-        let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT_KEY)]);
-        Self { server, _dir: dir }
+        let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT_KEY)]);
+        Self { server }
     }
 
     /// Sends a request such as `GET users` with the login `user:password`.
@@ -70,11 +66,7 @@ impl Api {
 
 fn call(server: &TestServer, login: &str, request: &str, body: &Value) -> (u16, Value) {
     let (method, path) = request.split_once(' ').unwrap();
-    let login = BASE64.encode(login.as_bytes());
-    let head =
-        format!("{method} /api/{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {login}");
-    let body = Some(body).filter(|it| !it.is_null()).map(Value::to_string);
-    server.http_with(&head, &body.unwrap_or_default())
+    server.http(&format!("{method} /api/{path}"), &basic_auth(login), body)
 }
 
 fn everything() -> Value {

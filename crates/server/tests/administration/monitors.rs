@@ -1,10 +1,10 @@
 //! Monitoring access shows statistics, but no part of a message.
 
 use serde_json::{Value, json};
+use tanda_test_support::fila::api_keys::enter;
 use tanda_wire::fila::{enqueue::EnqueueItem, queue_admin::CreateQueue};
 
 use super::{Api, HASH, ROOT_KEY};
-use crate::support::api_keys::enter;
 
 #[test]
 fn routing_keys_and_script_errors_need_a_permission() {

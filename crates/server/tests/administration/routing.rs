@@ -1,6 +1,7 @@
 //! Queues, exchanges, bindings and publishing.
 
 use serde_json::{Value, json};
+use tanda_test_support::http::{self, bearer};
 
 use super::{Api, HASH, ROOT_KEY, names};
 
@@ -104,23 +105,12 @@ fn a_binding_is_found_and_deleted_by_its_properties_key() {
 
 #[test]
 fn a_new_binding_has_a_location() {
-    use std::io::{Read, Write};
     let api = bound();
-    let mut stream = crate::support::dial(api.server.address("http"));
+    let request = "POST /api/bindings/%2F/e/x/q/q";
     let body = r#"{"routing_key": "b.*"}"#;
-    let request = format!(
-        "POST /api/bindings/%2F/e/x/q/q HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-         Authorization: Bearer {ROOT_KEY}\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
+    let response = http::send(api.server.address("http"), request, &bearer(ROOT_KEY), body);
     let path = "bindings/%2F/e/x/q/q/b.%252A";
-    assert!(
-        answer.contains(&format!("location: /api/{path}\r\n")),
-        "{answer}"
-    );
+    assert_eq!(response.header("location"), Some(&*format!("/api/{path}")));
     assert_eq!(api.get(path)["routing_key"], "b.*");
 }
 

@@ -1,9 +1,9 @@
 //! Users, permissions, virtual hosts, limits and broker-wide information.
 
 use serde_json::{Value, json};
+use tanda_test_support::TestServer;
 
 use super::{Api, HASH, call, everything, names};
-use crate::support::{TempDir, TestServer};
 
 #[test]
 fn a_user_that_is_read_and_written_back_keeps_its_password() {
@@ -71,8 +71,7 @@ fn topic_permissions_are_listed_by_virtual_host() {
 
 #[test]
 fn the_creator_of_a_virtual_host_gets_permissions_even_without_authentication() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let as_guest = |request| call(&server, "guest:guest", request, &Value::Null);
     assert_eq!(as_guest("GET whoami").1["name"], "guest");
     assert_eq!(as_guest("PUT vhosts/v").0, 201);

@@ -3,10 +3,9 @@
 use std::{collections::BTreeSet, net::TcpStream, time::Duration};
 
 use serde_json::json;
-
-use crate::{
-    amaquet::peer::{COMMAND, Peer, command, header, request},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{COMMAND, Peer, command, header, request},
 };
 
 /// Both ends of each are in this process.
@@ -14,8 +13,7 @@ const CONNECTIONS: usize = 400;
 
 #[test]
 fn partial_frames_and_idle_connections_do_not_block_new_clients() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.connections_max", "500")]);
+    let server = TestServer::start(&[("limits.connections_max", "500")]);
     let mut peer = Peer::of(&server);
     peer.run("counter.add", json!({"key": "c"}));
     let idle: Vec<Peer> = (0..CONNECTIONS / 2).map(|_| Peer::of(&server)).collect();
@@ -38,8 +36,7 @@ fn partial_frames_and_idle_connections_do_not_block_new_clients() {
 /// If the backlog overflowed, the OS would make the client retry after a second.
 #[test]
 fn many_clients_connect_at_once_while_the_listener_is_busy() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
         let addr = server.address(listener);
         server.while_busy(|| {
@@ -62,8 +59,7 @@ fn many_clients_connect_at_once_while_the_listener_is_busy() {
 #[test]
 fn many_keys_are_scanned_while_they_are_written() {
     const KEYS: u64 = 100_000;
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut writer = Peer::of(&server);
     let mut write = |keys: std::ops::Range<u64>| {
         for chunk in keys.collect::<Vec<_>>().chunks(200) {
@@ -99,12 +95,11 @@ fn many_keys_are_scanned_while_they_are_written() {
 
 #[test]
 fn an_exhausted_reservation_does_not_block_small_commands() {
-    let dir = TempDir::new();
     let options = [
         ("amaquet.limits.max_payload", "1MiB"),
         ("amaquet.limits.payload_reservation", "1MiB"),
     ];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let mut hog = Peer::of(&server);
     let mut wait = command("list.pop", json!({"key": "l", "wait_ms": 240_000})).to_string();
     wait.push_str(&" ".repeat((1 << 20) - wait.len()));
@@ -123,8 +118,7 @@ fn an_exhausted_reservation_does_not_block_small_commands() {
 
 #[test]
 fn every_name_has_a_length_limit() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let long = "x".repeat(65_536);
     let all = peer.run("server.commands", json!({}));
@@ -153,8 +147,7 @@ fn every_name_has_a_length_limit() {
 /// `serde_json`, which parses the responses here, has a depth limit of 128.
 #[test]
 fn the_deepest_payload_that_is_taken_can_be_read_in_every_answer() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let deep = |depth| (0..depth).fold(json!(0), |inner, _| json!([inner]));
     let set = |depth| json!({"key": "v", "value": deep(depth)});

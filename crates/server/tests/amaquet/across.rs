@@ -1,22 +1,19 @@
 //! Topics and queues that AMQP and FireMQ share with Amaquet.
 
 use serde_json::{Value, json};
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, SUBSCRIBE, of_json, of_text},
+    amqp::{AmqpPeer, Message},
+    firemq::FirePeer,
+};
 use tanda_wire::{
     amqp::{self, PropertyValues, ShortStr, Table, TableWriter},
     firemq::{self, writer::MapWriter},
 };
 
-use crate::{
-    amaquet::{
-        other_protocols::{Amqp, Fire, Message},
-        peer::{Peer, SUBSCRIBE, of_json, of_text},
-    },
-    support::{TempDir, TestServer},
-};
-
 fn start(check: impl FnOnce(&TestServer, &mut Peer)) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     check(&server, &mut Peer::of(&server));
     assert!(server.stop());
 }
@@ -50,14 +47,14 @@ fn said(content_type: &str) -> PropertyValues<'_> {
 #[test]
 fn what_amqp_and_firemq_publish_to_a_topic_arrives_as_events() {
     start(|server, peer| {
-        let mut amqp = Amqp::of(server);
+        let mut amqp = AmqpPeer::of(server);
         // The first client to declare the exchange creates it.
         amqp.declare_exchange("bus", "topic");
         subscribe(peer, 1, "a.*");
-        let mut fire = Fire::of(server);
+        let mut fire = FirePeer::of(server);
         for (content_type, body, payload) in bodies() {
-            amqp.publish("bus", "elsewhere", said(content_type), b"to nobody");
-            amqp.publish("bus", "a.amqp", said(content_type), body);
+            amqp.publish_with("bus", "elsewhere", said(content_type), b"to nobody");
+            amqp.publish_with("bus", "a.amqp", said(content_type), body);
             let event = peer.event(1);
             assert_eq!(
                 (&event["key"], &event["channel"]),
@@ -81,10 +78,10 @@ fn what_is_published_to_a_topic_reaches_the_queues_bound_to_it() {
     start(|server, peer| {
         // The first Amaquet subscriber creates the exchange, which the other protocols then see.
         subscribe(peer, 1, "#");
-        let mut amqp = Amqp::of(server);
+        let mut amqp = AmqpPeer::of(server);
         amqp.declare_exchange("bus", "topic");
         amqp.bind("amqp's", "bus", "a.#");
-        let mut fire = Fire::of(server);
+        let mut fire = FirePeer::of(server);
         fire.subscribe("fire's", "bus", "a.*");
         for (payload, content_type, body) in [
             (
@@ -123,7 +120,7 @@ fn what_is_published_to_a_topic_reaches_the_queues_bound_to_it() {
 fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_texts() {
     start(|server, peer| {
         peer.run("queue.create", json!({"queue": "q"}));
-        let mut amqp = Amqp::of(server);
+        let mut amqp = AmqpPeer::of(server);
         let mut table = Vec::new();
         let mut writer = TableWriter::new(&mut table);
         let short = ShortStr::clip;
@@ -138,7 +135,7 @@ fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_t
             priority: Some(3),
             ..said("text/plain")
         };
-        amqp.publish("", "q", values, b"hello");
+        amqp.publish_with("", "q", values, b"hello");
         let mut pop = || {
             let popped = peer.run("queue.pop", json!({"queue": "q", "wait_ms": 60_000}));
             popped["messages"][0].clone()
@@ -149,7 +146,7 @@ fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_t
             "amqp.content_type": "text/plain", "amqp.correlation_id": "c-1",
             "amqp.priority": "3"});
         assert_eq!(popped["headers"], expected);
-        let mut fire = Fire::of(server);
+        let mut fire = FirePeer::of(server);
         let mut headers = Vec::new();
         let mut map = MapWriter::begin(&mut headers);
         map.entry("huge", &firemq::Value::Uint(u64::MAX));
@@ -172,10 +169,10 @@ fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_t
 #[test]
 fn what_is_pushed_is_got_by_amqp_and_firemq_with_its_type() {
     start(|server, peer| {
-        let mut amqp = Amqp::of(server);
+        let mut amqp = AmqpPeer::of(server);
         amqp.declare_exchange("x", "direct");
         amqp.bind("q", "x", "q");
-        let mut fire = Fire::of(server);
+        let mut fire = FirePeer::of(server);
         let push = |payload: Value| json!({"queue": "q", "messages": [{"payload": payload}]});
         let expected = |content_type: &str, body: &[u8]| Message {
             exchange: String::new(),

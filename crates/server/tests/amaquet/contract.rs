@@ -2,21 +2,18 @@
 //! of its bounds, on missing keys and on keys of other types.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::{
-        keys::{KINDS, made},
-        peer::{Peer, fields},
-    },
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, fields},
 };
+
+use crate::amaquet::keys::{KINDS, made};
 
 /// An ID that matches no message.
 const NO_MESSAGE: &str = "00000000-0000-0000-0000-000000000001";
 
 fn with_peer(check: impl FnOnce(&mut Peer, &[Value])) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let told = peer.run("server.commands", json!({}));
     check(&mut peer, told["commands"].as_array().unwrap());

@@ -2,15 +2,13 @@
 //! another type.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{Peer, of_json, of_text},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, of_json, of_text},
 };
 
 fn with_peer(check: impl FnOnce(&mut Peer)) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     check(&mut Peer::of(&server));
     assert!(server.stop());
 }
@@ -293,8 +291,7 @@ fn rankings_are_ordered_by_score_then_member() {
 
 #[test]
 fn locks_have_tokens_that_only_grow() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let take = || json!({"key": "k", "ttl_ms": 3_600_000});
     let with = |token: u64| json!({"key": "k", "token": token, "ttl_ms": 3_600_000});
@@ -316,9 +313,7 @@ fn locks_have_tokens_that_only_grow() {
     assert_eq!(peer.fail("lock.release", with(first)), "CONFLICT");
     peer.run("lock.release", with(second));
     drop(peer);
-    assert!(server.stop());
-
-    let server = TestServer::start(dir.path(), &[]);
+    let server = server.restart(&[]);
     let mut peer = Peer::of(&server);
     let third = peer.run("lock.acquire", take())["token"].as_u64().unwrap();
     assert!(third > second, "also across restarts");

@@ -1,10 +1,9 @@
 //! Invalid frames, incomplete frames and unparsable payloads.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{CANCEL, COMMAND, HELLO, Peer, command, fields, header, request},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{CANCEL, COMMAND, HELLO, Peer, command, fields, header, request},
 };
 
 fn ping() -> Vec<u8> {
@@ -24,8 +23,7 @@ fn refused(server: &TestServer, bytes: &[u8]) -> Vec<(u64, u16, String)> {
 
 #[test]
 fn a_framing_error_is_reported_and_closes_the_connection() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("amaquet.limits.max_payload", "1MiB")]);
+    let server = TestServer::start(&[("amaquet.limits.max_payload", "1MiB")]);
     let changed = |at: usize, byte: u8| {
         let mut bytes = ping();
         bytes[at] = byte;
@@ -56,8 +54,7 @@ fn a_framing_error_is_reported_and_closes_the_connection() {
 
 #[test]
 fn without_the_magic_nothing_is_answered() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"AMQP\0\0\x09\x01", b"X"] {
         assert_eq!(refused(&server, bytes), [], "{bytes:?}");
     }
@@ -70,8 +67,7 @@ fn without_the_magic_nothing_is_answered() {
 
 #[test]
 fn flags_are_ignored_and_sent_as_0() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let mut bytes = ping();
     bytes[6..8].copy_from_slice(&[0xff, 0xff]);
@@ -81,8 +77,7 @@ fn flags_are_ignored_and_sent_as_0() {
 
 #[test]
 fn an_unknown_opcode_is_reported_and_the_connection_stays_open() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     for opcode in [0, 7, 0xffff] {
         assert_eq!(peer.ask(opcode, &json!({})).code(), "UNKNOWN_OPCODE");
@@ -93,8 +88,7 @@ fn an_unknown_opcode_is_reported_and_the_connection_stays_open() {
 
 #[test]
 fn bad_json_is_a_bad_request_and_the_connection_stays() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let deep = [b"[".repeat(100_000), b"]".repeat(100_000)].concat();
     let mut nested = br#"{"command":"value.set","key":"k","value":"#.to_vec();
@@ -133,8 +127,7 @@ fn bad_json_is_a_bad_request_and_the_connection_stays() {
 
 #[test]
 fn missing_or_mistyped_fields_are_named_and_unknown_ones_ignored() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let mut named = |arguments: Value, field: &str| {
         let answer = peer.try_run("counter.add", arguments);
@@ -161,8 +154,7 @@ fn missing_or_mistyped_fields_are_named_and_unknown_ones_ignored() {
 
 #[test]
 fn eof_in_a_payload_gets_an_error_and_eof_in_a_header_does_not() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let ping = ping();
     for cut in [24, 25, ping.len() - 1] {
         let mut peer = Peer::of(&server);
@@ -186,8 +178,7 @@ fn eof_in_a_payload_gets_an_error_and_eof_in_a_header_does_not() {
 
 #[test]
 fn answers_that_are_due_come_after_a_half_close() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let add = command("counter.add", json!({"key": "c"})).to_string();
     let all: Vec<u8> = (1..=100)
@@ -202,9 +193,8 @@ fn answers_that_are_due_come_after_a_half_close() {
 
 #[test]
 fn a_part_of_a_frame_has_a_deadline() {
-    let dir = TempDir::new();
     let options = [("amaquet.limits.partial_frame_timeout", "100ms")];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let ping = ping();
     let mut idle = Peer::of(&server);
     let mut peer = Peer::of(&server);
@@ -221,8 +211,7 @@ fn a_part_of_a_frame_has_a_deadline() {
 
 #[test]
 fn a_frame_may_come_in_pieces() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     for byte in ping() {
         peer.send_bytes(&[byte]);
@@ -232,12 +221,11 @@ fn a_frame_may_come_in_pieces() {
 
 #[test]
 fn a_payload_beyond_the_reservation_ends_the_connection_before_it_is_read() {
-    let dir = TempDir::new();
     let options = [
         ("amaquet.limits.max_payload", "1MiB"),
         ("amaquet.limits.payload_reservation", "1MiB"),
     ];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let mut first = Peer::of(&server);
     // The response proves that the header after it was read.
     first.send_bytes(&[ping(), header(COMMAND, 2, 1 << 20)].concat());
@@ -262,9 +250,8 @@ fn a_payload_beyond_the_reservation_ends_the_connection_before_it_is_read() {
 /// Responses have exactly these fields, whatever their content.
 #[test]
 fn envelopes_have_these_fields() {
-    let dir = TempDir::new();
     let options = [("amaquet.limits.active_per_connection", "1")];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let mut peer = Peer::of(&server);
     let good = peer.try_run("server.ping", json!({})).payload;
     assert_eq!(good, json!({"ok": true, "result": {"pong": true}}));
@@ -288,8 +275,7 @@ fn envelopes_have_these_fields() {
 
 #[test]
 fn cancel_wants_the_id_of_a_request() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     for wrong in [
         json!({}),

@@ -2,32 +2,20 @@
 
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
+use data_encoding::BASE64;
 use ring::signature::{ED25519, UnparsedPublicKey};
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{AUTH, HELLO, Peer, SUBSCRIBE, fields},
-    support::{self, TempDir, TestServer},
+use tanda_test_support::{
+    TempDir, TestServer,
+    amaquet::{AUTH, HELLO, Peer, SUBSCRIBE, fields, request},
+    config, start_error,
 };
 
 /// Sixteen bytes and their base64.
 const NONCE: (&[u8], &str) = (b"0123456789abcdef", "MDEyMzQ1Njc4OWFiY2RlZg==");
 
 fn unbase64(text: &Value) -> Vec<u8> {
-    let alphabet = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let text = text.as_str().unwrap();
-    let digits = text.trim_end_matches('=').bytes();
-    let (mut bits, mut count, mut bytes) = (0_u32, 0, Vec::new());
-    for digit in digits {
-        let value = alphabet.iter().position(|it| *it == digit).unwrap();
-        bits = (bits << 6 | u32::try_from(value).unwrap()) & 0xff_ffff;
-        count += 6;
-        if count >= 8 {
-            count -= 8;
-            bytes.push(u8::try_from(bits >> count & 0xff).unwrap());
-        }
-    }
-    bytes
+    BASE64.decode(text.as_str().unwrap().as_bytes()).unwrap()
 }
 
 fn hello(server: &TestServer, payload: &Value) -> Value {
@@ -37,8 +25,7 @@ fn hello(server: &TestServer, payload: &Value) -> Value {
 
 #[test]
 fn hello_describes_the_server() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("amaquet.limits.max_payload", "1MiB")]);
+    let server = TestServer::start(&[("amaquet.limits.max_payload", "1MiB")]);
     let said = hello(&server, &json!({}));
     assert_eq!(said["protocol"], 1);
     assert_eq!(said["auth_required"], false);
@@ -63,14 +50,13 @@ fn hello_describes_the_server() {
     assert_eq!(fields(&said), expected);
     // The whole payload may be absent.
     let mut peer = Peer::of(&server);
-    peer.send_bytes(&crate::amaquet::peer::request(HELLO, 9, b""));
+    peer.send_bytes(&request(HELLO, 9, b""));
     assert_eq!(peer.answer(9).result(), &said);
 }
 
 #[test]
 fn hello_signs_the_nonce_with_the_node_s_key() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let said = hello(&server, &json!({"nonce": NONCE.1}));
     let key = UnparsedPublicKey::new(&ED25519, unbase64(&said["public_key"]));
     let signed = [b"amaquet-hello-v1", NONCE.0].concat();
@@ -81,8 +67,7 @@ fn hello_signs_the_nonce_with_the_node_s_key() {
 
 #[test]
 fn a_nonce_has_16_to_64_bytes_of_base64() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let bytes = |count: usize| "AAAA".repeat(count / 3);
     for good in [
@@ -114,19 +99,18 @@ fn key_file(dir: &Path) -> std::path::PathBuf {
 #[test]
 fn the_identity_is_generated_once_and_kept() {
     let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start_in(dir.path(), &[]);
     let first = hello(&server, &json!({}));
     assert!(server.stop());
     let mode = std::fs::metadata(key_file(dir.path()))
         .unwrap()
         .permissions();
     assert_eq!(mode.mode() & 0o777, 0o600);
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start_in(dir.path(), &[]);
     let again = hello(&server, &json!({}));
     assert_eq!(again["node_id"], first["node_id"]);
     assert_eq!(again["public_key"], first["public_key"]);
-    let other = TempDir::new();
-    let other_server = TestServer::start(other.path(), &[]);
+    let other_server = TestServer::start(&[]);
     assert_ne!(
         hello(&other_server, &json!({}))["node_id"],
         first["node_id"]
@@ -136,7 +120,7 @@ fn the_identity_is_generated_once_and_kept() {
 #[test]
 fn a_damaged_identity_is_refused_and_left_as_it_is() {
     let dir = TempDir::new();
-    assert!(TestServer::start(dir.path(), &[]).stop());
+    assert!(TestServer::start_in(dir.path(), &[]).stop());
     let path = key_file(dir.path());
     let whole = std::fs::read_to_string(&path).unwrap();
     for damaged in [
@@ -145,7 +129,7 @@ fn a_damaged_identity_is_refused_and_left_as_it_is() {
         &whole.replace("seed", "sead"),
     ] {
         std::fs::write(&path, damaged).unwrap();
-        let error = support::start_error(support::config(dir.path(), &[]));
+        let error = start_error(config(dir.path(), &[]));
         assert!(error.contains("node-key"), "{error}");
         assert!(error.contains("restore the file"), "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), damaged);
@@ -154,8 +138,7 @@ fn a_damaged_identity_is_refused_and_left_as_it_is() {
 
 #[test]
 fn server_info_reports_the_brokers_state() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let _idle = server.connect();
     assert_eq!(peer.run("server.ping", json!({})), json!({"pong": true}));
@@ -173,8 +156,7 @@ fn server_info_reports_the_brokers_state() {
 
 #[test]
 fn commands_are_listed_with_their_arguments() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let told = Peer::of(&server).run("server.commands", json!({}));
     let commands = told["commands"].as_array().unwrap();
     assert_eq!(commands.len(), 56, "as many as the document lists");
@@ -197,21 +179,14 @@ fn commands_are_listed_with_their_arguments() {
 
 #[test]
 fn the_virtual_host_is_configurable_and_must_exist() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
-    let (status, _) = server.http(
-        "PUT /api/vhosts/shop HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\
-         Authorization: Basic Z3Vlc3Q6Z3Vlc3Q=",
-    );
-    assert!(status < 300, "{status}");
+    let server = TestServer::start(&[]);
+    assert_eq!(server.put("/api/vhosts/shop", &Value::Null), 201);
     let mut peer = Peer::of(&server);
     peer.run("counter.add", json!({"key": "a"}));
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[("amaquet.vhost", "shop")]);
+    let server = server.restart(&[("amaquet.vhost", "shop")]);
     let mut peer = Peer::of(&server);
     assert_eq!(peer.fail("counter.get", json!({"key": "a"})), "NOT_FOUND");
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[("amaquet.vhost", "nowhere")]);
+    let server = server.restart(&[("amaquet.vhost", "nowhere")]);
     let mut peer = Peer::of(&server);
     let answer = peer.try_run("counter.add", json!({"key": "a"}));
     assert_eq!(answer.code(), "NOT_FOUND");
@@ -223,8 +198,7 @@ const ROOT: &str = "tanda_the-first-key-of-all-that-is-here-01";
 
 #[test]
 fn before_auth_everything_but_hello_and_auth_is_unauthenticated() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+    let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
     let mut peer = Peer::of(&server);
     assert_eq!(peer.ask(HELLO, &json!({})).result()["auth_required"], true);
     assert_eq!(peer.fail("server.ping", json!({})), "UNAUTHENTICATED");
@@ -251,8 +225,7 @@ fn before_auth_everything_but_hello_and_auth_is_unauthenticated() {
 
 #[test]
 fn without_authentication_every_client_is_anonymous() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let anonymous = json!({"key_id": null, "name": "anonymous", "superadmin": true});
     let key = json!({"api_key": "whatever"});

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{AUTH, Peer, SUBSCRIBE, of_json},
-    support::api_keys::{create_key, enter, set_acl},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{AUTH, Peer, SUBSCRIBE, of_json},
+    fila::api_keys::{create_key, enter, set_acl},
 };
 
 /// For each key type, a command that creates it and one that reads it.
@@ -55,8 +54,7 @@ fn scan(peer: &mut Peer, mut arguments: Value) -> BTreeSet<String> {
 
 #[test]
 fn a_key_has_one_type() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     for (kind, make, _) in KINDS {
         assert_eq!(peer.run("key.exists", key(kind))["exists"], false);
@@ -91,8 +89,7 @@ fn a_key_has_one_type() {
 
 #[test]
 fn keys_of_every_kind_expire() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     for (kind, make, _) in KINDS {
         peer.run(make, made(kind, Some(1)));
@@ -103,8 +100,7 @@ fn keys_of_every_kind_expire() {
 
 #[test]
 fn a_ttl_is_set_read_and_removed() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let expire = |ttl_ms: u64| json!({"key": "c", "ttl_ms": ttl_ms});
     for command in ["key.ttl", "key.persist", "key.expire"] {
@@ -136,8 +132,7 @@ fn a_ttl_is_set_read_and_removed() {
 
 #[test]
 fn keys_are_renamed_but_locks_are_not() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let rename = |from: &str, to: &str| json!({"key": from, "to": to});
     assert_eq!(peer.fail("key.rename", rename("no", "b")), "NOT_FOUND");
@@ -158,8 +153,7 @@ fn keys_are_renamed_but_locks_are_not() {
 
 #[test]
 fn a_scan_returns_every_key_in_pages() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     assert!(scan(&mut peer, json!({})).is_empty());
     let names: BTreeSet<String> = (0..250).map(|n| format!("user:{n}")).collect();
@@ -193,8 +187,7 @@ fn a_scan_returns_every_key_in_pages() {
 
 #[test]
 fn a_key_that_stays_is_found_by_a_scan_while_others_come_and_go() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let stays: BTreeSet<String> = (0..500).map(|n| format!("stays {n}")).collect();
     for name in &stays {
@@ -220,8 +213,7 @@ fn a_key_that_stays_is_found_by_a_scan_while_others_come_and_go() {
 
 #[test]
 fn everything_is_there_after_a_restart() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let read = |peer: &mut Peer| -> Vec<Value> {
         let mut seen = Vec::new();
@@ -237,8 +229,7 @@ fn everything_is_there_after_a_restart() {
     }
     let before = read(&mut peer);
     drop(peer);
-    assert!(server.stop());
-    let server = TestServer::start(dir.path(), &[]);
+    let server = server.restart(&[]);
     let mut peer = Peer::of(&server);
     assert_eq!(read(&mut peer), before);
     for (kind, ..) in KINDS {
@@ -264,8 +255,7 @@ fn granted(server: &TestServer, grants: &[(&str, &str)]) -> (Peer, Value) {
 
 #[test]
 fn grants_are_by_name() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT)]);
+    let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
     let mut root = Peer::of(&server);
     root.ask(AUTH, &json!({"api_key": ROOT})).result();
     for name in ["mine", "yours", "ours"] {

@@ -1,18 +1,17 @@
 //! Reading the key-value store over HTTP.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{Peer, of_text},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, of_text},
+    http::basic_auth,
 };
 
 const STORE: &str = "/api/tanda/vhosts/%2F/store";
 
 #[test]
 fn every_type_is_listed_and_read_in_pages() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let numbers: Vec<u32> = (0..60).collect();
     let long = of_text(&"x".repeat(20_000));
@@ -57,22 +56,14 @@ fn every_type_is_listed_and_read_in_pages() {
 
 #[test]
 fn a_user_sees_only_the_keys_that_it_may_read() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     peer.run("counter.add", json!({"key": "mine"}));
     peer.run("counter.add", json!({"key": "theirs"}));
-    let put = |path: &str, body: Value| {
-        let head = format!("PUT {path} HTTP/1.1\r\nHost: localhost");
-        assert!(server.http_with(&head, &body.to_string()).0 < 300);
-    };
+    let put = |path: &str, body: Value| assert!(server.put(path, &body) < 300);
     // Under a service name, a request has the permissions of its credentials.
-    let get = |path: &str| {
-        let anna = "Authorization: Basic YW5uYTpzZWNyZXQ=";
-        server.http(&format!(
-            "GET {STORE}{path} HTTP/1.1\r\nHost: broker\r\n{anna}"
-        ))
-    };
+    let anna = format!("Host: broker\n{}", basic_auth("anna:secret"));
+    let get = |path: &str| server.get_with(&format!("{STORE}{path}"), &anna);
     put(
         "/api/users/anna",
         json!({"password": "secret", "tags": "management"}),

@@ -1,10 +1,9 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and publishing over Amaquet and other protocols.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{CANCEL, Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{CANCEL, Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
 };
 
 fn on(channel: &str) -> Value {
@@ -29,8 +28,7 @@ fn unsubscribe(peer: &mut Peer, channel: &str) -> bool {
 }
 
 fn start(check: impl FnOnce(&TestServer)) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     check(&server);
     assert!(server.stop());
 }

@@ -1,10 +1,10 @@
 //! `queue.*` commands use the same queues as all other protocols.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{Peer, fields, of_json, of_text},
-    support::{TempDir, TestServer, deliveries},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, fields, of_json, of_text},
+    fila::deliveries,
 };
 
 fn push(payloads: &[Value]) -> Value {
@@ -25,8 +25,7 @@ fn pop(peer: &mut Peer, arguments: Value) -> Vec<(String, Value)> {
 }
 
 fn with_peer(check: impl FnOnce(&mut Peer, &TestServer)) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     check(&mut Peer::of(&server), &server);
     assert!(server.stop());
 }
@@ -298,8 +297,7 @@ fn what_is_pushed_here_is_consumed_by_fila_and_the_other_way_round() {
 
 #[test]
 fn each_message_of_a_push_has_its_own_result() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("limits.max_message", "1KiB")]);
+    let server = TestServer::start(&[("limits.max_message", "1KiB")]);
     let mut peer = Peer::of(&server);
     peer.run("queue.create", queue());
     let text = |bytes: usize| of_text(&"x".repeat(bytes));

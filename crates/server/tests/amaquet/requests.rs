@@ -1,10 +1,9 @@
 //! Concurrent commands on one connection: out-of-order responses, waits, cancellation and limits.
 
 use serde_json::{Value, json};
-
-use crate::{
-    amaquet::peer::{CANCEL, COMMAND, HELLO, Peer, RESPONSE, command, of_json, request},
-    support::{TempDir, TestServer},
+use tanda_test_support::{
+    TestServer,
+    amaquet::{CANCEL, COMMAND, HELLO, Peer, RESPONSE, command, of_json, request},
 };
 
 /// Longer than any test.
@@ -20,8 +19,7 @@ fn push(key: &str, values: Value) -> Value {
 
 #[test]
 fn answers_come_as_they_are_ready() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     peer.begin(1, "list.pop", pop("a", LONG_MS));
     peer.begin(2, "lock.acquire", json!({"key": "k", "ttl_ms": LONG_MS}));
@@ -39,8 +37,7 @@ fn answers_come_as_they_are_ready() {
 
 #[test]
 fn an_id_that_is_active_is_refused() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     peer.begin(1, "list.pop", pop("a", LONG_MS));
     peer.begin(1, "server.ping", json!({}));
@@ -54,8 +51,7 @@ fn an_id_that_is_active_is_refused() {
 
 #[test]
 fn a_command_that_waits_is_cancelled() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let cancel = |peer: &mut Peer, id: u64| {
         let answer = peer.ask(CANCEL, &json!({"request_id": id}));
@@ -97,8 +93,7 @@ fn a_command_that_waits_is_cancelled() {
 
 #[test]
 fn waits_end_in_time_and_are_served_first_come_first_served() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("amaquet.limits.max_wait", "1m")]);
+    let server = TestServer::start(&[("amaquet.limits.max_wait", "1m")]);
     let mut peer = Peer::of(&server);
     assert_eq!(peer.fail("list.pop", pop("a", 1)), "TIMEOUT");
     assert_eq!(peer.fail("list.pop", pop("a", 60_001)), "BAD_REQUEST");
@@ -121,8 +116,7 @@ fn waits_end_in_time_and_are_served_first_come_first_served() {
 
 #[test]
 fn a_disconnected_waiter_leaves_its_item_to_others() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     let mut gone = Peer::of(&server);
     gone.begin(1, "list.pop", pop("a", LONG_MS));
@@ -146,8 +140,7 @@ fn a_disconnected_waiter_leaves_its_item_to_others() {
 /// The disconnect races with the response; either way the item ends up in exactly one place.
 #[test]
 fn an_item_popped_during_a_disconnect_is_delivered_or_returned() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     peer.run("queue.create", json!({"queue": "q"}));
     let message = json!({"queue": "q", "messages": [{"payload": 1}]});
@@ -178,9 +171,8 @@ fn an_item_popped_during_a_disconnect_is_delivered_or_returned() {
 
 #[test]
 fn exceeding_a_connections_active_commands_returns_overloaded() {
-    let dir = TempDir::new();
     let options = [("amaquet.limits.active_per_connection", "4")];
-    let server = TestServer::start(dir.path(), &options);
+    let server = TestServer::start(&options);
     let mut peer = Peer::of(&server);
     for id in 1..=4 {
         peer.begin(id, "list.pop", pop("a", LONG_MS));
@@ -203,8 +195,7 @@ fn exceeding_a_connections_active_commands_returns_overloaded() {
 
 #[test]
 fn exceeding_the_total_active_commands_overloads_all_connections() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[("amaquet.limits.active_total", "4")]);
+    let server = TestServer::start(&[("amaquet.limits.active_total", "4")]);
     let mut peer = Peer::of(&server);
     for id in 1..=4 {
         peer.begin(id, "list.pop", pop("a", LONG_MS));
@@ -226,8 +217,7 @@ fn overloaded(peer: &mut Peer) {
 
 #[test]
 fn everything_sent_at_once_is_answered_once() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &[]);
+    let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
     // Stay within the limit of active commands.
     for round in 0..20_u64 {

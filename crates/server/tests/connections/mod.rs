@@ -1,6 +1,5 @@
 //! Listing and closing connections, and listing their channels and consumers.
 
-pub(crate) mod amqp;
 mod permissions;
 
 use std::{
@@ -9,19 +8,38 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tanda_wire::amqp::{channel, confirm, connection};
-
-use self::amqp::Client;
-use crate::{
-    amaquet::peer::Peer as Amaquet,
-    monitoring::blocked::wait_until,
-    support::{DISCONNECT, ERROR, TempDir, TestServer, certificates::Authority, dial},
+use tanda_test_support::{
+    TestServer,
+    amaquet::Peer as Amaquet,
+    amqp::{AmqpPeer, short},
+    certificates::Authority,
+    dial,
+    fila::{DISCONNECT, ERROR},
+    firemq::UPGRADE,
+    read_until, wait_until,
 };
+use tanda_wire::amqp::{TableWriter, Value as Field, basic, channel, confirm, connection};
 
-fn started(options: &[(&str, &str)]) -> (TempDir, TestServer) {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), options);
-    (dir, server)
+/// Opens an AMQP connection named `billing`, with the user's name as the password.
+fn open(server: &TestServer, user: &str) -> AmqpPeer {
+    let (address, mut properties) = (server.address("amqp").to_string(), Vec::new());
+    TableWriter::new(&mut properties).value(short("connection_name"), &Field::text("billing"));
+    AmqpPeer::open_with(&address, user, user, "/", &properties).unwrap()
+}
+
+/// Consumes from `jobs` under the tag `worker`.
+fn consume(peer: &mut AmqpPeer, prefetch_count: u16) {
+    let qos = basic::Qos {
+        prefetch_count,
+        ..basic::Qos::default()
+    };
+    peer.ask(1, qos, "QosOk");
+    let consume = basic::Consume {
+        queue: short("jobs"),
+        consumer_tag: short("worker"),
+        ..basic::Consume::default()
+    };
+    peer.ask(1, consume, "ConsumeOk");
 }
 
 fn name_of(socket: &TcpStream) -> String {
@@ -46,14 +64,15 @@ fn read(server: &TestServer, path: &str) -> Value {
 /// Closes the connection, which is then no longer listed.
 fn close(server: &TestServer, socket: &TcpStream) {
     let path = path_of(socket);
-    let head = format!("DELETE {path} HTTP/1.1\r\nHost: localhost\r\nX-Reason: maintenance");
-    assert_eq!(server.http(&head).0, 204);
+    let request = format!("DELETE {path}");
+    let delete = || server.http(&request, "X-Reason: maintenance", &Value::Null);
+    assert_eq!(delete().0, 204);
     assert_eq!(server.get(&path).0, 404);
-    assert_eq!(server.http(&head).0, 404);
+    assert_eq!(delete().0, 404);
 }
 
 #[track_caller]
-fn assert_fields(object: &Value, expected: &Value) {
+pub(crate) fn assert_fields(object: &Value, expected: &Value) {
     for (key, value) in expected.as_object().unwrap() {
         assert_eq!(&object[key], value, "{key} of {object}");
     }
@@ -65,13 +84,13 @@ fn wait_until_ready(server: &TestServer, count: u64) {
 
 #[test]
 fn an_amqp_connection_shows_its_channels_and_consumers() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let _before_its_handshake = dial(server.address("amqp"));
-    let mut client = Client::open(&server, "guest");
-    client.fill(3, b"body");
+    let mut client = open(&server, "guest");
+    client.fill("jobs", 3, b"body");
     client.ask(7, channel::Open {}, "OpenOk");
     client.ask(7, confirm::Select { no_wait: false }, "SelectOk");
-    client.consume(2);
+    consume(&mut client, 2);
     let (name, path) = (name_of(&client.socket), path_of(&client.socket));
     let connection = json!({
         "name": name, "protocol": "AMQP 0-9-1", "state": "running", "user": "guest", "vhost": "/",
@@ -129,8 +148,8 @@ fn an_amqp_connection_shows_its_channels_and_consumers() {
 
 #[test]
 fn missing_objects_and_bad_limits_are_errors() {
-    let (_dir, server) = started(&[]);
-    let client = Client::open(&server, "guest");
+    let server = TestServer::start(&[]);
+    let client = open(&server, "guest");
     let closed_channel = format!("channels/{}%20(2)", encoded(&name_of(&client.socket)));
     for path in [
         "connections/none",
@@ -155,13 +174,13 @@ fn missing_objects_and_bad_limits_are_errors() {
 
 #[test]
 fn closing_an_amqp_connection_sends_320_and_requeues() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     // A client that does not confirm the close loses its messages as well.
     for (confirms, ready) in [(true, 1), (false, 2)] {
-        let mut client = Client::open(&server, "guest");
-        client.fill(1, b"body");
-        client.consume(1);
-        client.expect("Deliver");
+        let mut client = open(&server, "guest");
+        client.fill("jobs", 1, b"body");
+        consume(&mut client, 1);
+        client.delivery().unwrap();
         close(&server, &client.socket);
         let text = client.expect("CONNECTION_FORCED - maintenance");
         assert!(text.contains("reply_code: 320"), "{text}");
@@ -175,10 +194,10 @@ fn closing_an_amqp_connection_sends_320_and_requeues() {
 
 #[test]
 fn a_client_that_has_stopped_reading_is_listed_and_can_be_closed() {
-    let (_dir, server) = started(&[("limits.frame_timeout", "1h")]);
-    let mut client = Client::open(&server, "guest");
-    client.fill(40, &vec![0; 1 << 20]);
-    client.consume(0);
+    let server = TestServer::start(&[("limits.frame_timeout", "1h")]);
+    let mut client = open(&server, "guest");
+    client.fill("jobs", 40, &vec![0; 1 << 20]);
+    consume(&mut client, 0);
     wait_until(|| read(&server, "/api/consumers")[0]["state"] == "not_reading");
     assert_eq!(read(&server, "/api/consumers")[0]["prefetch_count"], 0);
     close(&server, &client.socket);
@@ -187,18 +206,15 @@ fn a_client_that_has_stopped_reading_is_listed_and_can_be_closed() {
 
 #[test]
 fn a_firemq_connection_is_listed_and_closed_over_tcp_and_websocket() {
-    let (_dir, server) = started(&[]);
-    Client::open(&server, "guest").fill(1, b"body");
+    let server = TestServer::start(&[]);
+    open(&server, "guest").fill("jobs", 1, b"body");
     let hello = b"\x83\xa3ver\x01\xa6client\x81\xa7product\xa4shop\
         \xa4auth\x83\xa4mech\xa5plain\xa4user\xa5guest\xa4pass\xa5guest";
     let subscribe = b"\x84\xa3rid\x01\xa3sub\x01\xa5queue\xa4jobs\xa6credit\x05";
-    let upgrade = "GET /fire HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
-        Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
-        Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
     for (listener, protocol) in [("firemq", "FireMQ"), ("http", "Web FireMQ")] {
         let mut socket = dial(server.address(listener));
         let is_web = listener == "http";
-        let preamble = if is_web { upgrade } else { "FMQ1" };
+        let preamble = if is_web { UPGRADE } else { "FMQ1" };
         socket.write_all(preamble.as_bytes()).unwrap();
         if is_web {
             read_until(&mut socket, b"\r\n\r\n");
@@ -213,11 +229,7 @@ fn a_firemq_connection_is_listed_and_closed_over_tcp_and_websocket() {
             socket.write_all(&frame).unwrap();
         }
         // `conn_id` of `welcome`.
-        let name = format!(
-            "{} -> {}",
-            socket.local_addr().unwrap(),
-            socket.peer_addr().unwrap()
-        );
+        let name = name_of(&socket);
         read_until(&mut socket, name.as_bytes());
         read_until(&mut socket, b"body");
         let expected = json!({
@@ -235,17 +247,9 @@ fn a_firemq_connection_is_listed_and_closed_over_tcp_and_websocket() {
     }
 }
 
-fn read_until(socket: &mut TcpStream, end: &[u8]) {
-    let (mut seen, mut byte) = (Vec::new(), [0]);
-    while !seen.ends_with(end) {
-        socket.read_exact(&mut byte).unwrap();
-        seen.extend(byte);
-    }
-}
-
 #[test]
 fn a_fila_connection_is_listed_and_closed_and_its_leases_continue() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("jobs");
     let id = peer.enqueue("jobs", b"body");
@@ -267,7 +271,7 @@ fn a_fila_connection_is_listed_and_closed_and_its_leases_continue() {
 
 #[test]
 fn an_amaquet_connection_is_listed_and_closed_while_it_waits() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let mut peer = Amaquet::of(&server);
     peer.run("queue.create", json!({"queue": "jobs"}));
     peer.begin(9, "queue.pop", json!({"queue": "jobs", "wait_ms": 60_000}));
@@ -281,18 +285,8 @@ fn an_amaquet_connection_is_listed_and_closed_while_it_waits() {
 
 #[test]
 fn a_tls_connection_shows_its_version_and_leaves_the_list_when_it_ends() {
-    let (dir, authority) = (TempDir::new(), Authority::new("ours"));
-    let files = authority.issue().write(dir.path());
-    let mut options: Vec<_> = files.iter().map(|(key, it)| (*key, it.as_str())).collect();
-    let listeners = [
-        "fila_tls",
-        "amqp_tls",
-        "firemq_tls",
-        "amaquet_tls",
-        "http_tls",
-    ];
-    options.extend(listeners.map(|key| (key, "127.0.0.1:0")));
-    let server = TestServer::start(&dir.path().join("data"), &options);
+    let authority = Authority::new("ours");
+    let server = TestServer::start_tls(&authority.issue(), &[]);
     let peer = authority.client().connect(server.address("fila tls"));
     let expected = json!({"ssl": true, "ssl_protocol": "tlsv1.3"});
     assert_fields(&read(&server, &path_of(&peer.stream.sock)), &expected);

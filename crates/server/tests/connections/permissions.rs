@@ -1,28 +1,24 @@
 //! Who may see and close which connections.
 
 use serde_json::{Value, json};
-use tanda_wire::base64;
-
-use super::{Client, encoded, name_of, path_of, started};
-use crate::support::{
-    TempDir, TestServer,
-    api_keys::{create_key, enter, set_acl},
+use tanda_test_support::{
+    TestServer,
+    amqp::AmqpPeer,
+    fila::api_keys::{create_key, enter, set_acl},
+    http::{basic_auth, bearer},
 };
+
+use super::{consume, encoded, name_of, open, path_of};
 
 const ROOT: &str = "the-first-key-of-this-test-0123456789";
 
 fn with_key(server: &TestServer, key: &str, request: &str, body: &Value) -> (u16, Value) {
-    let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}");
-    server.http_with(&head, &body.to_string())
+    server.http(request, &bearer(key), body)
 }
 
 fn as_user(server: &TestServer, user: &str, request: &str) -> (u16, Value) {
-    let mut login = Vec::new();
-    base64::encode(&mut login, format!("{user}:{user}").as_bytes());
-    let login = String::from_utf8(login).unwrap();
-    server.http(&format!(
-        "{request} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {login}"
-    ))
+    let login = basic_auth(&format!("{user}:{user}"));
+    server.http(request, &login, &Value::Null)
 }
 
 /// Adds a user with access to `/`, whose password is its name.
@@ -38,22 +34,22 @@ fn add_user(server: &TestServer, name: &str, tag: &str) {
 }
 
 /// The users `anna`, `mona` and `otto`, each with a connection that consumes.
-fn with_users() -> (TempDir, TestServer, [Client; 3]) {
-    let (dir, server) = started(&[("auth.bootstrap_apikey", ROOT)]);
+fn with_users() -> (TestServer, [AmqpPeer; 3]) {
+    let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
     let users = [("anna", "management"), ("mona", "monitoring"), ("otto", "")];
     let clients = users.map(|(name, tag)| {
         add_user(&server, name, tag);
-        let mut client = Client::open(&server, name);
-        client.fill(0, b"");
-        client.consume(1);
+        let mut client = open(&server, name);
+        client.fill("jobs", 0, b"");
+        consume(&mut client, 1);
         client
     });
-    (dir, server, clients)
+    (server, clients)
 }
 
 #[test]
 fn management_sees_its_own_connections_and_monitoring_sees_all() {
-    let (_dir, server, [_anna, _mona, otto]) = with_users();
+    let (server, [_anna, _mona, otto]) = with_users();
     with_key(&server, ROOT, "PUT /api/vhosts/other", &json!({}));
     let get = |user, path: &str| as_user(&server, user, &format!("GET {path}"));
     for list in [
@@ -93,7 +89,7 @@ fn management_sees_its_own_connections_and_monitoring_sees_all() {
 
 #[test]
 fn only_its_owner_and_an_administrator_close_a_connection() {
-    let (_dir, server, [mut anna, mut mona, mut otto]) = with_users();
+    let (server, [mut anna, mut mona, mut otto]) = with_users();
     let delete = |user, path: &str| as_user(&server, user, &format!("DELETE {path}")).0;
     let all_of_otto = "/api/connections/username/otto";
     for (user, status) in [("anna", 404), ("mona", 403), ("otto", 403)] {
@@ -104,7 +100,7 @@ fn only_its_owner_and_an_administrator_close_a_connection() {
     anna.expect("CONNECTION_FORCED - Closed via management plugin");
     assert_eq!(delete("mona", "/api/connections/username/mona"), 204);
     mona.expect("CONNECTION_FORCED");
-    otto.fill(0, b"");
+    otto.fill("jobs", 0, b"");
     let request = format!("DELETE {all_of_otto}?reason={}", "%C3%A4".repeat(300));
     assert_eq!(with_key(&server, ROOT, &request, &json!({})).0, 204);
     otto.expect("CONNECTION_FORCED");
@@ -112,11 +108,11 @@ fn only_its_owner_and_an_administrator_close_a_connection() {
 
 #[test]
 fn a_user_named_like_an_api_key_does_not_own_its_connections() {
-    let (_dir, server) = started(&[("auth.bootstrap_apikey", ROOT)]);
+    let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT)]);
     let key = create_key(&mut enter(&server, ROOT), "shop", 0, false);
     let peer = enter(&server, &key.secret);
     add_user(&server, &key.id, "management");
-    let _client = Client::open(&server, &key.id);
+    let _client = open(&server, &key.id);
     let list = "GET /api/connections?columns=protocol";
     let of_user = || as_user(&server, &key.id, list).1;
     let of_key = || with_key(&server, &key.secret, list, &json!({})).1;
@@ -131,11 +127,11 @@ fn a_user_named_like_an_api_key_does_not_own_its_connections() {
 #[test]
 fn a_key_monitors_only_the_connections_of_its_virtual_host() {
     for (vhost, count) in [("/", 1), ("other", 0)] {
-        let (_dir, server) = started(&[("auth.bootstrap_apikey", ROOT), ("fila.vhost", vhost)]);
+        let server = TestServer::start(&[("auth.bootstrap_apikey", ROOT), ("fila.vhost", vhost)]);
         add_user(&server, "anna", "");
-        let mut anna = Client::open(&server, "anna");
-        anna.fill(0, b"");
-        anna.consume(1);
+        let mut anna = open(&server, "anna");
+        anna.fill("jobs", 0, b"");
+        consume(&mut anna, 1);
         let mut root = enter(&server, ROOT);
         let key = create_key(&mut root, "monitor", 0, false);
         set_acl(&mut root, &key.id, &[("admin", "*")]);

@@ -6,9 +6,8 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    support::certificates::Authority,
-    support::{TempDir, TestServer, dial},
+use tanda_test_support::{
+    TestServer, certificates::Authority, dial, firemq::UPGRADE, read_until, wait_until,
 };
 
 trait Stream: Read + Write {}
@@ -18,7 +17,6 @@ impl<S: Read + Write> Stream for S {}
 struct Alarmed {
     server: TestServer,
     authority: Authority,
-    _dir: TempDir,
 }
 
 /// A client without heartbeats whose first message is blocked.
@@ -28,37 +26,13 @@ struct Publisher {
     message: Vec<u8>,
 }
 
-/// Polls until `condition` holds; only a hang exhausts the attempts.
-pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
-    let holds = (0..3000).any(|_| {
-        std::thread::sleep(Duration::from_millis(10));
-        condition()
-    });
-    assert!(holds, "the condition never held");
-}
-
 impl Alarmed {
     fn start(options: &[(&str, &str)]) -> Self {
-        let (dir, authority) = (TempDir::new(), Authority::new("ours"));
-        let files = authority.issue().write(dir.path());
-        let mut all: Vec<_> = files.iter().map(|(key, it)| (*key, it.as_str())).collect();
-        let tls = [
-            "fila_tls",
-            "amqp_tls",
-            "firemq_tls",
-            "amaquet_tls",
-            "http_tls",
-        ];
-        all.extend(tls.map(|key| (key, "127.0.0.1:0")));
-        all.push(("disk.alarm", "1024TiB"));
-        all.extend(options);
-        let server = TestServer::start(&dir.path().join("data"), &all);
+        let authority = Authority::new("ours");
+        let options = [&[("disk.alarm", "1024TiB")], options].concat();
+        let server = TestServer::start_tls(&authority.issue(), &options);
         wait_until(|| server.get("/api/tanda/health").1["status"] == "alarm");
-        Self {
-            server,
-            authority,
-            _dir: dir,
-        }
+        Self { server, authority }
     }
 
     /// One publisher on each listener that an alarm can block.
@@ -84,19 +58,16 @@ impl Alarmed {
             (socket.try_clone().unwrap(), Box::new(socket))
         };
         let message = match listener.trim_end_matches(" tls") {
-            "amqp" => block_amqp(&mut *stream),
+            "amqp" => block_amqp(&mut stream),
             "firemq" => {
                 stream.write_all(b"FMQ1").unwrap();
-                block_fire(&mut *stream, |len| u32::from(len).to_be_bytes().to_vec())
+                block_fire(&mut stream, |len| u32::from(len).to_be_bytes().to_vec())
             }
             _ => {
-                let upgrade = "GET /fire HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
-                    Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
-                    Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
-                stream.write_all(upgrade.as_bytes()).unwrap();
-                read_until(&mut *stream, b"\r\n\r\n");
+                stream.write_all(UPGRADE.as_bytes()).unwrap();
+                read_until(&mut stream, b"\r\n\r\n");
                 let head = |len: u16| [&[0x82, 0xfe][..], &len.to_be_bytes(), &[0; 4]].concat();
-                block_fire(&mut *stream, head)
+                block_fire(&mut stream, head)
             }
         };
         Publisher {
@@ -131,16 +102,8 @@ impl Publisher {
     }
 }
 
-fn read_until(stream: &mut dyn Stream, end: &[u8]) {
-    let (mut seen, mut byte) = (Vec::new(), [0]);
-    while !seen.ends_with(end) {
-        stream.read_exact(&mut byte).unwrap();
-        seen.extend(byte);
-    }
-}
-
 /// Declares an exclusive queue and publishes; returns the message.
-fn block_amqp(stream: &mut dyn Stream) -> Vec<u8> {
+fn block_amqp(stream: &mut impl Stream) -> Vec<u8> {
     let frame = |kind: u8, channel: u8, payload: &[u8]| {
         let len = u32::try_from(payload.len()).unwrap().to_be_bytes();
         [&[kind, 0, channel][..], &len, payload, &[0xce]].concat()
@@ -174,7 +137,7 @@ fn block_amqp(stream: &mut dyn Stream) -> Vec<u8> {
 
 /// Logs in and publishes; returns the message. `head` builds the prefix for a frame of a given
 /// length.
-fn block_fire(stream: &mut dyn Stream, head: fn(u16) -> Vec<u8>) -> Vec<u8> {
+fn block_fire(stream: &mut impl Stream, head: fn(u16) -> Vec<u8>) -> Vec<u8> {
     let frame = |op: u8, header: &[u8], body: &[u8]| {
         let header_len = u32::try_from(header.len()).unwrap().to_be_bytes();
         let frame = [&[op][..], &header_len, header, body].concat();
@@ -218,7 +181,7 @@ fn a_blocked_publisher_that_lives_outlasts_the_frame_timeout() {
     busy.flood();
     // Two probes take longer than the timeout.
     for _ in 0..2 {
-        read_until(&mut *busy.stream, b"\x08\0\0\0\0\0\0\xce");
+        read_until(&mut busy.stream, b"\x08\0\0\0\0\0\0\xce");
     }
     assert_eq!(alarmed.connections(), 2);
 }
@@ -229,10 +192,10 @@ fn a_blocked_publisher_is_listed_as_blocked_and_can_be_closed() {
     let mut publishers = alarmed.publishers();
     let blocked = serde_json::json!(vec![serde_json::json!({"state": "blocked"}); 6]);
     wait_until(|| alarmed.server.get("/api/connections?columns=state").1 == blocked);
-    let close = "DELETE /api/connections/username/guest HTTP/1.1\r\nHost: localhost";
-    assert_eq!(alarmed.server.http(close).0, 204);
+    let all = "/api/connections/username/guest";
+    assert_eq!(alarmed.server.delete(all), 204);
     for publisher in &mut publishers {
-        read_until(&mut *publisher.stream, b"Closed via management plugin");
+        read_until(&mut publisher.stream, b"Closed via management plugin");
     }
     alarmed.wait_until_released();
 }

@@ -1,6 +1,15 @@
 //! A queue over its share of memory: what each protocol's publisher and the operator see.
 
 use serde_json::{Value, json};
+use tanda_test_support::{
+    TestServer,
+    amaquet::{Peer, of_text},
+    amqp::AmqpPeer,
+    fila::frames,
+    firemq::FirePeer,
+    http::bearer,
+    wait_until,
+};
 use tanda_wire::{
     amqp::PropertyValues,
     fila::{
@@ -9,15 +18,6 @@ use tanda_wire::{
         queue_admin::CreateQueue,
     },
     firemq::Properties,
-};
-
-use super::blocked::wait_until;
-use crate::{
-    amaquet::{
-        other_protocols::{Amqp, Fire},
-        peer::{Peer, of_text},
-    },
-    support::{TempDir, TestServer, frames},
 };
 
 const LIMITS: [(&str, &str); 2] = [("memory.limit", "8MiB"), ("memory.log_cache", "2MiB")];
@@ -49,21 +49,18 @@ fn fill(server: &TestServer) {
 }
 
 fn http_publish(server: &TestServer, queue: &str) -> (u16, Value) {
-    let head = "POST /api/exchanges/%2F/amq.default/publish HTTP/1.1\r\nHost: localhost";
+    let request = "POST /api/exchanges/%2F/amq.default/publish";
     let message = json!({"routing_key": queue, "payload": "x", "properties": {}});
-    server.http_with(head, &message.to_string())
+    server.http(request, "", &message)
 }
 
 fn health(server: &TestServer, headers: &str) -> Value {
-    server
-        .http(&format!("GET /api/tanda/health HTTP/1.1\r\n{headers}"))
-        .1
+    server.get_with("/api/tanda/health", headers).1
 }
 
 #[test]
 fn only_the_publishers_of_the_largest_queue_wait_and_they_learn_its_name() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &LIMITS);
+    let server = TestServer::start(&LIMITS);
     fill(&server);
     let (status, problem) = http_publish(&server, "large");
     assert!(
@@ -77,11 +74,11 @@ fn only_the_publishers_of_the_largest_queue_wait_and_they_learn_its_name() {
         error["code"] == "OVERLOADED" && error.to_string().contains(NAMED),
         "{error}"
     );
-    let (mut amqp, mut fire) = (Amqp::of(&server), Fire::of(&server));
+    let (mut amqp, mut fire) = (AmqpPeer::of(&server), FirePeer::of(&server));
     fire.publish("", "large", &Properties::default(), b"\x80", b"x");
     assert!(fire.is_paused());
     wait_until(|| {
-        amqp.publish("", "large", PropertyValues::default(), b"x");
+        amqp.publish_with("", "large", PropertyValues::default(), b"x");
         server.get("/api/connections").1.to_string().contains(NAMED)
     });
 
@@ -100,8 +97,7 @@ fn only_the_publishers_of_the_largest_queue_wait_and_they_learn_its_name() {
     assert_eq!(server.get("/api/health/checks/alarms").0, 200);
     assert_eq!(server.get("/api/healthchecks/node").1["status"], "ok");
 
-    let delete = "DELETE /api/queues/%2F/large HTTP/1.1\r\nHost: localhost";
-    assert_eq!(server.http(delete).0, 204);
+    assert_eq!(server.delete("/api/queues/%2F/large"), 204);
     assert!(!fire.is_paused());
     // The session reads this after the publishes that waited.
     amqp.declare_exchange("resumed", "direct");
@@ -109,23 +105,18 @@ fn only_the_publishers_of_the_largest_queue_wait_and_they_learn_its_name() {
 
 #[test]
 fn a_restriction_outlasts_a_restart_and_its_name_needs_a_login() {
-    let dir = TempDir::new();
-    let server = TestServer::start(dir.path(), &LIMITS);
+    let server = TestServer::start(&LIMITS);
     fill(&server);
-    server.stop();
     let key = "a-bootstrap-key-of-sufficient-length";
     let options = [
         ("memory.limit", "6MiB"),
         LIMITS[1],
         ("auth.bootstrap_apikey", key),
     ];
-    let server = TestServer::start(dir.path(), &options);
+    let server = server.restart(&options);
     let anonymous = health(&server, "Host: localhost");
     assert_eq!(anonymous["status"], "restricted");
     assert!(!anonymous.to_string().contains("large"), "{anonymous}");
-    let named = health(
-        &server,
-        &format!("Host: localhost\r\nAuthorization: Bearer {key}"),
-    );
+    let named = health(&server, &bearer(key));
     assert_eq!(named["alerts"][0]["queue"], "large");
 }

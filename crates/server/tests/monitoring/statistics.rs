@@ -1,14 +1,16 @@
 //! Counters, rates and the fields that monitoring tools read.
 
 use serde_json::{Value, json};
+use tanda_test_support::{
+    TestServer, certificates::Authority, fila::deliveries, http::basic_auth, wait_until,
+};
 use tanda_wire::fila::enqueue::EnqueueItem;
 
-use super::{blocked::wait_until, delete, started, with_queues};
-use crate::support::{TempDir, TestServer, certificates::Authority, deliveries};
+use super::with_queues;
+use crate::connections::assert_fields;
 
 fn send(server: &TestServer, request: &str, body: &Value) -> Value {
-    let head = format!("{request} HTTP/1.1\r\nHost: localhost");
-    let (status, answer) = server.http_with(&head, &body.to_string());
+    let (status, answer) = server.http(request, "", body);
     assert!(status < 300, "{request}: {status} {answer}");
     answer
 }
@@ -24,13 +26,6 @@ fn publish(server: &TestServer, queue: &str) {
     );
 }
 
-#[track_caller]
-fn assert_fields(actual: &Value, expected: &Value) {
-    for (name, value) in expected.as_object().unwrap() {
-        assert_eq!(&actual[name], value, "{name} in {actual}");
-    }
-}
-
 fn names(page: &Value) -> Vec<&str> {
     let items = page["items"].as_array().unwrap().iter();
     items.map(|it| it["name"].as_str().unwrap()).collect()
@@ -38,7 +33,7 @@ fn names(page: &Value) -> Vec<&str> {
 
 #[test]
 fn deliveries_are_counted_and_the_totals_outlive_their_queue() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     with_queues(&server);
     let (_, waiting) = server.get("/api/queues/%2F/jobs");
     assert!(waiting["oldest_message_age_ms"].is_u64(), "{waiting}");
@@ -59,7 +54,7 @@ fn deliveries_are_counted_and_the_totals_outlive_their_queue() {
         queue["message_bytes"]
     );
     assert_eq!(queue["consumer_details"].as_array().unwrap().len(), 1);
-    assert_eq!(delete(&server, "/api/queues/%2F/jobs"), 204);
+    assert_eq!(server.delete("/api/queues/%2F/jobs"), 204);
     let (_, overview) = server.get("/api/overview");
     assert_fields(&overview["message_stats"], &stats);
     assert_eq!(overview["message_stats"]["confirm"], 2);
@@ -71,7 +66,7 @@ fn deliveries_are_counted_and_the_totals_outlive_their_queue() {
 
 #[test]
 fn fetches_dead_letters_and_unroutable_messages_are_counted() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let arguments = json!({"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"});
     send(&server, "PUT /api/queues/%2F/dead", &json!({}));
     send(
@@ -104,7 +99,7 @@ fn fetches_dead_letters_and_unroutable_messages_are_counted() {
 
 #[test]
 fn a_list_of_several_slices_is_complete_and_sorted() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let queue = |it| json!({"name": format!("q{it:04}"), "vhost": "/", "durable": true});
     let queues: Vec<_> = (0..1100).rev().map(queue).collect();
     send(&server, "POST /api/definitions", &json!({"queues": queues}));
@@ -132,7 +127,7 @@ fn a_list_of_several_slices_is_complete_and_sorted() {
 
 #[test]
 fn a_queue_shows_its_policy() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     send(&server, "PUT /api/queues/%2F/work", &json!({}));
     let definition = json!({"max-length": 5});
     let policy = json!({"pattern": "^work$", "definition": definition});
@@ -146,7 +141,7 @@ fn a_queue_shows_its_policy() {
 
 #[test]
 fn fairness_keys_report_their_deliveries() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     peer.create_queue("jobs");
     for key in ["a", "a", "a", "b"] {
@@ -169,7 +164,7 @@ fn fairness_keys_report_their_deliveries() {
 
 #[test]
 fn tags_decide_what_a_user_may_monitor() {
-    let (_dir, server) = started(&[]);
+    let server = TestServer::start(&[]);
     with_queues(&server);
     for (name, tags) in [("app", "management"), ("mon", "monitoring"), ("non", "")] {
         send(
@@ -181,11 +176,8 @@ fn tags_decide_what_a_user_may_monitor() {
     let all = json!({"configure": ".*", "write": ".*", "read": ".*"});
     send(&server, "PUT /api/permissions/dev/app", &all);
     // Under a service name, a request has only the rights of its login.
-    let get = |login: &str, path: &str| {
-        server.http(&format!("GET {path} HTTP/1.1\r\nHost: broker{login}"))
-    };
-    let [app, mon, non] =
-        ["YXBwOnB3", "bW9uOnB3", "bm9uOnB3"].map(|it| format!("\r\nAuthorization: Basic {it}"));
+    let get = |login: &str, path: &str| server.get_with(path, &format!("Host: broker\n{login}"));
+    let [app, mon, non] = ["app:pw", "mon:pw", "non:pw"].map(basic_auth);
     let stats = "/api/tanda/vhosts/%2F/queues/jobs/stats";
     for path in [
         "/metrics",
@@ -218,7 +210,7 @@ fn tags_decide_what_a_user_may_monitor() {
 
 #[test]
 fn an_alarm_has_an_alert_and_the_history_has_samples() {
-    let (_dir, server) = started(&[("disk.alarm", "1024TiB")]);
+    let server = TestServer::start(&[("disk.alarm", "1024TiB")]);
     wait_until(|| server.get("/api/tanda/health").1["alerts"][0]["resource"] == "disk");
     assert_eq!(server.get("/api/healthchecks/node").1["status"], "failed");
     wait_until(|| server.get("/api/tanda/history").1["samples"][0]["messages"] == 0);
@@ -226,18 +218,7 @@ fn an_alarm_has_an_alert_and_the_history_has_samples() {
 
 #[test]
 fn the_certificate_check_looks_ahead() {
-    let dir = TempDir::new();
-    let files = Authority::new("ours").issue_until(2200).write(dir.path());
-    let mut options: Vec<_> = files.iter().map(|(key, it)| (*key, it.as_str())).collect();
-    let listeners = [
-        "fila_tls",
-        "amqp_tls",
-        "firemq_tls",
-        "amaquet_tls",
-        "http_tls",
-    ];
-    options.extend(listeners.map(|key| (key, "127.0.0.1:0")));
-    let server = TestServer::start(&dir.path().join("data"), &options);
+    let server = TestServer::start_tls(&Authority::new("ours").issue_until(2200), &[]);
     let check = |within: &str| {
         server.get(&format!(
             "/api/health/checks/certificate-expiration/{within}"

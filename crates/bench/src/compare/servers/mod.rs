@@ -54,14 +54,9 @@ impl Servers {
             broker,
             nodes: Vec::new(),
             epmd: None,
-            certificate: None,
+            certificate: (deployment == Deployment::Tls).then(Certificate::create),
             dir,
         };
-        if deployment == Deployment::Tls {
-            let failed =
-                |error| BenchError::Server(format!("cannot create a certificate: {error}"));
-            it.certificate = Some(Certificate::create(&it.dir).map_err(failed)?);
-        }
         let launcher = Launcher {
             dir: &it.dir,
             nodes: if deployment == Deployment::Cluster {

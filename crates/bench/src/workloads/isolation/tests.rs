@@ -1,9 +1,10 @@
 //! Small versions of the scenarios, against a broker in this process.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use tanda_server::Embedded;
+use tanda_test_support::TempDir;
 
 use super::bystander::Bystander;
 use super::scenario::{BACKLOG, Consumers, Header, Scenario};
@@ -15,15 +16,6 @@ const LIMIT_BYTES: u64 = 8 << 20;
 const MESSAGES: u64 = 140_000;
 /// Only a publisher that stays blocked waits this long, and its test fails.
 const BLOCKED_MAX: Duration = Duration::from_secs(20);
-
-/// A data directory that is removed when dropped.
-struct Dir(PathBuf);
-
-impl Drop for Dir {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.0));
-    }
-}
 
 fn start(dir: &Path) -> (Embedded, Endpoints) {
     let broker = Embedded::start_with(&[
@@ -41,10 +33,9 @@ fn start(dir: &Path) -> (Embedded, Endpoints) {
 
 /// Checks that the broker accepts the whole load within its limit, also after a restart, that it
 /// serves the other tenant throughout, and that all messages that are due can be consumed.
-fn assert_isolated(name: &str, scenario: Scenario) -> Load {
-    let name = format!("tanda-isolation-{name}-{}", std::process::id());
-    let dir = Dir(std::env::temp_dir().join(name));
-    let (broker, endpoints) = start(&dir.0);
+fn assert_isolated(scenario: Scenario) -> Load {
+    let dir = TempDir::new();
+    let (broker, endpoints) = start(dir.path());
     let mut tenant = Tenant::declare(endpoints, scenario).unwrap();
     let bystander = Bystander::start(endpoints).unwrap();
     let load = tenant
@@ -62,7 +53,7 @@ fn assert_isolated(name: &str, scenario: Scenario) -> Load {
     }
     tenant.disconnect();
     drop(broker);
-    let (_broker, endpoints) = start(&dir.0);
+    let (_broker, endpoints) = start(dir.path());
     tenant.endpoints = endpoints;
     assert_served(Bystander::start(endpoints).unwrap(), endpoints);
     if scenario.is_persistent && !scenario.is_delayed() {
@@ -96,23 +87,23 @@ fn a_transient_backlog_exceeds_the_limit() {
             is_persistent: false,
             ..BACKLOG
         };
-        assert_isolated("transient", scenario);
+        assert_isolated(scenario);
     }
 }
 
 #[test]
 fn a_backlog_with_equal_delays_exceeds_the_limit() {
-    assert_isolated("equal", backlog(Header::EqualDelay));
+    assert_isolated(backlog(Header::EqualDelay));
 }
 
 #[test]
 fn a_backlog_with_random_delays_exceeds_the_limit() {
-    assert_isolated("random", backlog(Header::RandomDelay));
+    assert_isolated(backlog(Header::RandomDelay));
 }
 
 #[test]
 fn an_ordered_backlog_exceeds_the_limit() {
-    assert_isolated("ordered", backlog(Header::Groups(200)));
+    assert_isolated(backlog(Header::Groups(200)));
 }
 
 #[test]
@@ -121,7 +112,7 @@ fn consumers_that_never_acknowledge_get_a_part_of_the_backlog() {
         consumers: Consumers::Competing(4),
         ..backlog(Header::None)
     };
-    let delivered = assert_isolated("unacked", scenario).delivered;
+    let delivered = assert_isolated(scenario).delivered;
     assert!((1..MESSAGES).contains(&delivered), "{delivered}");
 }
 
@@ -136,7 +127,7 @@ fn a_large_message_reaches_every_consumer() {
             consumers: Consumers::OnePerQueue,
             ..BACKLOG
         };
-        assert_eq!(assert_isolated("large", scenario).delivered, 20);
+        assert_eq!(assert_isolated(scenario).delivered, 20);
     }
 }
 
@@ -150,6 +141,6 @@ fn a_wide_fanout_exceeds_the_limit() {
             queues: 200,
             ..BACKLOG
         };
-        assert_isolated("fanout", scenario);
+        assert_isolated(scenario);
     }
 }

@@ -3,10 +3,11 @@
 mod network;
 mod process;
 
-use std::{net::TcpListener, os::unix::net::UnixDatagram, time::Duration};
+use std::{net::TcpListener, os::unix::net::UnixDatagram};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use tanda_test_support::PATIENCE;
 
 use super::broker::run;
 use process::Home;
@@ -14,9 +15,7 @@ use process::Home;
 const LOCAL: &str = "127.0.0.1";
 
 fn assert_notified(home: &Home, socket: &UnixDatagram, name: &str) {
-    socket
-        .set_read_timeout(Some(Duration::from_secs(60)))
-        .unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let mut states = std::iter::repeat_with(|| {
         let mut buffer = [0; 256];
         let count = socket.recv(&mut buffer).unwrap();
@@ -51,7 +50,7 @@ fn the_service_manager_is_notified_on_an_abstract_socket() {
     use std::os::{linux::net::SocketAddrExt, unix::net::SocketAddr};
 
     let home = Home::new();
-    let name = home.0.to_str().unwrap();
+    let name = home.0.path().to_str().unwrap();
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name).unwrap());
     assert_notified(&home, &socket.unwrap(), &format!("@{name}"));
 }
@@ -107,7 +106,7 @@ fn the_probe_needs_no_credentials() {
     let home = Home::new();
     let broker = home.serve("--auth-enabled true", &[]);
     let response = broker.http(LOCAL, "GET /healthz", "", "");
-    assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("\r\n\r\nok\n"));
+    assert_eq!((response.status, &*response.text), (200, "ok\n"));
     assert_eq!(broker.status(LOCAL, "HEAD /healthz", "wrong:login"), 200);
     assert_eq!(broker.status(LOCAL, "POST /healthz", ""), 405);
     assert_eq!(broker.run(LOCAL, "health --probe").out, "ok\n");
@@ -128,7 +127,7 @@ fn the_probe_fails_once_the_log_has_failed() {
     prlimit(Some(broker.pid()), Resource::Fsize, no_writes).unwrap();
     assert_eq!(broker.run(LOCAL, "queue create orders").code, 1);
     let response = broker.http(LOCAL, "GET /healthz", "", "");
-    assert!(response.starts_with("HTTP/1.1 503") && response.ends_with("\nunavailable\n"));
+    assert_eq!((response.status, &*response.text), (503, "unavailable\n"));
     assert_eq!(broker.run(LOCAL, "health --probe").code, 1);
 }
 

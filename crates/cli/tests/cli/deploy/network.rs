@@ -4,12 +4,12 @@
 use std::{net::Ipv4Addr, process::Command};
 
 use rustix::process::Signal;
+use tanda_test_support::amqp::AmqpPeer;
 
 use super::{
     LOCAL,
     process::{Home, Process},
 };
-use crate::cli::amqp_peer::AmqpPeer;
 
 const PUBLIC: &str = "--bind 0.0.0.0";
 const USER: &str = "RABBITMQ_DEFAULT_USER";
@@ -89,7 +89,7 @@ fn one_command_opens_the_broker_to_one_administrator() {
         r#"{"name": "bad", "grants": [{"kind": "admin", "pattern": ""}]}"#,
     ] {
         let response = broker.http(host, "POST /api/tanda/keys", "admin:s3cret", body);
-        assert!(response.starts_with("HTTP/1.1 400"), "{response}");
+        assert_eq!(response.status, 400, "{response:?}");
     }
     assert!(!ok(&format!("key list --api-key {root}")).contains("bad "));
     broker.stop(Signal::TERM);

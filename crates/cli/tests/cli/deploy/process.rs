@@ -1,30 +1,26 @@
 //! A `tanda serve` process with its own environment, log file and temporary directory.
 
 use std::{
-    collections::BTreeMap,
     fs::{self, File},
-    io::{BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpStream},
-    path::PathBuf,
-    process::{Child, Command, Stdio},
-    time::Duration,
+    process::Command,
 };
 
-use data_encoding::BASE64;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
+use tanda_test_support::{
+    BrokerProcess, LISTENERS, TempDir,
+    http::{self, basic_auth},
+};
 
-use crate::cli::broker::{CommandOutput, new_dir, run, tanda};
-
-pub(super) const LISTENERS: [&str; 5] = ["fila", "amqp", "firemq", "amaquet", "http"];
+use crate::cli::broker::{CommandOutput, run, tanda};
 
 /// The working directory and `TMPDIR` of a broker; removed when dropped.
-pub(super) struct Home(pub(super) PathBuf);
+pub(super) struct Home(pub(super) TempDir);
 
 impl Home {
     pub(super) fn new() -> Self {
-        let path = new_dir();
-        fs::create_dir_all(path.join("tmp")).unwrap();
-        Self(path)
+        let dir = TempDir::new();
+        fs::create_dir(dir.join("tmp")).unwrap();
+        Self(dir)
     }
 
     /// `tanda serve` on free ports of `host`. SIGXFSZ is ignored, so that writes can fail.
@@ -38,7 +34,7 @@ impl Home {
         ]);
         command.arg("serve").args(options.split_whitespace());
         command.args(LISTENERS.map(|name| format!("--{name}={host}:0")));
-        command.current_dir(&self.0).env_clear();
+        command.current_dir(self.0.path()).env_clear();
         command
             .env("TMPDIR", self.0.join("tmp"))
             .envs(env.iter().copied());
@@ -53,22 +49,8 @@ impl Home {
         };
         let mut command = self.command(host, options, env);
         command.stderr(File::create(self.0.join("log")).unwrap());
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let ports = lines.map_while(|line| {
-            let line = line.unwrap();
-            let (name, address) = line.split_once(" listening on ")?;
-            Some((
-                name.to_owned(),
-                address.parse::<SocketAddr>().unwrap().port(),
-            ))
-        });
-        let process = Process {
-            ports: ports.collect(),
-            child,
-        };
-        assert_eq!(process.ports.len(), LISTENERS.len(), "{}", self.log());
-        process
+        let started = BrokerProcess::start(&mut command);
+        Process(started.unwrap_or_else(|error| panic!("{error}: {}", self.log())))
     }
 
     pub(super) fn log(&self) -> String {
@@ -80,25 +62,16 @@ impl Home {
     }
 }
 
-impl Drop for Home {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
-
-/// Killed when dropped.
-pub(super) struct Process {
-    child: Child,
-    ports: BTreeMap<String, u16>,
-}
+/// A broker that clients reach under any address of this machine.
+pub(super) struct Process(BrokerProcess);
 
 impl Process {
     pub(super) fn pid(&self) -> Pid {
-        Pid::from_child(&self.child)
+        Pid::from_child(&self.0.child)
     }
 
     pub(super) fn address(&self, host: &str, listener: &str) -> String {
-        format!("{host}:{}", self.ports[listener])
+        format!("{host}:{}", self.0.address(listener).port())
     }
 
     /// Runs a client command that connects to `host`.
@@ -113,42 +86,23 @@ impl Process {
     }
 
     /// The response to `METHOD PATH` under an unknown `Host`. `login` is empty or `user:password`.
-    pub(super) fn http(&self, host: &str, request: &str, login: &str, body: &str) -> String {
-        let mut stream = TcpStream::connect(self.address(host, "http")).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(60)))
-            .unwrap();
-        let login = match login {
-            "" => String::new(),
-            _ => format!(
-                "Authorization: Basic {}\r\n",
-                BASE64.encode(login.as_bytes())
-            ),
-        };
-        let request = format!(
-            "{request} HTTP/1.1\r\nHost: broker.example\r\nConnection: close\r\n{login}\
-             Content-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
+    pub(super) fn http(
+        &self,
+        host: &str,
+        request: &str,
+        login: &str,
+        body: &str,
+    ) -> http::Response {
+        let mut headers = "Host: broker.example\n".to_owned();
+        headers.extend((!login.is_empty()).then(|| basic_auth(login)));
+        http::send(self.address(host, "http"), request, &headers, body)
     }
 
     pub(super) fn status(&self, host: &str, request: &str, login: &str) -> u16 {
-        self.http(host, request, login, "")[9..12].parse().unwrap()
+        self.http(host, request, login, "").status
     }
 
     pub(super) fn stop(mut self, signal: Signal) {
-        kill_process(self.pid(), signal).unwrap();
-        assert!(self.child.wait().unwrap().success());
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
+        assert!(self.0.stop(signal).success());
     }
 }

@@ -1,8 +1,9 @@
 //! Findings about consumers.
 
+use tanda_test_support::temp_path;
 use tanda_wire::amqp::{Value as Field, basic};
 
-use super::{AmqpPeer, Broker, consume, declare, file, finding, new_dir, peer, short};
+use super::{AmqpPeer, Broker, consume, declare, file, finding, peer, short};
 
 fn prefetch(peer: &mut AmqpPeer, prefetch_count: u16, global: bool) {
     let qos = basic::Qos {
@@ -108,7 +109,7 @@ fn a_standby_consumer_does_not_count_and_the_active_one_is_named() {
 
 #[test]
 fn a_consumer_that_does_not_read_its_socket_is_named() {
-    let broker = Broker::start_with(new_dir(), &["--limits-outbound", "64KiB"]);
+    let broker = Broker::start_with(temp_path(), &["--limits-outbound", "64KiB"]);
     broker.ok("queue create q");
     // Together more than the kernel's socket buffers hold.
     let body = format!(" --file {}", file(&broker, &vec![b'x'; 1 << 20]));
@@ -120,7 +121,7 @@ fn a_consumer_that_does_not_read_its_socket_is_named() {
 
 #[test]
 fn a_consumer_that_waits_for_the_memory_of_unread_deliveries_is_named() {
-    let broker = Broker::start_with(new_dir(), &["--memory-limit", "32MiB"]);
+    let broker = Broker::start_with(temp_path(), &["--memory-limit", "32MiB"]);
     // More than the kernel's socket buffers hold, and than a quarter of the limit.
     let body = file(&broker, &vec![b'x'; 12 << 20]);
     let _peers = [("first", "socket_full"), ("second", "outbound_memory")].map(|(name, code)| {
@@ -136,7 +137,7 @@ fn a_consumer_that_waits_for_the_memory_of_unread_deliveries_is_named() {
 
 #[test]
 fn a_consumer_that_holds_its_share_of_unacknowledged_messages_is_named() {
-    let broker = Broker::start_with(new_dir(), &["--memory-limit", "16MiB"]);
+    let broker = Broker::start_with(temp_path(), &["--memory-limit", "16MiB"]);
     broker.ok("queue create q");
     broker.ok(&format!("send q{}", " x".repeat(7_000)));
     let mut peer = peer(&broker);

@@ -7,12 +7,13 @@ mod waiting;
 use std::{fs, thread::sleep, time::Duration};
 
 use serde_json::Value;
+use tanda_test_support::{
+    amqp::{AmqpPeer, short},
+    temp_path,
+};
 use tanda_wire::amqp::{Table, TableWriter, Value as Field, basic, queue};
 
-use super::{
-    amqp_peer::{AmqpPeer, short},
-    broker::{Broker, TANDA, new_dir, run},
-};
+use super::broker::{Broker, TANDA, run};
 
 const KEY: &str = "0123456789-0123456789-0123456789";
 
@@ -124,7 +125,7 @@ fn advice_runs_for_any_name_and_removes_no_message() {
 
 #[test]
 fn content_and_connections_are_hidden_from_a_caller_without_permission() {
-    let broker = Broker::start_with(new_dir(), &["--auth-bootstrap-apikey", KEY]);
+    let broker = Broker::start_with(temp_path(), &["--auth-bootstrap-apikey", KEY]);
     for line in [
         "user add worker --password pw --tag management",
         "permission set worker .* .* .*",

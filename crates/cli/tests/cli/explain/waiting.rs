@@ -1,8 +1,9 @@
 //! Findings about messages that wait, or that never enter the queue.
 
+use tanda_test_support::temp_path;
 use tanda_wire::amqp::Value as Field;
 
-use super::{Broker, consume, declare, file, finding, follow_advice, new_dir, peer};
+use super::{Broker, consume, declare, file, finding, follow_advice, peer};
 
 #[test]
 fn an_ordering_group_is_named_with_its_key_and_holder() {
@@ -88,7 +89,7 @@ fn a_length_limit_is_reported_once_it_is_reached() {
 
 #[test]
 fn an_alarm_comes_first() {
-    let broker = Broker::start_with(new_dir(), &["--disk-alarm", "1024TiB"]);
+    let broker = Broker::start_with(temp_path(), &["--disk-alarm", "1024TiB"]);
     broker.ok("queue create q");
     let found = finding(&broker, "q", "publishers_blocked", &["disk alarm"]);
     assert_eq!(found["severity"], "critical");

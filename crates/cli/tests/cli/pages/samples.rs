@@ -1,40 +1,27 @@
 //! Every configuration sample in the README and under `docs/` is accepted.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::process::Command;
 
 use tanda_server::config::OPTIONS;
+use tanda_test_support::{TempDir, certificates::Identity, temp_path};
 
 use super::pages;
-use crate::cli::broker::{Broker, new_dir, run, tanda};
+use crate::cli::broker::{Broker, run, tanda};
 
 /// A folder with the files that samples name.
-fn folder() -> PathBuf {
-    let folder = new_dir();
-    fs::create_dir_all(&folder).unwrap();
-    let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    for (name, text) in [
-        ("server.pem", issued.cert.pem()),
-        ("server.key", issued.signing_key.serialize_pem()),
-        ("bootstrap.key", "k".repeat(32)),
-        ("cluster.secret", "s".repeat(32)),
-        ("worker", "pw".to_owned()),
-        (
-            "definitions.json",
-            r#"{"vhosts": [{"name": "/"}]}"#.to_owned(),
-        ),
-    ] {
-        fs::write(folder.join(name), text).unwrap();
-    }
+fn folder() -> TempDir {
+    let folder = TempDir::new();
+    Identity::self_signed().write(&folder, "server");
+    folder.write("bootstrap.key", "k".repeat(32));
+    folder.write("cluster.secret", "s".repeat(32));
+    folder.write("worker", "pw");
+    folder.write("definitions.json", r#"{"vhosts": [{"name": "/"}]}"#);
     folder
 }
 
-fn check_config(folder: &Path, about: &str, prepare: impl FnOnce(&mut Command) -> &mut Command) {
+fn check_config(folder: &TempDir, about: &str, prepare: impl FnOnce(&mut Command) -> &mut Command) {
     let mut command = tanda();
-    prepare(command.arg("check-config").current_dir(folder));
+    prepare(command.arg("check-config").current_dir(folder.path()));
     let ran = run(command, b"");
     assert_eq!(ran.code, 0, "{about}: {}", ran.err);
 }
@@ -42,27 +29,22 @@ fn check_config(folder: &Path, about: &str, prepare: impl FnOnce(&mut Command) -
 #[test]
 fn every_configuration_file_starts_a_broker() {
     let folder = folder();
-    let file = folder.join("sample.toml");
     let mut count = 0;
     for (path, text) in pages() {
         for block in text.split("```toml").skip(1) {
             let (_, block) = block.split_once('\n').unwrap();
             let (sample, _) = block.split_once("```").unwrap();
-            fs::write(
-                &file,
-                sample.replace("/run/secrets", folder.to_str().unwrap()),
-            )
-            .unwrap();
+            let sample = sample.replace("/run/secrets", folder.path().to_str().unwrap());
+            let file = folder.write("sample.toml", sample);
             check_config(&folder, path.to_str().unwrap(), |it| {
                 it.arg("--config").arg(&file)
             });
-            // The flags of the test broker replace the sample's addresses and data directory.
-            Broker::start_with(new_dir(), &["--config", file.to_str().unwrap()]);
+            // The options of the test broker replace the sample's addresses and data directory.
+            Broker::start_with(temp_path(), &["--config", &file]);
             count += 1;
         }
     }
     assert!(count >= 2, "only {count} samples were found");
-    fs::remove_dir_all(folder).unwrap();
 }
 
 #[test]
@@ -82,7 +64,6 @@ fn every_serve_command_is_accepted() {
         }
     }
     assert!(count >= 3, "only {count} commands were found");
-    fs::remove_dir_all(folder).unwrap();
 }
 
 /// Such as `--limits-max-body 64MiB`, `TANDA_LIMITS_MAX_BODY=64MiB` and `auth.guest = false`.
@@ -117,5 +98,4 @@ fn every_setting_in_running_text_is_accepted() {
         }
     }
     assert!(count >= 2, "only {count} settings were found");
-    fs::remove_dir_all(folder).unwrap();
 }

@@ -6,11 +6,11 @@ use tanda_client::{
     ReconnectPolicy,
     fire::{FireClient, Message, Queue},
 };
+use tanda_test_support::amqp::AmqpPeer;
 use tanda_wire::amqp::confirm;
 use tokio::time::sleep;
 
 use super::load::Shared;
-use crate::cli::amqp_peer::AmqpPeer;
 
 const QUEUE: &str = "shared";
 

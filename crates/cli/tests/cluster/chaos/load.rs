@@ -9,13 +9,11 @@ use std::{
     time::Duration,
 };
 
+use tanda_test_support::wait_for;
 use tokio::{runtime::Runtime, task::JoinSet, time::sleep};
 
 use super::{amaquet, exchange, fila};
-use crate::{
-    cluster::harness::{Cluster, wait_for},
-    kill9,
-};
+use crate::{cluster::harness::Cluster, kill9};
 
 const PROTOCOLS: [&str; 4] = ["fila", "amqp", "firemq", "amaquet"];
 

@@ -10,8 +10,10 @@ mod load;
 use std::{thread, time::Duration};
 
 use rustix::process::Signal;
+use tanda_test_support::wait_for;
 
-use super::harness::{Cluster, Cut, wait_for};
+use super::harness::{Cluster, Cut};
+
 pub(super) use load::Load;
 
 #[derive(Clone, Copy, Debug)]

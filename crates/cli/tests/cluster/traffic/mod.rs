@@ -12,13 +12,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub(super) use self::flows::queues;
+use tanda_test_support::{PATIENCE, wait_for};
+
 use self::{
     client::{Client, Controls},
     flows::FLOWS,
     ledger::{Counts, Ledger},
 };
-use super::harness::{Cluster, PATIENCE, wait_for};
+use super::harness::Cluster;
+
+pub(super) use self::flows::queues;
 
 pub(super) struct Traffic {
     controls: Arc<Controls>,

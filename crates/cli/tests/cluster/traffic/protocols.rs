@@ -6,6 +6,7 @@ use tanda_client::{
     Message, ReconnectPolicy,
     fire::{self, FireClient},
 };
+use tanda_test_support::amqp::{AmqpPeer, short};
 use tanda_wire::amqp::{basic, confirm, tx};
 use tokio::{runtime::Builder, time::timeout};
 
@@ -13,7 +14,6 @@ use super::{
     client::{Client, Ended},
     ledger::body,
 };
-use crate::cli::amqp_peer::{AmqpPeer, short};
 
 /// Enough for the full rate when a busy machine takes a second for a round trip.
 const PREFETCH: u16 = 5000;

@@ -10,14 +10,10 @@ mod tls;
 use std::{collections::BTreeSet, env, path::PathBuf, time::Duration};
 
 use serde_json::Value;
+use tanda_test_support::{PATIENCE, amqp::AmqpPeer, wait_for};
 
-use super::{
-    chaos::Load,
-    harness::{Cluster, PATIENCE, wait_for},
-    status::get,
-    traffic::Traffic,
-};
-use crate::cli::{amqp_peer::AmqpPeer, broker::TANDA};
+use super::{chaos::Load, harness::Cluster, status::get, traffic::Traffic};
+use crate::cli::broker::TANDA;
 
 const FINALIZE: &str = "cluster finalize --yes";
 

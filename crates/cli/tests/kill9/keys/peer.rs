@@ -1,6 +1,7 @@
 //! An Amaquet connection that runs one command at a time.
 
 use serde_json::{Value, json};
+use tanda_test_support::PATIENCE;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -44,8 +45,7 @@ impl Peer {
     pub(crate) async fn is_closed(&mut self) -> bool {
         let mut rest = Vec::new();
         let reading = self.stream.read_to_end(&mut rest);
-        let patience = std::time::Duration::from_secs(60);
-        tokio::time::timeout(patience, reading).await.is_ok()
+        tokio::time::timeout(PATIENCE, reading).await.is_ok()
     }
 
     async fn exchange(&mut self, payload: &str) -> std::io::Result<Value> {

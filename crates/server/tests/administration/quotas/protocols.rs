@@ -1,24 +1,21 @@
 //! One API key or user on all protocols, which share its quota.
 
-use std::io::Write;
-
 use serde_json::json;
 use tanda_client::fire;
+use tanda_test_support::{
+    amaquet::{AUTH, Peer as Amaquet, of_text},
+    amqp::{AmqpPeer, short},
+    fila::{
+        self, CREATE_QUEUE, ENQUEUE, Frame, HANDSHAKE, HANDSHAKE_OK, Peer, api_keys::handshake,
+    },
+    wait_until,
+};
 use tanda_wire::{
-    amqp::{Properties, basic, channel, confirm, connection, encode, queue},
+    amqp::{PropertyValues, channel, confirm, connection, queue},
     fila::ErrorCode,
 };
 
-use crate::{
-    administration::{Api, ROOT_KEY, everything},
-    amaquet::peer::{AUTH, Peer as Amaquet, of_text},
-    connections::amqp::{Client, short},
-    monitoring::blocked::wait_until,
-    support::{
-        self, CREATE_QUEUE, ENQUEUE, Frame, HANDSHAKE, HANDSHAKE_OK, Peer, TestServer,
-        api_keys::handshake,
-    },
-};
+use crate::administration::{Api, ROOT_KEY, everything};
 
 struct Tenant {
     api: Api,
@@ -66,11 +63,8 @@ impl Tenant {
         (peer, reply.payload.to_string())
     }
 
-    fn amqp(&self) -> Client {
-        let mut client = Client::log_in(&self.api.server, "key", &self.secret);
-        client.expect("OpenOk");
-        client.ask(1, channel::Open {}, "OpenOk");
-        client
+    fn amqp(&self) -> AmqpPeer {
+        log_in(&self.api, "key", &self.secret).unwrap()
     }
 
     fn fire(&self) -> Result<fire::FireClient, String> {
@@ -92,12 +86,10 @@ impl Tenant {
         self.http("POST exchanges/%2F/amq.default/publish", &message)
     }
 
-    fn restart(self) -> Self {
-        let Api { server, _dir: dir } = self.api;
-        server.stop();
-        let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", ROOT_KEY)]);
-        let api = Api { server, _dir: dir };
-        Self { api, ..self }
+    fn restart(mut self) -> Self {
+        let options = [("auth.bootstrap_apikey", ROOT_KEY)];
+        self.api.server = self.api.server.restart(&options);
+        self
     }
 }
 
@@ -112,14 +104,12 @@ fn assert_fila_error(frame: &Frame, code: ErrorCode, text: &str) {
     assert_has(&String::from_utf8_lossy(&frame.body), text);
 }
 
-fn amqp_publish(client: &mut Client, count: usize) {
-    let publish = basic::Publish {
-        routing_key: short("jobs"),
-        ..basic::Publish::default()
-    };
-    let (mut out, properties) = (Vec::new(), Properties::decode(&[0, 0]).unwrap());
-    encode::write_content(&mut out, 1, &publish, properties, b"x", 4096);
-    client.socket.write_all(&out.repeat(count)).unwrap();
+fn log_in(api: &Api, user: &str, password: &str) -> Result<AmqpPeer, String> {
+    AmqpPeer::open(&api.server.address("amqp").to_string(), user, password)
+}
+
+fn amqp_publish(peer: &mut AmqpPeer) {
+    peer.publish_with("", "jobs", PropertyValues::default(), b"x");
 }
 
 fn push(count: usize) -> serde_json::Value {
@@ -143,7 +133,8 @@ fn connections_of_all_protocols_count_until_they_end() {
         assert_fila_error(&t.fila().1, ErrorCode::ChannelFull, text);
         assert_has(&t.amaquet().1, text);
         assert_has(&t.fire().unwrap_err(), text);
-        let refusal = Client::log_in(&t.api.server, "key", &t.secret).expect(text);
+        let refusal = log_in(&t.api, "key", &t.secret).unwrap_err();
+        assert_has(&refusal, text);
         assert_has(&refusal, "reply_code: 530");
         drop(open);
         wait_until(|| t.usage("max-connections").0 == 0);
@@ -158,7 +149,7 @@ fn a_channel_limit_applies_to_the_open_connections_of_a_user() {
     let api = Api::start();
     api.put("users/u", &json!({"password": "u"}));
     api.put("permissions/%2F/u", &everything());
-    let [mut first, mut second] = [0; 2].map(|_| Client::open(&api.server, "u"));
+    let [mut first, mut second] = [0; 2].map(|_| log_in(&api, "u", "u").unwrap());
     api.limit("user-limits/u/max-channels", 2);
     // A channel that the broker closes frees its place as well.
     let missing = queue::Declare {
@@ -180,7 +171,7 @@ fn a_channel_limit_applies_to_the_open_connections_of_a_user() {
 #[test]
 fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
     let t = Tenant::start();
-    t.amqp().fill(1, b"x");
+    t.amqp().fill("jobs", 1, b"x");
     t.fila().0.create_queue("fila");
     t.amaquet()
         .0
@@ -202,7 +193,7 @@ fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
 
     let text = "(5) is reached, with 5 in use";
     let (mut fila, mut amaquet, mut amqp) = (t.fila().0, t.amaquet().0, t.amqp());
-    fila.send(CREATE_QUEUE, 1, &support::create_queue("more"));
+    fila.send(CREATE_QUEUE, 1, &fila::create_queue("more"));
     assert_fila_error(&fila.answer(), ErrorCode::InvalidConfigValue, text);
     let refused = amaquet.try_run("queue.create", json!({"queue": "more"}));
     assert_has(&refused.payload.to_string(), text);
@@ -214,7 +205,7 @@ fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
     t.api.put("queues/%2F/of-another-key", &json!({}));
 
     let text = "(1006) would be exceeded, with 1006 stored";
-    fila.send(ENQUEUE, 2, &support::enqueue("jobs", &[b"x"]));
+    fila.send(ENQUEUE, 2, &fila::enqueue("jobs", &[b"x"]));
     assert_fila_error(&fila.answer(), ErrorCode::ChannelFull, text);
     assert_has(&amaquet.run("queue.push", push(1)).to_string(), text);
     let (status, body) = t.http_publish();
@@ -223,11 +214,11 @@ fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
     let refused = t.runtime.block_on(fire.publish(message));
     assert_has(&refused.unwrap_err().to_string(), text);
     let mut amqp = t.amqp();
-    amqp_publish(&mut amqp, 1);
+    amqp_publish(&mut amqp);
     amqp.expect(text);
     let mut amqp = t.amqp();
     amqp.ask(1, confirm::Select { no_wait: false }, "SelectOk");
-    amqp_publish(&mut amqp, 1);
+    amqp_publish(&mut amqp);
     amqp.expect("Nack");
     assert_eq!(t.usage("max-stored-bytes"), (1006, 6));
     let explanation = t.api.get("tanda/queues/jobs/explain");
@@ -244,7 +235,7 @@ fn a_rate_pauses_amqp_and_firemq_without_loss_and_refuses_the_others() {
     let (mut fila, mut amaquet) = (t.fila().0, t.amaquet().0);
     t.limit("max-publish-rate", 1000);
     // The declaration after the messages is answered only when all are stored.
-    amqp.fill(1300, b"x");
+    amqp.fill("jobs", 1300, b"x");
     t.limit("max-publish-rate", 5);
     for _ in 0..7 {
         let message = fire::Message::to("", "jobs").body("x");
@@ -267,11 +258,11 @@ fn a_rate_pauses_amqp_and_firemq_without_loss_and_refuses_the_others() {
 
     t.limit("max-publish-rate", 0);
     let text = "(0 per second) is reached";
-    fila.send(ENQUEUE, 2, &support::enqueue("jobs", &[b"x"]));
+    fila.send(ENQUEUE, 2, &fila::enqueue("jobs", &[b"x"]));
     assert_fila_error(&fila.answer(), ErrorCode::ChannelFull, text);
     assert_eq!(amaquet.try_run("queue.push", push(1)).code(), "OVERLOADED");
     let (status, body) = t.http_publish();
     assert!(status == 429 && body.contains(text), "{body}");
-    amqp_publish(&mut amqp, 1);
+    amqp_publish(&mut amqp);
     amqp.expect(text);
 }

@@ -1,16 +1,8 @@
 //! Test certificates, and TLS clients that verify and present them.
 
-#![allow(
-    clippy::allow_attributes,
-    dead_code,
-    unreachable_pub,
-    reason = "helpers of tests; each test file uses a part, so `expect` would fail in some"
-)]
-
 use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
-    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -23,7 +15,7 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 
-use crate::support::{Peer, dial};
+use crate::{FREE_PORT, LISTENERS, TempDir, dial, fila::Peer};
 
 /// A certificate authority.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -77,14 +69,7 @@ impl Authority {
 
     /// A client that trusts this CA.
     pub fn client(&self) -> Client {
-        let certificate = CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap();
-        let mut roots = RootCertStore::empty();
-        roots.add(certificate).unwrap();
-        Client {
-            roots,
-            versions: rustls::DEFAULT_VERSIONS,
-            identity: None,
-        }
+        Client::trusting(&self.pem())
     }
 }
 
@@ -112,21 +97,29 @@ pub fn login_by_certificate(mut stream: TlsStream) -> Option<Vec<u8>> {
 }
 
 impl Identity {
-    /// Writes both files; returns the options that name them.
-    pub fn write(&self, dir: &Path) -> [(&'static str, String); 2] {
-        let certificate = write(dir, "server.pem", &self.certificate);
-        let key = write(dir, "server.key", &self.key);
-        [("tls.certificate", certificate), ("tls.key", key)]
+    /// A certificate for 127.0.0.1 that a client can trust directly.
+    pub fn self_signed() -> Self {
+        let created = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        Self {
+            certificate: created.cert.pem(),
+            key: created.signing_key.serialize_pem(),
+        }
     }
-}
 
-/// Writes a file atomically.
-pub fn write(dir: &Path, name: &str, text: &str) -> String {
-    let path = dir.join(name);
-    let fresh: PathBuf = dir.join(format!("{name}.new"));
-    std::fs::write(&fresh, text).unwrap();
-    std::fs::rename(&fresh, &path).unwrap();
-    path.display().to_string()
+    /// Writes `NAME.pem` and `NAME.key`, and returns their paths.
+    pub fn write(&self, dir: &TempDir, name: &str) -> [String; 2] {
+        let certificate = dir.write(&format!("{name}.pem"), &self.certificate);
+        [certificate, dir.write(&format!("{name}.key"), &self.key)]
+    }
+
+    /// Writes `server.pem` and `server.key`, and returns the flags for TLS on free ports.
+    pub fn serve_flags(&self, dir: &TempDir) -> Vec<String> {
+        let [certificate, key] = self.write(dir, "server");
+        let mut flags = Vec::from(LISTENERS.map(|name| format!("--{name}-tls={FREE_PORT}")));
+        flags.push(format!("--tls-certificate={certificate}"));
+        flags.push(format!("--tls-key={key}"));
+        flags
+    }
 }
 
 /// A TLS client configuration.
@@ -140,6 +133,18 @@ pub struct Client {
 pub type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 
 impl Client {
+    /// A client that trusts only this certificate.
+    pub fn trusting(pem: &str) -> Self {
+        let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add(certificate).unwrap();
+        Self {
+            roots,
+            versions: rustls::DEFAULT_VERSIONS,
+            identity: None,
+        }
+    }
+
     pub fn speaking(mut self, versions: &'static [&'static SupportedProtocolVersion]) -> Self {
         self.versions = versions;
         self
@@ -150,14 +155,13 @@ impl Client {
         self
     }
 
-    /// A stream whose first read or write performs the handshake.
-    pub fn stream(&self, addr: SocketAddr) -> TlsStream {
+    pub fn config(&self) -> Arc<ClientConfig> {
         let provider = Arc::new(ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(self.versions)
             .unwrap()
             .with_root_certificates(self.roots.clone());
-        let config = match &self.identity {
+        Arc::new(match &self.identity {
             None => builder.with_no_client_auth(),
             Some(identity) => {
                 let chain = CertificateDer::from_pem_slice(identity.certificate.as_bytes());
@@ -166,19 +170,20 @@ impl Client {
                     .with_client_auth_cert(vec![chain.unwrap()], key)
                     .unwrap()
             }
-        };
+        })
+    }
+
+    /// A stream whose first read or write performs the handshake.
+    pub fn stream(&self, addr: SocketAddr) -> TlsStream {
         let name = ServerName::try_from("localhost").unwrap();
-        let connection = ClientConnection::new(Arc::new(config), name).unwrap();
+        let connection = ClientConnection::new(self.config(), name).unwrap();
         StreamOwned::new(connection, dial(addr))
     }
 
     /// A connection after the TLS and Fila handshakes.
     pub fn connect(&self, addr: SocketAddr) -> Peer<TlsStream> {
-        let mut peer = Peer {
-            stream: self.stream(addr),
-        };
-        peer.handshake();
-        peer
+        let stream = self.stream(addr);
+        Peer { stream }.handshake().unwrap()
     }
 
     /// The connection error. Panics if the connection succeeds.

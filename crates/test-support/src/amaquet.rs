@@ -8,42 +8,42 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::support::{self, TestServer};
+use crate::{TestServer, dial, socket::read_header};
 
-pub(crate) const COMMAND: u16 = 1;
-pub(crate) const HELLO: u16 = 2;
-pub(crate) const AUTH: u16 = 3;
-pub(crate) const SUBSCRIBE: u16 = 4;
-pub(crate) const UNSUBSCRIBE: u16 = 5;
-pub(crate) const CANCEL: u16 = 6;
+pub const COMMAND: u16 = 1;
+pub const HELLO: u16 = 2;
+pub const AUTH: u16 = 3;
+pub const SUBSCRIBE: u16 = 4;
+pub const UNSUBSCRIBE: u16 = 5;
+pub const CANCEL: u16 = 6;
 
-pub(crate) const RESPONSE: u8 = 2;
-pub(crate) const EVENT: u8 = 3;
+pub const RESPONSE: u8 = 2;
+pub const EVENT: u8 = 3;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Frame {
-    pub(crate) kind: u8,
-    pub(crate) opcode: u16,
-    pub(crate) id: u64,
-    pub(crate) payload: Value,
+pub struct Frame {
+    pub kind: u8,
+    pub opcode: u16,
+    pub id: u64,
+    pub payload: Value,
 }
 
-pub(crate) struct Peer<S = TcpStream> {
-    pub(crate) stream: S,
+pub struct Peer<S = TcpStream> {
+    pub stream: S,
     /// Frames received while waiting for another one.
     buffered: VecDeque<Frame>,
     last_id: u64,
 }
 
 /// Encodes a request.
-pub(crate) fn request(opcode: u16, id: u64, payload: &[u8]) -> Vec<u8> {
+pub fn request(opcode: u16, id: u64, payload: &[u8]) -> Vec<u8> {
     let mut bytes = header(opcode, id, u32::try_from(payload.len()).unwrap());
     bytes.extend(payload);
     bytes
 }
 
 /// Encodes a request header that declares `payload_bytes`.
-pub(crate) fn header(opcode: u16, id: u64, payload_bytes: u32) -> Vec<u8> {
+pub fn header(opcode: u16, id: u64, payload_bytes: u32) -> Vec<u8> {
     let mut bytes = b"AMQT\x01\x01\0\0".to_vec();
     bytes.extend(opcode.to_be_bytes());
     bytes.extend([0, 0]);
@@ -53,23 +53,23 @@ pub(crate) fn header(opcode: u16, id: u64, payload_bytes: u32) -> Vec<u8> {
 }
 
 /// Builds a command's payload from its name and arguments.
-pub(crate) fn command(name: &str, mut arguments: Value) -> Value {
+pub fn command(name: &str, mut arguments: Value) -> Value {
     arguments["command"] = json!(name);
     arguments
 }
 
 /// A `json` payload.
-pub(crate) fn of_json(data: &Value) -> Value {
+pub fn of_json(data: &Value) -> Value {
     json!({"type": "json", "data": data})
 }
 
 /// A `text` payload.
-pub(crate) fn of_text(data: &str) -> Value {
+pub fn of_text(data: &str) -> Value {
     json!({"type": "text", "data": data})
 }
 
 /// The names of an object's fields, sorted.
-pub(crate) fn fields(object: &Value) -> Vec<&str> {
+pub fn fields(object: &Value) -> Vec<&str> {
     let mut names: Vec<&str> = object.as_object().unwrap().keys().map(|it| &**it).collect();
     names.sort_unstable();
     names
@@ -77,14 +77,14 @@ pub(crate) fn fields(object: &Value) -> Vec<&str> {
 
 impl Frame {
     /// The result of a successful response.
-    pub(crate) fn result(&self) -> &Value {
+    pub fn result(&self) -> &Value {
         assert_eq!(self.kind, RESPONSE, "{self:?}");
         assert_eq!(self.payload["ok"], true, "{self:?}");
         &self.payload["result"]
     }
 
     /// The code of an error response.
-    pub(crate) fn code(&self) -> &str {
+    pub fn code(&self) -> &str {
         assert_eq!(self.kind, RESPONSE, "{self:?}");
         assert_eq!(self.payload["ok"], false, "{self:?}");
         let error = &self.payload["error"];
@@ -94,21 +94,21 @@ impl Frame {
 }
 
 impl Peer {
-    pub(crate) fn dial(addr: SocketAddr) -> Self {
-        Self::over(support::dial(addr))
+    pub fn dial(addr: SocketAddr) -> Self {
+        Self::over(dial(addr))
     }
 
-    pub(crate) fn of(server: &TestServer) -> Self {
+    pub fn of(server: &TestServer) -> Self {
         Self::dial(server.address("amaquet"))
     }
 
-    pub(crate) fn half_close(&self) {
+    pub fn half_close(&self) {
         self.stream.shutdown(Shutdown::Write).unwrap();
     }
 }
 
 impl<S: Read + Write> Peer<S> {
-    pub(crate) const fn over(stream: S) -> Self {
+    pub const fn over(stream: S) -> Self {
         Self {
             stream,
             buffered: VecDeque::new(),
@@ -116,27 +116,27 @@ impl<S: Read + Write> Peer<S> {
         }
     }
 
-    pub(crate) fn send(&mut self, opcode: u16, id: u64, payload: &Value) {
+    pub fn send(&mut self, opcode: u16, id: u64, payload: &Value) {
         let payload = payload.to_string();
         self.send_bytes(&request(opcode, id, payload.as_bytes()));
     }
 
-    pub(crate) fn send_bytes(&mut self, bytes: &[u8]) {
+    pub fn send_bytes(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).unwrap();
     }
 
     /// Sends a command without waiting for its response.
-    pub(crate) fn begin(&mut self, id: u64, name: &str, arguments: Value) {
+    pub fn begin(&mut self, id: u64, name: &str, arguments: Value) {
         self.send(COMMAND, id, &command(name, arguments));
     }
 
     /// The next frame; panics when the connection ends.
-    pub(crate) fn receive(&mut self) -> Frame {
+    pub fn receive(&mut self) -> Frame {
         self.try_receive().expect("the connection ended")
     }
 
     /// The next frame; `None` when the connection ended.
-    pub(crate) fn try_receive(&mut self) -> Option<Frame> {
+    pub fn try_receive(&mut self) -> Option<Frame> {
         if let Some(frame) = self.buffered.pop_front() {
             return Some(frame);
         }
@@ -144,12 +144,7 @@ impl<S: Read + Write> Peer<S> {
     }
 
     fn read_frame(&mut self) -> Option<Frame> {
-        let mut head = [0; 24];
-        if let Err(error) = self.stream.read_exact(&mut head) {
-            let hangs = error.kind() == std::io::ErrorKind::WouldBlock;
-            assert!(!hangs, "nothing came, and the connection did not end");
-            return None;
-        }
+        let head: [u8; 24] = read_header(&mut self.stream)?;
         assert_eq!(&head[..5], b"AMQT\x01", "{head:?}");
         assert_eq!(&head[6..8], [0, 0], "flags");
         assert_eq!(&head[10..12], [0, 0], "reserved");
@@ -164,7 +159,7 @@ impl<S: Read + Write> Peer<S> {
     }
 
     /// The response to request `id`. Events and other responses are buffered.
-    pub(crate) fn answer(&mut self, id: u64) -> Frame {
+    pub fn answer(&mut self, id: u64) -> Frame {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == RESPONSE;
         if let Some(at) = self.buffered.iter().position(is_it) {
             return self.buffered.remove(at).unwrap();
@@ -179,7 +174,7 @@ impl<S: Read + Write> Peer<S> {
     }
 
     /// The next event of subscription `id`.
-    pub(crate) fn event(&mut self, id: u64) -> Value {
+    pub fn event(&mut self, id: u64) -> Value {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == EVENT;
         if let Some(at) = self.buffered.iter().position(is_it) {
             return self.buffered.remove(at).unwrap().payload;
@@ -195,7 +190,7 @@ impl<S: Read + Write> Peer<S> {
     }
 
     /// Sends a request with a fresh ID and returns its response.
-    pub(crate) fn ask(&mut self, opcode: u16, payload: &Value) -> Frame {
+    pub fn ask(&mut self, opcode: u16, payload: &Value) -> Frame {
         self.last_id += 1;
         let id = self.last_id;
         self.send(opcode, id, payload);
@@ -204,22 +199,22 @@ impl<S: Read + Write> Peer<S> {
         answer
     }
 
-    pub(crate) fn try_run(&mut self, name: &str, arguments: Value) -> Frame {
+    pub fn try_run(&mut self, name: &str, arguments: Value) -> Frame {
         self.ask(COMMAND, &command(name, arguments))
     }
 
     /// Runs a command that must succeed, and returns its result.
-    pub(crate) fn run(&mut self, name: &str, arguments: Value) -> Value {
+    pub fn run(&mut self, name: &str, arguments: Value) -> Value {
         self.try_run(name, arguments).result().clone()
     }
 
     /// Runs a command that must fail, and returns its error code.
-    pub(crate) fn fail(&mut self, name: &str, arguments: Value) -> String {
+    pub fn fail(&mut self, name: &str, arguments: Value) -> String {
         self.try_run(name, arguments).code().to_owned()
     }
 
     /// Reads until the server closes the connection, and returns the remaining frames.
-    pub(crate) fn rest(&mut self) -> Vec<Frame> {
+    pub fn rest(&mut self) -> Vec<Frame> {
         std::iter::from_fn(|| self.try_receive()).collect()
     }
 }

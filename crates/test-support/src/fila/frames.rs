@@ -1,12 +1,5 @@
 //! Encodes and decodes frame bodies with the codec.
 
-#![allow(
-    clippy::allow_attributes,
-    dead_code,
-    unreachable_pub,
-    reason = "helpers of tests; each test file uses a part, so `expect` would fail in some"
-)]
-
 use std::io::{Read, Write};
 
 use tanda_wire::{
@@ -20,7 +13,7 @@ use tanda_wire::{
     },
 };
 
-use crate::support::{Frame, Peer};
+use crate::fila::{Frame, Peer};
 
 /// Encodes a frame body.
 pub fn bytes<'a, B: Body<'a>>(body: &B) -> Vec<u8> {

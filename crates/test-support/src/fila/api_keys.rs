@@ -1,13 +1,9 @@
 //! Manages API keys over Fila.
 
-#![allow(
-    clippy::allow_attributes,
-    dead_code,
-    unreachable_pub,
-    reason = "helpers of tests; each test file uses a part, so `expect` would fail in some"
-)]
-
-use crate::support::{Frame, HANDSHAKE, HANDSHAKE_OK, Peer, TestServer, string};
+use crate::{
+    TestServer,
+    fila::{Frame, HANDSHAKE, HANDSHAKE_OK, Peer, string},
+};
 
 const CREATE_KEY: u8 = 0xED;
 pub const REVOKE_KEY: u8 = 0xEB;
