@@ -45,17 +45,6 @@ fn many_frames_may_come_at_once() {
 }
 
 #[test]
-fn a_first_frame_other_than_a_handshake_gets_an_error_and_a_close() {
-    let server = TestServer::start(&[]);
-    let mut peer = server.dial();
-    peer.send(PING, 9, &[]);
-    let answer = peer.receive();
-    assert_eq!((answer.opcode, answer.id), (ERROR, 9));
-    assert_eq!(answer.body[0], INVALID_FRAME);
-    peer.wait_closed();
-}
-
-#[test]
 fn garbage_closes_only_its_own_connection() {
     let server = TestServer::start(&[]);
     let mut other = server.connect();

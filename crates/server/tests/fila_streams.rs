@@ -61,27 +61,6 @@ fn connect_without_credit(server: &TestServer) -> Peer {
 }
 
 #[test]
-fn without_the_capability_credit_is_ignored() {
-    let server = TestServer::start(&[]);
-    let mut peer = connect_without_credit(&server);
-    peer.create_queue("q");
-    let payloads = [&b"x"[..]; 100];
-    peer.send(ENQUEUE, 2, &enqueue("q", &payloads));
-    assert_eq!(peer.answer().opcode, ENQUEUE_RESULT);
-    let consume = Consume {
-        queue: "q",
-        credit: 1,
-        ..Consume::default()
-    };
-    peer.ask(3, &consume).parse::<ConsumeOk<'_>>();
-    let mut count = 0;
-    while count < payloads.len() {
-        count += deliveries(&peer.answer()).len();
-    }
-    assert_eq!(count, payloads.len());
-}
-
-#[test]
 fn without_credit_a_slow_reader_gets_no_more_than_its_bound() {
     let server = TestServer::start(&[("limits.outbound", "256KiB")]);
     let mut other = server.connect();

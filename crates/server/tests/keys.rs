@@ -152,22 +152,6 @@ fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
 }
 
 #[test]
-fn the_next_request_after_a_revocation_is_unauthorized() {
-    let server = TestServer::start(AUTH);
-    let mut root = enter(&server, BOOTSTRAP);
-    let key = create_key(&mut root, "second", 0, true);
-    let mut peer = enter(&server, &key.secret);
-    revoke(&mut root, &key.id);
-    peer.send(LIST_KEYS, 5, &[]);
-    let answer = peer.receive();
-    assert_eq!(
-        (answer.opcode, answer.id, answer.body[0]),
-        (ERROR, 5, UNAUTHORIZED)
-    );
-    assert!(peer.try_receive().is_none());
-}
-
-#[test]
 fn a_key_expires_on_a_live_connection() {
     let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);

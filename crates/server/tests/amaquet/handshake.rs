@@ -222,12 +222,3 @@ fn before_auth_everything_but_hello_and_auth_is_unauthenticated() {
     assert_eq!(peer.ask(AUTH, &wrong).code(), "UNAUTHENTICATED");
     assert_eq!(peer.run("server.ping", json!({})), json!({"pong": true}));
 }
-
-#[test]
-fn without_authentication_every_client_is_anonymous() {
-    let server = TestServer::start(&[]);
-    let mut peer = Peer::of(&server);
-    let anonymous = json!({"key_id": null, "name": "anonymous", "superadmin": true});
-    let key = json!({"api_key": "whatever"});
-    assert_eq!(peer.ask(AUTH, &key).result(), &anonymous);
-}

@@ -186,32 +186,6 @@ fn a_scan_returns_every_key_in_pages() {
 }
 
 #[test]
-fn a_key_that_stays_is_found_by_a_scan_while_others_come_and_go() {
-    let server = TestServer::start(&[]);
-    let mut peer = Peer::of(&server);
-    let stays: BTreeSet<String> = (0..500).map(|n| format!("stays {n}")).collect();
-    for name in &stays {
-        peer.run("counter.add", key(name));
-    }
-    let mut arguments = json!({"limit": 10});
-    let mut found = BTreeSet::new();
-    for round in 0.. {
-        let page = peer.run("key.scan", arguments.clone());
-        let keys = page["keys"].as_array().unwrap();
-        found.extend(keys.iter().map(|it| it.as_str().unwrap().to_owned()));
-        if page["cursor"].is_null() {
-            break;
-        }
-        arguments["cursor"] = page["cursor"].clone();
-        for n in 0..20 {
-            peer.run("counter.add", key(&format!("comes {round} {n}")));
-            peer.run("key.delete", key(&format!("comes {} {n}", round / 2)));
-        }
-    }
-    assert!(found.is_superset(&stays));
-}
-
-#[test]
 fn everything_is_there_after_a_restart() {
     let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);

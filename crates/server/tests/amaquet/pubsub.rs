@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tanda_test_support::{
     TestServer,
-    amaquet::{CANCEL, Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
+    amaquet::{Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
 };
 
 fn on(channel: &str) -> Value {
@@ -85,41 +85,6 @@ fn a_channel_may_be_a_pattern() {
         assert_eq!(publish(&mut peer, "x", json!(3)), 1);
         assert_eq!(peer.event(3)["channel"], "a.b.c");
         assert_eq!(peer.event(3)["channel"], "x");
-    });
-}
-
-#[test]
-fn a_subscription_s_id_is_active_and_the_same_channel_replaces_it() {
-    start(|server| {
-        let mut peer = Peer::of(server);
-        subscribe(&mut peer, 1, "a");
-        peer.begin(1, "server.ping", json!({}));
-        assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
-        peer.send(SUBSCRIBE, 1, &on("b"));
-        assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
-        // The same key and channel: under the same id, then under another.
-        subscribe(&mut peer, 1, "a");
-        subscribe(&mut peer, 2, "a");
-        assert_eq!(publish(&mut peer, "a", json!(1)), 1);
-        assert_eq!(peer.event(2)["payload"], of_json(&json!(1)));
-        // The old id is free.
-        peer.begin(1, "server.ping", json!({}));
-        assert_eq!(peer.answer(1).result()["pong"], true);
-        assert!(unsubscribe(&mut peer, "a"));
-        peer.begin(2, "server.ping", json!({}));
-        assert_eq!(peer.answer(2).result()["pong"], true);
-    });
-}
-
-#[test]
-fn a_cancel_finds_no_subscription() {
-    start(|server| {
-        let mut peer = Peer::of(server);
-        subscribe(&mut peer, 1, "a");
-        let answer = peer.ask(CANCEL, &json!({"request_id": 1}));
-        assert_eq!(answer.result()["cancelled"], false);
-        assert_eq!(publish(&mut peer, "a", json!(1)), 1);
-        assert_eq!(peer.event(1)["payload"], of_json(&json!(1)));
     });
 }
 

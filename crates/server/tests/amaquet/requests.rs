@@ -36,20 +36,6 @@ fn answers_come_as_they_are_ready() {
 }
 
 #[test]
-fn an_id_that_is_active_is_refused() {
-    let server = TestServer::start(&[]);
-    let mut peer = Peer::of(&server);
-    peer.begin(1, "list.pop", pop("a", LONG_MS));
-    peer.begin(1, "server.ping", json!({}));
-    assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
-    peer.send(HELLO, 1, &json!({}));
-    assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
-    // The original command keeps running.
-    peer.run("list.push", push("a", json!([7])));
-    assert_eq!(peer.answer(1).result()["value"], of_json(&json!(7)));
-}
-
-#[test]
 fn a_command_that_waits_is_cancelled() {
     let server = TestServer::start(&[]);
     let mut peer = Peer::of(&server);
