@@ -186,271 +186,87 @@ fn further_seeds_hold_every_invariant() {
     }
 }
 
-/// The invariants that the first seeds violate with this canary.
-fn found(canary: Canary) -> Vec<&'static str> {
-    let options = Options {
-        canary,
-        ..Options::default()
-    };
-    let runs = (0..20).filter_map(|seed| run(seed, &options).err());
-    runs.map(|failure| {
-        let text = failure.to_string();
-        assert!(
-            text.starts_with(&format!("seed {}", failure.seed)),
-            "{text}"
-        );
-        failure.invariant
-    })
-    .collect()
-}
-
-#[test]
-fn effects_released_before_their_records_are_on_disk_are_found() {
-    let found = found(Canary::SyncLies);
-    assert!(found.len() >= 3, "{found:?}");
-}
-
-#[test]
-fn a_restart_from_a_wrong_wall_clock_is_found() {
-    assert!(!found(Canary::IgnoredAnchor).is_empty());
-}
-
-#[test]
-fn writes_that_never_reach_the_disk_are_found() {
-    let found = found(Canary::LostWrites);
-    assert!(found.len() >= 3, "{found:?}");
-}
-
-#[test]
-fn deliveries_repeated_by_the_server_are_found() {
-    let found = found(Canary::RepeatedDelivery);
-    assert!(
-        found.contains(&"attempts are counted and limited"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn acks_that_are_answered_and_forgotten_are_found() {
-    let found = found(Canary::ForgottenAcks);
-    assert!(found.contains(&"acked stays gone"), "{found:?}");
-}
-
-#[test]
-fn late_settlements_are_found() {
-    let options = Options {
-        canary: Canary::LateSettlements,
-        ..Options::default()
-    };
-    let found = (0..200).find_map(|seed| run(seed, &options).err());
-    assert_eq!(found.unwrap().invariant, "an ended lease settles no other");
-}
-
-#[test]
-fn messages_that_are_confirmed_and_forgotten_are_found() {
-    let found = found(Canary::ForgottenMessages);
-    assert!(!found.is_empty(), "{found:?}");
-}
-
-#[test]
-fn snapshots_that_name_unsynced_pages_are_found() {
-    let found = found(Canary::UnsyncedPages);
-    assert!(!found.is_empty(), "{found:?}");
-}
-
-#[test]
-fn unsynced_snapshots_are_found() {
-    let found = found(Canary::UnsyncedSnapshots);
-    assert!(found.contains(&"the broker recovers"), "{found:?}");
-}
-
-#[test]
-fn pages_written_over_others_are_found() {
-    let found = found(Canary::ReusedSlot);
-    assert!(!found.is_empty(), "{found:?}");
-}
-
-#[test]
-fn deliveries_that_come_too_fast_for_their_reader_are_found() {
-    let found = found(Canary::DrainedEarly);
-    assert!(
-        found.contains(&"a slow reader costs bounded memory"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn undetected_dead_peers_are_found() {
-    let found = found(Canary::NoTimers);
-    assert!(
-        found.contains(&"a peer that is gone is noticed"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn purges_that_are_answered_and_forgotten_are_found() {
-    let found = found(Canary::ForgottenPurges);
-    assert!(found.contains(&"a purge is exact"), "{found:?}");
-}
-
-#[test]
-fn backups_with_gaps_are_found() {
-    let found = found(Canary::BackupGaps);
-    assert!(found.contains(&"a backup is one moment"), "{found:?}");
-}
-
-#[test]
-fn turns_out_of_order_are_found() {
-    let found = found(Canary::SortedDeliveries);
-    assert!(
-        found.contains(&"turns are fair in every window"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn undetected_bit_flips_are_found() {
-    let found = found(Canary::TurnedBits);
-    assert!(found.contains(&"what is delivered was sent"), "{found:?}");
-}
-
-#[test]
-fn scripts_that_are_ignored_are_found() {
-    let found = found(Canary::IgnoredScripts);
-    assert!(found.contains(&"scripts are followed"), "{found:?}");
-}
-
-#[test]
-fn decisions_of_scripts_that_are_forgotten_are_found() {
-    let found = found(Canary::ForgottenDecisions);
-    assert!(found.contains(&"scripts are followed"), "{found:?}");
-}
-
-#[test]
-fn throttles_that_are_forgotten_are_found() {
-    let found = found(Canary::ForgottenThrottles);
-    assert!(
-        found.contains(&"throttles hold in every window"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn stale_key_tables_are_found() {
-    let found = found(Canary::StaleKeys);
-    assert!(found.contains(&"keys decide who does what"), "{found:?}");
-}
-
-#[test]
-fn revocations_that_are_answered_and_forgotten_are_found() {
-    let found = found(Canary::ForgottenRevocations);
-    assert!(found.contains(&"keys decide who does what"), "{found:?}");
-}
-
-#[test]
-fn files_that_are_never_removed_are_found() {
-    let found = found(Canary::KeptFiles);
-    assert!(found.contains(&"a dead log shrinks"), "{found:?}");
-}
-
-#[test]
-fn segments_freed_too_early_are_found() {
-    let found = found(Canary::FreedSegment);
-    assert!(found.contains(&"the broker recovers"), "{found:?}");
-}
-
-/// The first invariant violated with this canary in a run with AMQP clients, within `seeds` seeds.
-fn found_by_amqp(canary: Canary, seeds: u64) -> Option<&'static str> {
-    let options = Options {
-        canary,
-        ..Options::default()
-    };
-    let mut runs = (0..seeds).filter_map(|seed| run(seed, &options).err());
-    runs.find_map(|failure| {
-        failure
-            .invariant
-            .contains("AMQP")
-            .then_some(failure.invariant)
-    })
+/// The violations that the runs with a canary must report, in the order of their seeds.
+#[derive(Clone, Copy, Debug)]
+enum Expected {
+    AtLeast(usize),
+    Any(&'static str),
+    First(&'static str),
+    AnyAmqp,
+    /// The first violated AMQP invariant is one of these.
+    FirstAmqp(&'static [&'static str]),
 }
 
 /// The invariants that report a lost message: at the end, or on a copy of a crashed disk.
-const LOST: [Option<&str>; 2] = [
-    Some("nothing that AMQP confirmed is lost"),
-    Some("a copy of AMQP queues is one moment"),
+const LOST: &[&str] = &[
+    "nothing that AMQP confirmed is lost",
+    "a copy of AMQP queues is one moment",
+];
+const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
+
+/// Each canary, and the number of seeds within which it must be found.
+#[rustfmt::skip]
+const CANARIES: &[(Canary, u64, Expected)] = &[
+    (Canary::BackupGaps, 20, Expected::Any("a backup is one moment")),
+    (Canary::DoubleItems, 60, Expected::First(AMAQUET)),
+    (Canary::DoubleRequeues, 40, Expected::FirstAmqp(&["one AMQP message, one place"])),
+    (Canary::DrainedEarly, 20, Expected::Any("a slow reader costs bounded memory")),
+    (Canary::EarlyConfirms, 160, Expected::FirstAmqp(LOST)),
+    (Canary::ForgottenAcks, 20, Expected::Any("acked stays gone")),
+    (Canary::ForgottenAdditions, 60, Expected::First(AMAQUET)),
+    (Canary::ForgottenAlternates, 60, Expected::AnyAmqp),
+    (Canary::ForgottenBindings, 40, Expected::AnyAmqp),
+    (Canary::ForgottenDecisions, 20, Expected::Any("scripts are followed")),
+    (Canary::ForgottenMessages, 20, Expected::AtLeast(1)),
+    (Canary::ForgottenPurges, 20, Expected::Any("a purge is exact")),
+    (Canary::ForgottenRevocations, 20, Expected::Any("keys decide who does what")),
+    (Canary::ForgottenThrottles, 20, Expected::Any("throttles hold in every window")),
+    (Canary::FreedSegment, 20, Expected::Any("the broker recovers")),
+    (Canary::FreshFire, 40, Expected::First("redelivered is never missing")),
+    (Canary::IgnoredAnchor, 20, Expected::AtLeast(1)),
+    (Canary::IgnoredScripts, 20, Expected::Any("scripts are followed")),
+    (Canary::ImmortalQueues, 60, Expected::FirstAmqp(&["AMQP queues live as long as declared"])),
+    (Canary::KeptFiles, 20, Expected::Any("a dead log shrinks")),
+    (Canary::LateSettlements, 200, Expected::First("an ended lease settles no other")),
+    (Canary::LostDeadLetters, 40, Expected::FirstAmqp(LOST)),
+    (Canary::LostWrites, 20, Expected::AtLeast(3)),
+    (Canary::NoTimers, 20, Expected::Any("a peer that is gone is noticed")),
+    (Canary::RepeatedDelivery, 20, Expected::Any("attempts are counted and limited")),
+    (Canary::ReusedSlot, 20, Expected::AtLeast(1)),
+    (Canary::SortedDeliveries, 20, Expected::Any("turns are fair in every window")),
+    (Canary::StaleKeys, 20, Expected::Any("keys decide who does what")),
+    (Canary::SyncLies, 20, Expected::AtLeast(3)),
+    (Canary::TransientFire, 80, Expected::AnyAmqp),
+    (Canary::TurnedBits, 20, Expected::Any("what is delivered was sent")),
+    (Canary::UnsyncedPages, 20, Expected::AtLeast(1)),
+    (Canary::UnsyncedSnapshots, 20, Expected::Any("the broker recovers")),
 ];
 
 #[test]
-fn bindings_that_are_forgotten_are_found() {
-    assert!(found_by_amqp(Canary::ForgottenBindings, 40).is_some());
-}
-
-#[test]
-fn lost_dead_letters_are_found() {
-    let found = found_by_amqp(Canary::LostDeadLetters, 40);
-    assert!(LOST.contains(&found), "{found:?}");
-}
-
-#[test]
-fn early_confirms_are_found() {
-    let found = found_by_amqp(Canary::EarlyConfirms, 160);
-    assert!(LOST.contains(&found), "{found:?}");
-}
-
-#[test]
-fn duplicate_redeliveries_are_found() {
-    let found = found_by_amqp(Canary::DoubleRequeues, 40);
-    assert_eq!(found, Some("one AMQP message, one place"));
-}
-
-#[test]
-fn alternate_exchanges_that_are_forgotten_are_found() {
-    assert!(found_by_amqp(Canary::ForgottenAlternates, 60).is_some());
-}
-
-#[test]
-fn firemq_messages_lost_in_a_crash_are_found() {
-    assert!(found_by_amqp(Canary::TransientFire, 80).is_some());
-}
-
-#[test]
-fn queues_that_outlive_their_connection_or_consumers_are_found() {
-    let found = found_by_amqp(Canary::ImmortalQueues, 60);
-    assert_eq!(found, Some("AMQP queues live as long as declared"));
-}
-
-#[test]
-fn firemq_redeliveries_without_the_flag_are_found() {
-    let options = Options {
-        canary: Canary::FreshFire,
-        ..Options::default()
-    };
-    let mut failures = (0..40).filter_map(|seed| run(seed, &options).err());
-    let found = failures.next().map(|failure| failure.invariant);
-    assert_eq!(found, Some("redelivered is never missing"));
-}
-
-/// The first invariant violated with this canary in a run with Amaquet clients.
-fn found_by_amaquet(canary: Canary) -> Option<&'static str> {
-    let options = Options {
-        canary,
-        ..Options::default()
-    };
-    let mut runs = (0..60).filter_map(|seed| run(seed, &options).err());
-    runs.next().map(|failure| failure.invariant)
-}
-
-const AMAQUET: Option<&str> = Some("Amaquet's keys, queues and topics are as answered");
-
-#[test]
-fn additions_that_are_answered_and_forgotten_are_found() {
-    assert_eq!(found_by_amaquet(Canary::ForgottenAdditions), AMAQUET);
-}
-
-#[test]
-fn popped_items_that_are_put_back_are_found() {
-    assert_eq!(found_by_amaquet(Canary::DoubleItems), AMAQUET);
+fn every_canary_is_found() {
+    for &(canary, seeds, expected) in CANARIES {
+        let options = Options {
+            canary,
+            ..Options::default()
+        };
+        let mut seen = Vec::new();
+        let mut found = (0..seeds).filter_map(|seed| {
+            let failure = run(seed, &options).err()?;
+            assert!(failure.to_string().starts_with(&format!("seed {seed}")));
+            seen.push(failure.invariant);
+            Some(failure.invariant)
+        });
+        let is_found = match expected {
+            Expected::AtLeast(count) => found.nth(count - 1).is_some(),
+            Expected::Any(name) => found.any(|it| it == name),
+            Expected::First(name) => found.next() == Some(name),
+            Expected::AnyAmqp => found.any(|it| it.contains("AMQP")),
+            Expected::FirstAmqp(names) => found
+                .find(|it| it.contains("AMQP"))
+                .is_some_and(|it| names.contains(&it)),
+        };
+        assert!(is_found, "{canary:?}: expected {expected:?} in {seen:?}");
+    }
 }
 
 /// In this seed, the reply to an owner's bind arrives after another client saw the queue expire.
