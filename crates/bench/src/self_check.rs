@@ -96,11 +96,13 @@ mod tests {
 
     #[test]
     fn every_load_gets_its_answers() {
-        let results = run(Scale::QUICK).unwrap();
-        assert!(results.len() > LOADS.len() + 1);
-        for result in results {
-            let rate = result.value("messages_per_s").unwrap();
-            assert!(rate > 0.0, "{} got no answer", result.case);
-        }
+        tanda_test_support::with_growing_timeout(|measure_ms| {
+            let mut scale = Scale::QUICK;
+            scale.measure = std::time::Duration::from_millis(measure_ms);
+            let results = run(scale).unwrap();
+            assert!(results.len() > LOADS.len() + 1);
+            let is_answered = |it: &CaseResult| it.value("messages_per_s").unwrap() > 0.0;
+            results.iter().all(is_answered).then_some(())
+        });
     }
 }

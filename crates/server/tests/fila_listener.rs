@@ -5,9 +5,10 @@ use std::io::{ErrorKind, Write};
 use tanda_test_support::{
     TestServer,
     fila::{
-        DISCONNECT, ENQUEUE, ENQUEUE_RESULT, ERROR, HANDSHAKE, INVALID_FRAME, PING, PONG, Peer,
-        deliveries, enqueue, frame,
+        DISCONNECT, ENQUEUE, ENQUEUE_RESULT, ERROR, INVALID_FRAME, PING, PONG, Peer, deliveries,
+        enqueue, frame,
     },
+    wait_until,
 };
 
 #[test]
@@ -119,13 +120,7 @@ fn connections_over_the_limit_are_refused_until_one_leaves() {
     first.wait_closed();
     drop(first);
     // The permit is released shortly after the peer sees the close.
-    loop {
-        let mut third = server.dial();
-        third.send(HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
-        if third.try_receive().is_some() {
-            break;
-        }
-    }
+    wait_until(|| server.dial().handshake().is_some());
 }
 
 #[test]

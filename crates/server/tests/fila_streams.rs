@@ -9,6 +9,7 @@ use std::{
 use tanda_test_support::{
     TestServer,
     fila::{self, ENQUEUE, ENQUEUE_RESULT, ERROR, PING, PONG, Peer, deliveries, enqueue},
+    with_growing_timeout,
 };
 use tanda_wire::fila::{
     Capabilities, ErrorCode, Opcode,
@@ -23,26 +24,28 @@ const CONTINUATION: u8 = 1;
 
 #[test]
 fn an_idle_peer_is_pinged_and_closed_when_it_stops_answering() {
-    let limits = [
-        ("limits.ping_idle", "100ms"),
-        ("limits.pong_timeout", "300ms"),
-    ];
-    let server = TestServer::start(&limits);
-    let mut peer = server.connect();
-    let mut seen = Vec::new();
-    // Longer than the pong timeout.
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_millis(600) {
-        let ping = peer.receive();
-        assert_eq!((ping.opcode, ping.id >> 31), (PING, 1));
-        assert!(!seen.contains(&ping.id), "{seen:?}");
-        seen.push(ping.id);
-        peer.send(PONG, ping.id, &[]);
-    }
-    // Without a pong, the server sends one more ping and then closes.
-    let last = peer.receive();
-    assert_eq!(last.opcode, PING);
-    assert!(peer.try_receive().is_none());
+    with_growing_timeout(|timeout_ms| {
+        let limits = [
+            ("limits.ping_idle", "100ms"),
+            ("limits.pong_timeout", &format!("{timeout_ms}ms")),
+        ];
+        let server = TestServer::start(&limits);
+        let mut peer = server.connect();
+        let mut seen = Vec::new();
+        // Longer than the pong timeout.
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_millis(2 * timeout_ms) {
+            let ping = peer.try_receive()?;
+            assert_eq!((ping.opcode, ping.id >> 31), (PING, 1));
+            assert!(!seen.contains(&ping.id), "{seen:?}");
+            seen.push(ping.id);
+            peer.send(PONG, ping.id, &[]);
+        }
+        // Without a pong, the server sends one more ping and then closes.
+        assert_eq!(peer.try_receive()?.opcode, PING);
+        assert!(peer.try_receive().is_none());
+        Some(())
+    });
 }
 
 /// A connection whose client offers no capabilities.

@@ -5,7 +5,7 @@ use std::{
     net::TcpStream,
 };
 
-use tanda_test_support::{TestServer, dial};
+use tanda_test_support::{TestServer, dial, wait_until};
 use tungstenite::{
     Error, Message, WebSocket, client,
     protocol::{CloseFrame, frame::coding::CloseCode},
@@ -63,9 +63,7 @@ fn a_websocket_counts_among_the_connections_until_it_ends() {
     assert_eq!(server.get("/api/tanda/health").0, 200);
     drop(second);
     // The broker notices the close shortly.
-    while connect(&server).is_err() {
-        std::thread::yield_now();
-    }
+    wait_until(|| connect(&server).is_ok());
     let goodbye = CloseFrame {
         code: CloseCode::Normal,
         reason: "bye".into(),

@@ -6,7 +6,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tanda_test_support::{TempDir, TestServer, config, dial, start_error};
+use tanda_test_support::{TempDir, TestServer, config, dial, start_error, wait_until};
 
 fn code(answer: &(u16, Value)) -> (u16, &str) {
     let code = answer.1["error"]["code"].as_str();
@@ -36,14 +36,10 @@ fn a_disk_alarm_shows_in_health_and_queue_details() {
     let server = TestServer::start(&[("disk.alarm", "1024TiB")]);
     let mut peer = server.connect();
     peer.create_queue("q");
-    let health = loop {
-        let (status, health) = server.get("/api/tanda/health");
-        assert_eq!(status, 200);
-        // The free space is polled shortly after startup.
-        if health["status"] != "ok" {
-            break health;
-        }
-    };
+    // The free space is polled shortly after startup.
+    wait_until(|| server.get("/api/tanda/health").1["status"] != "ok");
+    let (status, health) = server.get("/api/tanda/health");
+    assert_eq!(status, 200);
     assert_eq!(health["status"], "alarm");
     assert_eq!(health["ready"], true);
     let (_, queue) = server.get("/api/tanda/queues/q");

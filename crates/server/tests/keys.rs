@@ -5,11 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tanda_test_support::{
     TempDir, TestServer, config,
     fila::{
-        CONSUME, DELIVERY, ENQUEUE, ERROR, Frame, HANDSHAKE, PING, Peer,
+        CONSUME, CONSUME_OK, DELIVERY, ENQUEUE, ERROR, Frame, HANDSHAKE, PING, Peer,
         api_keys::{REVOKE_KEY, ask, create_key, enter, handshake, revoke, set_acl},
         deliveries, enqueue, string,
     },
-    start_error,
+    start_error, with_growing_timeout,
 };
 
 const LIST_KEYS: u8 = 0xE9;
@@ -156,19 +156,22 @@ fn a_key_expires_on_a_live_connection() {
     let server = TestServer::start(AUTH);
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let soon = u64::try_from(now.as_millis()).unwrap() + 1_500;
-    let key = create_key(&mut root, "short", soon, false);
-    set_acl(&mut root, &key.id, &[("consume", "q")]);
-    let mut peer = enter(&server, &key.secret);
-    peer.consume("q", 9);
-    let answer = peer.answer();
-    assert_eq!(
-        (answer.opcode, answer.id, answer.body[0]),
-        (ERROR, 9, UNAUTHORIZED)
-    );
-    peer.wait_closed();
-    assert_rejected(&server, Some(&key.secret));
+    with_growing_timeout(|lifetime_ms| {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        let soon = u64::try_from(now.as_millis()).unwrap() + lifetime_ms;
+        let key = create_key(&mut root, "short", soon, false);
+        set_acl(&mut root, &key.id, &[("consume", "q")]);
+        let (mut peer, accepted) = try_handshake(&server, Some(&key.secret));
+        (accepted.opcode != ERROR).then_some(())?;
+        peer.send(CONSUME, 9, &[string("q"), vec![0; 6]].concat());
+        peer.try_receive().filter(|it| it.opcode == CONSUME_OK)?;
+        let answer = peer.answer();
+        let head = (answer.opcode, answer.id, answer.body[0]);
+        assert_eq!(head, (ERROR, 9, UNAUTHORIZED));
+        peer.wait_closed();
+        assert_rejected(&server, Some(&key.secret));
+        Some(())
+    });
 }
 
 #[test]

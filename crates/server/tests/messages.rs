@@ -7,6 +7,7 @@ use tanda_test_support::{
     TestServer, dial,
     fila::api_keys::{create_key, enter, revoke, set_acl},
     http::{basic_auth, bearer},
+    wait_for, wait_until,
 };
 
 const ROOT: &str = "a-bootstrap-key-that-is-long-enough-for-the-check";
@@ -54,8 +55,8 @@ impl Broker {
     /// Polls a redrive of `q.dlq` until `is_reached`.
     fn await_job(&self, job: &Value, is_reached: impl Fn(&Value) -> bool) -> Value {
         let request = format!("GET {REDRIVES}/{}", job["id"].as_str().unwrap());
-        let mut polls = std::iter::repeat_with(|| self.call(&request, &Value::Null));
-        polls.find(is_reached).unwrap()
+        let poll = || Some(self.call(&request, &Value::Null)).filter(&is_reached);
+        wait_for("the redrive", poll)
     }
 
     fn redrive_as(&self, key: &str, body: &Value) -> Value {
@@ -140,7 +141,7 @@ fn an_abandoned_get_leaves_its_messages_in_the_queue() {
     stream.write_all(request.as_bytes()).unwrap();
     stream.read_exact(&mut [0; 12]).unwrap();
     drop(stream);
-    while broker.counts("q").1 > 0 {}
+    wait_until(|| broker.counts("q").1 == 0);
     assert_eq!(broker.counts("q"), (8, 0));
 }
 

@@ -106,20 +106,15 @@ fn health_checks_report_their_status() {
 fn alarms_fail_their_checks() {
     // No disk has this much free space.
     let server = TestServer::start(&[("disk.alarm", "1024TiB")]);
-    let failed = loop {
-        let (status, answer) = server.get("/api/health/checks/alarms");
-        // The free space is polled shortly after startup.
-        if status != 200 {
-            assert_eq!(status, 503);
-            break answer;
-        }
-    };
+    // The free space is polled shortly after startup.
+    let check = || server.get("/api/health/checks/alarms");
+    wait_until(|| check().0 != 200);
     let expected = json!({
         "status": "failed",
         "reason": "There are alarms in effect in the cluster",
         "alarms": [{"node": "tanda", "resource": "disk"}],
     });
-    assert_eq!(failed, expected);
+    assert_eq!(check(), (503, expected));
     assert_eq!(server.get("/api/nodes/tanda").1["disk_free_alarm"], true);
     assert_eq!(server.get("/api/health/checks/virtual-hosts").0, 200);
 }

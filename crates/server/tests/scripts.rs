@@ -22,8 +22,6 @@ const BY_TENANT: &str = "function on_enqueue(msg)
     return { fairness_key = tenant, weight = tonumber(fila.get('weight.' .. tenant)) }
 end";
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
-/// Above the default, because page faults on a loaded machine count as CPU time.
-const TIME_LIMIT: (&str, &str) = ("script.time_limit", "50ms");
 
 fn create(peer: &mut Peer, queue: &CreateQueue<'_>) -> ErrorCode {
     let answer = peer.ask(1, queue);
@@ -73,7 +71,7 @@ fn first(frame: &Frame) -> (String, u32, u32, [u8; 16]) {
 
 #[test]
 fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     assert_eq!(
         create(&mut peer, &scripted("orders", BY_TENANT)),
@@ -106,7 +104,7 @@ fn messages_are_classified_and_runtime_configuration_is_seen_at_once() {
 
 #[test]
 fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     for source in [
         "function on_enqueue(",
@@ -138,7 +136,7 @@ fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
 /// Fila cannot carry the reason, so the CLI asks over HTTP.
 #[test]
 fn script_errors_are_reported_over_http() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let check = |scripts: serde_json::Value| {
         let (status, answer) = server.http("POST /api/tanda/scripts/check", "", &scripts);
         assert_eq!(status, 200, "{answer}");
@@ -159,7 +157,7 @@ fn script_errors_are_reported_over_http() {
 /// script.
 #[test]
 fn a_parked_message_is_classified_by_a_later_script() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     let broken = "function on_enqueue(msg) error('no') end";
     let queue = |name| CreateQueue {
@@ -223,7 +221,7 @@ fn a_parked_message_is_classified_by_a_later_script() {
 
 #[test]
 fn a_message_on_which_the_script_fails_is_refused_alone() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     let source = "function on_enqueue(msg)
         local tenant = msg.headers.tenant
@@ -250,7 +248,7 @@ fn a_message_on_which_the_script_fails_is_refused_alone() {
 
 #[test]
 fn on_failure_decides_what_follows() {
-    let server = TestServer::start(&[TIME_LIMIT]);
+    let server = TestServer::start(&[]);
     let mut peer = server.connect();
     let source = "function on_failure(msg)
         if msg.attempts < 5 then return { action = 'retry', delay_ms = 0 } end
@@ -281,7 +279,7 @@ fn on_failure_decides_what_follows() {
 /// message. The broker then stops without waiting for those calls.
 #[test]
 fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
-    let server = TestServer::start(&[TIME_LIMIT, ("limits.ping_idle", "1h")]);
+    let server = TestServer::start(&[("limits.ping_idle", "1h")]);
     let mut bad = server.connect();
     let mut good = server.connect();
     assert_eq!(

@@ -17,7 +17,7 @@ use tanda_test_support::{
     certificates::{Authority, Client, login_by_certificate},
     dial,
     fila::{DISCONNECT, HANDSHAKE, PING, PONG, Peer, deliveries},
-    wait_until,
+    wait_until, with_growing_timeout,
 };
 
 static ONLY_1_2: [&SupportedProtocolVersion; 1] = [&TLS12];
@@ -210,31 +210,34 @@ fn is_refused(client: &Client, addr: std::net::SocketAddr) -> bool {
 #[test]
 fn half_a_handshake_costs_only_its_own_connection() {
     let authority = Authority::new("ours");
-    let options = [
-        ("limits.handshake_timeout", "200ms"),
-        ("limits.connections_max", "64"),
-    ];
-    let server = TestServer::start_tls(&authority.issue(), &options);
-    let addr = server.address("fila tls");
-    let mut peer = authority.client().connect(addr);
-    // Some send nothing, and some stop inside a record.
-    let halves: Vec<TcpStream> = (0..32)
-        .map(|index| {
-            let mut half = dial(addr);
-            if index % 2 == 0 {
-                half.write_all(&[0x16, 3, 1, 2, 0, 1]).unwrap();
-            }
-            half
-        })
-        .collect();
-    // Meanwhile new clients can connect, and existing ones are served.
-    talk(&mut authority.client().connect(addr), "q");
-    peer.ping();
-    // All of them are closed at the handshake timeout.
-    for mut half in halves {
-        let read = half.read_to_end(&mut Vec::new());
-        assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
-    }
+    with_growing_timeout(|timeout_ms| {
+        let options = [
+            ("limits.handshake_timeout", &*format!("{timeout_ms}ms")),
+            ("limits.connections_max", "64"),
+        ];
+        let server = TestServer::start_tls(&authority.issue(), &options);
+        let addr = server.address("fila tls");
+        let mut peer = authority.client().try_connect(addr)?;
+        // Some send nothing, and some stop inside a record.
+        let halves: Vec<TcpStream> = (0..32)
+            .map(|index| {
+                let mut half = dial(addr);
+                if index % 2 == 0 {
+                    half.write_all(&[0x16, 3, 1, 2, 0, 1]).unwrap();
+                }
+                half
+            })
+            .collect();
+        // Meanwhile new clients can connect, and existing ones are served.
+        talk(&mut authority.client().try_connect(addr)?, "q");
+        peer.ping();
+        // All of them are closed at the handshake timeout.
+        for mut half in halves {
+            let read = half.read_to_end(&mut Vec::new());
+            assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
+        }
+        Some(())
+    });
 }
 
 #[test]

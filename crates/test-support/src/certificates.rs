@@ -182,8 +182,12 @@ impl Client {
 
     /// A connection after the TLS and Fila handshakes.
     pub fn connect(&self, addr: SocketAddr) -> Peer<TlsStream> {
+        self.try_connect(addr).unwrap()
+    }
+
+    pub fn try_connect(&self, addr: SocketAddr) -> Option<Peer<TlsStream>> {
         let stream = self.stream(addr);
-        Peer { stream }.handshake().unwrap()
+        Peer { stream }.handshake()
     }
 
     /// The connection error. Panics if the connection succeeds.

@@ -37,4 +37,8 @@ pub use wait::{PATIENCE, wait_for, wait_until, with_growing_timeout};
 /// The plaintext listeners, in the order in which a broker announces them.
 pub const LISTENERS: [&str; 5] = ["fila", "amqp", "firemq", "amaquet", "http"];
 
+/// The highest `script.time_limit`. On a loaded machine, a finite script can exceed the default,
+/// because page faults count as CPU time.
+pub const SCRIPT_TIME_LIMIT: &str = "1s";
+
 const FREE_PORT: &str = "127.0.0.1:0";

@@ -13,7 +13,9 @@ use tanda_server::{
 };
 use tokio::runtime::Runtime;
 
-use crate::{FREE_PORT, LISTENERS, TempDir, certificates::Identity, fila::Peer, http};
+use crate::{
+    FREE_PORT, LISTENERS, SCRIPT_TIME_LIMIT, TempDir, certificates::Identity, fila::Peer, http,
+};
 
 /// A server on free ports.
 pub struct TestServer {
@@ -148,6 +150,7 @@ impl Drop for TestServer {
 pub fn config(data_dir: &Path, options: &[(&str, &str)]) -> Config {
     let mut flags = vec![("data_dir".to_owned(), data_dir.display().to_string())];
     flags.extend(LISTENERS.map(|name| (name.to_owned(), FREE_PORT.to_owned())));
+    flags.push(("script.time_limit".into(), SCRIPT_TIME_LIMIT.into()));
     if options.iter().any(|(key, _)| *key == "tls.certificate") {
         flags.extend(LISTENERS.map(|name| (format!("{name}_tls"), FREE_PORT.to_owned())));
     }

@@ -1,9 +1,12 @@
 //! `tanda amaquet` without a terminal. `tests/clients` tests the interactive shell.
 
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Command, Stdio};
+use std::{
+    io::{BufRead, BufReader, Write},
+    process::{Child, Command, Stdio},
+};
 
 use serde_json::{Value, json};
+use tanda_test_support::wait_until;
 
 use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
@@ -157,7 +160,7 @@ fn subscribe_prints_published_events() {
         .unwrap();
     // Publish until the subscription is active.
     let publish = ["pubsub.publish", "bus", "news.a", "goal"];
-    while answer(&broker, &publish) == json!({"receivers": 0}) {}
+    wait_until(|| answer(&broker, &publish) != json!({"receivers": 0}));
     answer(&broker, &publish);
     let lines = BufReader::new(listener.stdout.take().unwrap()).lines();
     for line in lines.take(2) {

@@ -10,7 +10,7 @@ use std::{
 
 use rustix::process::Signal;
 use serde_json::Value;
-use tanda_test_support::{BrokerProcess, on_free_ports, temp_path};
+use tanda_test_support::{BrokerProcess, SCRIPT_TIME_LIMIT, on_free_ports, temp_path};
 
 pub(crate) const TANDA: &str = env!("CARGO_BIN_EXE_tanda");
 
@@ -39,6 +39,7 @@ pub(crate) fn tanda() -> Command {
 pub(crate) fn serve(data_dir: &Path) -> Command {
     let mut command = tanda();
     on_free_ports(&mut command).env("TANDA_LOG_LEVEL", "error");
+    command.env("TANDA_SCRIPT_TIME_LIMIT", SCRIPT_TIME_LIMIT);
     command.args(["serve", "--data-dir"]).arg(data_dir);
     command
 }

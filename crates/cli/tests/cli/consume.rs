@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use tanda_test_support::{TempDir, temp_path};
+use tanda_test_support::{TempDir, temp_path, wait_until, with_growing_timeout};
 
 use crate::cli::broker::{Broker, run};
 
@@ -57,7 +57,10 @@ fn consume_exits_after_the_idle_timeout() {
         assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{line}: {ran:?}");
     }
     broker.ok("send q a");
-    assert_eq!(broker.ok("consume q --count 2 --wait 2s --raw"), "a\n");
+    with_growing_timeout(|wait_ms| {
+        let out = broker.ok(&format!("consume q --count 2 --wait {wait_ms}ms --raw"));
+        (!out.is_empty()).then(|| assert_eq!(out, "a\n"))
+    });
 }
 
 #[test]
@@ -113,7 +116,7 @@ fn commands_run_in_parallel() {
 #[test]
 fn a_lease_is_extended_while_the_command_runs() {
     let broker = Broker::start();
-    broker.ok("queue create q --visibility-timeout 3s");
+    broker.ok("queue create q --visibility-timeout 20s");
     broker.ok("send q a");
     let go = temp_path();
     let mut command = broker.command("consume q --count 1 --exec");
@@ -128,7 +131,7 @@ fn a_lease_is_extended_while_the_command_runs() {
     assert_eq!(lines.next().unwrap().unwrap(), "began");
     let lease_end = || broker.json("queue explain q")["next_lease_end_at_ms"].as_u64();
     let first = lease_end();
-    while lease_end() <= first {}
+    wait_until(|| lease_end() > first);
     std::fs::write(&go, "").unwrap();
     let output = child.wait_with_output().unwrap();
     std::fs::remove_file(&go).unwrap();

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use serde_json::json;
-use tanda_test_support::{amqp::AmqpPeer, http, temp_path};
+use tanda_test_support::{amqp::AmqpPeer, http, temp_path, wait_until};
 
 use crate::cli::broker::{Broker, run};
 
@@ -326,7 +326,7 @@ fn rabbitmq_definitions_can_be_imported_repeatedly() {
         let anna = users.iter().find(|user| user["name"] == "anna").unwrap();
         anna["hashing_algorithm"].clone()
     };
-    while algorithm() != "argon2id" {}
+    wait_until(|| algorithm() == "argon2id");
     let again = broker.json(&import);
     assert_eq!(again["refused"], json!([]));
     assert_eq!(again["imported"]["users"], json!(1));

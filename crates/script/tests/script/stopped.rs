@@ -123,10 +123,10 @@ fn linear_time_string_functions_time_out() {
         ));
     }
     let repeated = "local _ = (''):rep(2^31 - 1) return nil";
-    assert_eq!(
-        outcome(repeated, Limits::default()),
-        Ok(Classification::default())
-    );
+    // Two billion repetitions would take longer than this.
+    let mut limits = untimed();
+    limits.time = std::time::Duration::from_millis(250);
+    assert_eq!(outcome(repeated, limits), Ok(Classification::default()));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Many idle or stalled connections, and many keys.
 
-use std::{collections::BTreeSet, net::TcpStream, time::Duration};
+use std::{collections::BTreeSet, net::TcpStream};
 
 use serde_json::json;
 use tanda_test_support::{
-    TestServer,
+    PATIENCE, TestServer,
     amaquet::{COMMAND, Peer, command, header, request},
 };
 
@@ -40,7 +40,7 @@ fn many_clients_connect_at_once_while_the_listener_is_busy() {
     for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
         let addr = server.address(listener);
         server.while_busy(|| {
-            let connect = |_| TcpStream::connect_timeout(&addr, Duration::from_secs(10));
+            let connect = |_| TcpStream::connect_timeout(&addr, PATIENCE);
             let connected: Result<Vec<_>, _> = (0..CONNECTIONS).map(connect).collect();
             assert_eq!(
                 connected.map(|all| all.len()).ok(),

@@ -7,6 +7,7 @@ use tanda_test_support::{
     TestServer,
     amaquet::{AUTH, Peer, SUBSCRIBE, of_json},
     fila::api_keys::{create_key, enter, set_acl},
+    wait_until,
 };
 
 /// For each key type, a command that creates it and one that reads it.
@@ -93,7 +94,7 @@ fn keys_of_every_kind_expire() {
     let mut peer = Peer::of(&server);
     for (kind, make, _) in KINDS {
         peer.run(make, made(kind, Some(1)));
-        while peer.run("key.exists", key(kind))["exists"] == true {}
+        wait_until(|| peer.run("key.exists", key(kind))["exists"] == false);
         assert_eq!(peer.fail("key.kind", key(kind)), "NOT_FOUND", "{kind}");
     }
 }

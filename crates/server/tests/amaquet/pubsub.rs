@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use tanda_test_support::{
     TestServer,
     amaquet::{Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
+    wait_until,
 };
 
 fn on(channel: &str) -> Value {
@@ -95,7 +96,7 @@ fn subscriptions_end_with_their_connection() {
         subscribe(&mut gone, 1, "a");
         drop(gone);
         let mut peer = Peer::of(server);
-        while publish(&mut peer, "a", json!(1)) > 0 {}
+        wait_until(|| publish(&mut peer, "a", json!(1)) == 0);
         let told = peer.run("pubsub.channels", json!({"key": "bus"}));
         assert_eq!(told["channels"], json!([]));
     });
@@ -187,7 +188,7 @@ fn a_slow_subscriber_gets_a_drop_count_and_delays_no_publisher() {
             came += 1;
             dropped += event["dropped"].as_u64().unwrap();
         }
-        while publish(&mut peer, "a", json!("last")) == 0 {}
+        wait_until(|| publish(&mut peer, "a", json!("last")) != 0);
         let last = slow.event(1);
         assert!(
             dropped + last["dropped"].as_u64().unwrap() >= 100 - taken,

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use tanda_test_support::{
     TestServer,
     amaquet::{CANCEL, COMMAND, HELLO, Peer, RESPONSE, command, of_json, request},
+    wait_until,
 };
 
 /// Longer than any test.
@@ -111,7 +112,7 @@ fn a_disconnected_waiter_leaves_its_item_to_others() {
     waiting.begin(1, "list.pop", pop("a", LONG_MS));
     waiting.run("server.ping", json!({}));
     drop(gone);
-    while peer.run("server.info", json!({}))["connections"] != 2 {}
+    wait_until(|| peer.run("server.info", json!({}))["connections"] == 2);
     for n in 0..10 {
         peer.run("list.push", push("a", json!([n])));
         waiting.answer(1);
@@ -191,7 +192,7 @@ fn exceeding_the_total_active_commands_overloads_all_connections() {
     overloaded(&mut other);
     drop(peer);
     // The closed connection's commands soon end.
-    while other.try_run("server.ping", json!({})).payload["ok"] == false {}
+    wait_until(|| other.try_run("server.ping", json!({})).payload["ok"] == true);
 }
 
 fn overloaded(peer: &mut Peer) {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tanda_server::Embedded;
-use tanda_test_support::TempDir;
+use tanda_test_support::{PATIENCE, TempDir};
 
 use super::bystander::Bystander;
 use super::scenario::{BACKLOG, Consumers, Header, Scenario};
@@ -14,8 +14,6 @@ use crate::http::accounted_bytes;
 const LIMIT_BYTES: u64 = 8 << 20;
 /// Unpaged, the entries of this many messages exceed the limit.
 const MESSAGES: u64 = 140_000;
-/// Only a publisher that stays blocked waits this long, and its test fails.
-const BLOCKED_MAX: Duration = Duration::from_secs(20);
 
 fn start(dir: &Path) -> (Embedded, Endpoints) {
     let broker = Embedded::start_with(&[
@@ -38,9 +36,7 @@ fn assert_isolated(scenario: Scenario) -> Load {
     let (broker, endpoints) = start(dir.path());
     let mut tenant = Tenant::declare(endpoints, scenario).unwrap();
     let bystander = Bystander::start(endpoints).unwrap();
-    let load = tenant
-        .load(BLOCKED_MAX, Duration::from_millis(200))
-        .unwrap();
+    let load = tenant.load(PATIENCE, Duration::from_millis(200)).unwrap();
     assert_served(bystander, endpoints);
     assert_eq!(load.answers.confirmed, scenario.messages, "{load:?}");
     assert_eq!(load.disconnects, [""; 0]);

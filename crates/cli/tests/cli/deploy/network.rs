@@ -4,7 +4,7 @@
 use std::{net::Ipv4Addr, process::Command};
 
 use rustix::process::Signal;
-use tanda_test_support::amqp::AmqpPeer;
+use tanda_test_support::{amqp::AmqpPeer, wait_until};
 
 use super::{
     LOCAL,
@@ -125,7 +125,7 @@ fn guest_logs_in_remotely_when_the_variables_name_guest() {
     assert_eq!(broker.status(host, "GET /api/users", "guest:guest"), 200);
     assert_eq!(broker.run(host, "queue create orders").code, 1);
     assert_eq!(broker.run(host, "user list").code, 1);
-    assert!(home.log().contains("guest may log in from other machines"));
+    wait_until(|| home.log().contains("guest may log in from other machines"));
 }
 
 #[test]
@@ -139,5 +139,5 @@ fn the_variables_seed_only_a_new_directory() {
     broker.stop(Signal::TERM);
     let broker = home.serve("", &[(USER, "anna"), (PASS, "second")]);
     assert!(opens(&broker, "first", "shop") && !opens(&broker, "second", "shop"));
-    assert!(home.log().contains("are not applied"));
+    wait_until(|| home.log().contains("are not applied"));
 }

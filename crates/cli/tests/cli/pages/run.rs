@@ -2,14 +2,14 @@
 
 use std::{
     fs::{self, File},
+    os::unix::{fs::symlink, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command as Process, Stdio},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
-use std::os::unix::{fs::symlink, process::CommandExt};
-
 use rustix::process::{Pid, Signal, kill_process_group};
+use tanda_test_support::PATIENCE;
 
 use super::{
     page::{Command, Page, Step},
@@ -17,10 +17,7 @@ use super::{
 };
 use crate::cli::broker::{Broker, TANDA};
 
-/// How long a read-only command is retried until its output matches the page, since background
-/// workers take time.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Read-only commands.
+/// These are retried until their output matches the page, since background workers take time.
 const READ_ONLY_COMMANDS: [&str; 6] = [
     "tanda queue explain",
     "tanda queue inspect",
@@ -108,7 +105,7 @@ impl Shell {
                 return;
             }
             assert!(
-                is_look && begun.elapsed() < RETRY_TIMEOUT,
+                is_look && begun.elapsed() < PATIENCE,
                 "{page}: $ {}\n--- the page shows\n{}--- the command shows\n{shown}---",
                 command.line,
                 command.shown,
@@ -149,7 +146,7 @@ impl Shell {
                     break;
                 }
                 assert!(
-                    begun.elapsed() < RETRY_TIMEOUT,
+                    begun.elapsed() < PATIENCE,
                     "{page}: $ {}\n--- the page shows\n{}--- the worker shows\n{shown}---",
                     worker.line,
                     worker.expected,
