@@ -67,9 +67,16 @@ fn succeed(command: Command) -> String {
     ran.out
 }
 
+/// One test checks both, because one slow run of the script builds both.
 #[test]
-fn the_installed_archive_sends_and_receives_a_message() {
+fn the_archive_and_the_debian_package_work_when_installed() {
     let dist = Dist::build();
+    check_archive(&dist);
+    dist.shell("rm -r root");
+    check_debian_package(&dist);
+}
+
+fn check_archive(dist: &Dist) {
     dist.shell(
         "mkdir -p root/usr/local root/etc/tanda
          tar -xzf dist/tanda-*.tar.gz -C root/usr/local --strip-components=1 --no-overwrite-dir
@@ -90,13 +97,11 @@ fn the_installed_archive_sends_and_receives_a_message() {
     assert!(broker.terminate().success());
 }
 
-#[test]
-fn the_debian_package_runs_its_unit_and_keeps_the_data_on_purge() {
+fn check_debian_package(dist: &Dist) {
     // Other distributions build no package. `.ci/run` installs the tool.
     if clean("dpkg-shlibdeps").arg("--version").output().is_err() {
         return;
     }
-    let dist = Dist::build();
     let depends = dist.shell("dpkg-deb --field dist/*.deb Depends");
     assert!(depends.contains("libc6 (>= "), "{depends}");
     dist.shell("dpkg-deb --raw-extract dist/*.deb root; cd root; md5sum --check DEBIAN/md5sums");
