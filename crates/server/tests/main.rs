@@ -7,24 +7,16 @@
     reason = "a test stops at the first surprise"
 )]
 
-mod administration;
 mod amaquet;
-mod configuration;
-mod connections;
-mod deployment;
-mod disk;
+mod embedded;
 mod fila_admin;
 mod fila_errors;
 mod fila_evolution;
 mod fila_listener;
 mod fila_streams;
 mod firemq_web;
-mod http_api;
 mod keys;
-mod messages;
-mod monitoring;
 mod public_api;
 mod scripts;
 mod tls;
 mod tls_files;
-mod web_ui;

@@ -7,7 +7,6 @@ mod families;
 mod frames;
 mod handshake;
 mod keys;
-mod over_http;
 mod pubsub;
 mod queues;
 mod requests;

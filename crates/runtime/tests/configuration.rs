@@ -1,6 +1,6 @@
 //! Configuration: precedence, error reports, and that the reference page is up to date.
 
-use tanda_server::config::{self, ConfigErrors, ConfiguredPassword, OPTIONS, Source, Sources};
+use tanda_runtime::config::{self, ConfigErrors, ConfiguredPassword, OPTIONS, Source, Sources};
 
 pub(crate) fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
     let owned = |pairs: &[(&str, &str)]| {
@@ -455,7 +455,7 @@ fn the_page_lists_every_option_as_it_is_declared() {
         }
         panic!(
             "docs/configuration.md does not match the declared options; run \
-             `TANDA_WRITE_DOCS=1 cargo test -p tanda-server configuration::`"
+             `TANDA_WRITE_DOCS=1 cargo test -p tanda-runtime configuration::`"
         );
     }
 }

@@ -6,7 +6,11 @@ use std::{
 };
 
 use tanda_node::{Node, NodeConfig};
-use tanda_server::{DataDir, DataDirError, Inspection, RealDisk, RepairError};
+use tanda_runtime::{
+    data_dir::{DataDir, DataDirError},
+    disk::RealDisk,
+    repair::{Inspection, RepairError},
+};
 use tanda_test_support::{TempDir, TestServer};
 use tanda_wal::{Disk, DiskFile};
 

@@ -1,0 +1,6 @@
+//! The configuration and the data directory.
+#![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+
+mod configuration;
+mod deployment;
+mod disk;
