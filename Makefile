@@ -7,7 +7,7 @@ CARGO ?= cargo
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks fuzz soak test-upgrade
-.PHONY: lint lint-broker lint-sdks lint-containers verify fix
+.PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --profile quick -- serve
@@ -27,13 +27,31 @@ SDKS := go python typescript
 # Runs a target of each of these folders of sdk/.
 in_each = for sdk in $(1); do $(MAKE) --no-print-directory -C sdk/$$sdk $(2) || exit; done
 
-test: clients sdks ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, Node.js with npm, and Go
-	$(CARGO) test --workspace
+# Prints the output of each parallel suite in one piece. The make of macOS cannot.
+SYNC_OUTPUT := $(if $(filter output-sync,$(.FEATURES)),--output-sync)
+
+# Downloads and the tests of processes mostly wait, so other work runs beside them.
+test: ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, Node.js with npm, and Go
+	$(MAKE) --no-print-directory -j test-build clients sdks
+	$(MAKE) --no-print-directory -j $(SYNC_OUTPUT) test-crates test-processes test-clients
+
+test-build:
+	$(CARGO) test --workspace --no-run
+
+test-crates:
+	$(CARGO) test --workspace --tests -- $(addprefix --skip ,$(PROCESS_TESTS))
+	$(CARGO) test --workspace --doc
+
+PROCESS_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
+
+test-processes:
+	$(CARGO) test --workspace --tests -- --test-threads $(PROCESS_THREADS) $(PROCESS_TESTS)
+
+test-clients:
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
 	$(call in_each,$(SDKS) conformance,test)
 
-conformance: clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
-	$(CARGO) test --workspace --no-run
+conformance: test-build clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
 	$(MAKE) -C sdk/conformance all
 
 sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tests
@@ -45,7 +63,8 @@ QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script -
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
 PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluster::failover:: cluster::forming:: \
-	cluster::backup:: cluster::groups:: cluster::partitions:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
+	cluster::backup:: cluster::damage:: cluster::groups:: cluster::monitoring:: cluster::one_view:: cluster::operation:: \
+	cluster::partitions:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
 	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
