@@ -77,7 +77,7 @@ macro_rules! impl_shared {
             }
         }
 
-        impl $crate::shell::endpoint::OpenError for $connect {
+        impl $crate::driver::protocol::OpenError for $connect {
             fn timed_out(timeout_ms: u64) -> Self {
                 Self::TimedOut { timeout_ms }
             }

@@ -70,18 +70,17 @@ mod command;
 mod core;
 mod error;
 mod families;
-mod link;
 mod payload;
 mod reply;
 mod shell;
 mod subscription;
+mod watch;
 
 pub use client::{AmaquetClient, AmaquetClientBuilder, Running};
 pub use command::{Argument, Command, CommandError};
 pub use core::{Hello, Login, parse_server_key};
 pub use error::{ConnectError, Rejection, RequestError, SubscriptionError};
 pub use families::*;
-pub use link::{ConnectionState, ConnectionWatch};
 pub use payload::{JsonText, Payload};
 pub use reply::Reply;
 pub use subscription::{Event, Subscription};
@@ -90,8 +89,9 @@ pub use tanda_wire::amaquet::command::{
     ArgumentSpec, COMMANDS, Permission, ResultSpec, Spec, ValueType,
 };
 pub use tanda_wire::amaquet::json::{Json, JsonError, Number};
+pub use watch::{ConnectionState, ConnectionWatch};
 
 // Names from earlier releases.
 pub use core::parse_server_key as server_key_of;
 pub use error::Rejection as Refusal;
-pub use link::{ConnectionState as Link, ConnectionWatch as LinkWatch};
+pub use watch::{ConnectionState as Link, ConnectionWatch as LinkWatch};

@@ -2,9 +2,9 @@
 
 use bytes::BytesMut;
 
-use super::endpoint::Endpoint;
 use super::job::Group;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
+use crate::driver::protocol::Endpoint;
 use crate::error::ConnectError;
 
 impl Endpoint for Connection<Group> {

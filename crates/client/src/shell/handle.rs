@@ -7,10 +7,10 @@ use bytes::Bytes;
 use tanda_wire::fila::Body;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
-use super::budget::Budget;
 use super::job::{CallJob, Job};
 use super::retry::Retry;
 use super::subscriptions::{Slot, SlotId};
+use crate::driver::budget::Budget;
 use crate::error::RequestError;
 use crate::lease::LeaseTable;
 use crate::log::Log;

@@ -13,28 +13,18 @@
 
 mod backlog;
 mod batches;
-pub(crate) mod budget;
 mod connection;
-pub(crate) mod connector;
-pub(crate) mod dial;
-pub(crate) mod driver;
-pub(crate) mod endpoint;
 mod gather;
 pub(crate) mod handle;
 pub(crate) mod job;
-pub(crate) mod link;
-pub(crate) mod nodes;
-#[cfg(test)]
-pub(crate) mod pipe;
+pub(crate) mod protocol;
 mod results;
 pub(crate) mod retry;
 pub(crate) mod siblings;
 mod subscription_errors;
 pub(crate) mod subscriptions;
-mod task;
 
 #[cfg(test)]
 mod tests;
 
 pub(crate) use handle::Handle;
-pub(crate) use task::{TaskConfig, start, start_in_background};

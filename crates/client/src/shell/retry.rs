@@ -6,7 +6,7 @@ use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::error::META_LEADER_ADDR;
 
 use super::job::Job;
-use super::nodes::Redirect;
+use crate::driver::nodes::Redirect;
 use crate::error::{Rejection, RequestError};
 use crate::policy::{OverloadRetry, exponential_ms};
 

@@ -10,7 +10,7 @@ use tanda_wire::fila::frame::{
 use tanda_wire::fila::{Body, Capabilities, Opcode};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 
-use crate::shell::pipe::Network;
+use crate::driver::pipe::Network;
 use crate::{Client, ClientBuilder};
 
 mod admin;

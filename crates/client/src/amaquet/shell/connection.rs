@@ -5,10 +5,10 @@ use std::io;
 use bytes::BytesMut;
 use ring::rand::{SecureRandom, SystemRandom};
 
-use super::driver::Context;
+use super::protocol::Context;
 use crate::amaquet::core::{Connection, ConnectionConfig, NewConnection, ProtocolError};
 use crate::amaquet::error::ConnectError;
-use crate::shell::endpoint::Endpoint;
+use crate::driver::protocol::Endpoint;
 
 impl Endpoint for Connection<Context> {
     type Config = ConnectionConfig;

@@ -9,9 +9,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use super::subscriptions::NewSubscription;
 use crate::amaquet::core::{Hello, Login};
 use crate::amaquet::error::RequestError;
-use crate::amaquet::link::ConnectionState;
 use crate::amaquet::reply::Reply;
-use crate::shell::budget::Budget;
+use crate::amaquet::watch::ConnectionState;
+use crate::driver::budget::Budget;
 
 pub(crate) type CallResult = Result<Reply, RequestError>;
 

@@ -3,8 +3,8 @@
 //! [`super::core`].
 
 mod connection;
-pub(super) mod driver;
 pub(super) mod handle;
+pub(super) mod protocol;
 pub(super) mod subscriptions;
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use crate::ReconnectPolicy;
 use crate::amaquet::{AmaquetClient, AmaquetClientBuilder, Command, ConnectError, RequestError};
-use crate::shell::pipe::Network;
+use crate::driver::pipe::Network;
 
 mod commands;
 mod greeting;

@@ -3,9 +3,9 @@
 use bytes::BytesMut;
 
 use super::job::Context;
+use crate::driver::protocol::Endpoint;
 use crate::fire::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::fire::error::ConnectError;
-use crate::shell::endpoint::Endpoint;
 
 impl Endpoint for Connection<Context> {
     type Config = ConnectionConfig;

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::job::{Call, CallJob, CallResult, Job, Permits, Settling};
+use crate::driver::budget::Budget;
 use crate::fire::error::{Rejection, RequestError};
-use crate::shell::budget::Budget;
 
 /// A command from a handle to the task.
 #[derive(Debug)]

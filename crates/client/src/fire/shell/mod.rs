@@ -3,9 +3,9 @@
 //! protocol state is in [`super::core`].
 
 mod connection;
-pub(super) mod driver;
 pub(super) mod handle;
 pub(super) mod job;
+pub(super) mod protocol;
 mod restore;
 pub(super) mod subscriptions;
 pub(super) mod web_socket;

@@ -10,8 +10,8 @@ use tanda_wire::firemq::session::{Close, Welcome};
 use tanda_wire::firemq::{Header, Op, ReplyCode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
+use crate::driver::pipe::Network;
 use crate::fire::{FireClient, FireClientBuilder, Message};
-use crate::shell::pipe::Network;
 
 mod consume;
 mod publish;

@@ -17,8 +17,8 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
+use crate::driver::dial::Dial;
 use crate::fire::core::ConnectionConfig;
-use crate::shell::dial::Dial;
 
 /// Opens a WebSocket over another transport.
 #[derive(Debug)]
@@ -168,7 +168,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::shell::dial::TcpDial;
+    use crate::driver::dial::TcpDial;
 
     #[tokio::test]
     async fn a_broker_that_selects_no_subprotocol_is_reached() {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::dial::Dial;
-use super::endpoint::{Endpoint, OpenError};
-use super::link::Link;
 use super::nodes::{Nodes, Redirect};
+use super::protocol::{Endpoint, OpenError};
+use super::stream::Link;
 use super::task::{Clock, TaskConfig};
 
 /// A connection after its handshake.

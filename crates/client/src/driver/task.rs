@@ -12,11 +12,11 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::connector::{Connector, Servers};
 use super::dial::Dial;
-use super::endpoint::{Drive, Endpoint, OpenError};
-use super::job::Loss;
-use super::link::Link;
+use super::protocol::{Drive, Endpoint, OpenError};
+use super::stream::Link;
 use crate::log::Log;
 use crate::policy::ReconnectPolicy;
+use crate::shell::job::Loss;
 use crate::state::{ConnectionState, StateListener};
 
 /// Commands processed per loop iteration.

@@ -8,8 +8,8 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::endpoint::{Endpoint, OpenError};
-use super::job::Loss;
+use super::protocol::{Endpoint, OpenError};
+use crate::shell::job::Loss;
 
 /// The read buffer size. Payloads are slices of this buffer.
 const READ_BYTES: usize = 128 * 1024;

@@ -12,9 +12,9 @@ use super::handle::{Call, Command, RequestIds, Shared};
 use super::subscriptions::{Subscriptions, Topic};
 use crate::amaquet::core::{Connection, Event};
 use crate::amaquet::error::{Rejection, RequestError, SubscriptionError};
-use crate::amaquet::link::ConnectionState;
 use crate::amaquet::reply::Reply;
-use crate::shell::endpoint::Drive;
+use crate::amaquet::watch::ConnectionState;
+use crate::driver::protocol::Drive;
 use crate::shell::job::Loss;
 
 /// Encoding pauses while this much output is unsent.

@@ -10,16 +10,16 @@ use tokio::sync::oneshot;
 
 use super::backlog::Backlog;
 use super::batches::Batches;
-use super::endpoint::Drive;
 use super::handle::Command;
 use super::job::{Group, Job, Loss};
-use super::nodes::Redirect;
 use super::results::{answer_enqueue, answer_settle};
 use super::retry::{Failover, Retry};
 use super::siblings::Role;
 use super::subscription_errors::{resubscribe_error, subscription_error};
 use super::subscriptions::{Delivered, SlotId, Subscriptions};
 use crate::core::{Connection, Event, Failure};
+use crate::driver::nodes::Redirect;
+use crate::driver::protocol::Drive;
 use crate::error::{Rejection, RequestError, SubscriptionError};
 use crate::lease::Lease;
 use crate::log::Log;

@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::BytesMut;
 
-use super::job::Loss;
 use super::nodes::Redirect;
+use crate::shell::job::Loss;
 
 /// A sans-I/O connection.
 pub(crate) trait Endpoint: Sized + Send + 'static {

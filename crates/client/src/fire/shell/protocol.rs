@@ -12,10 +12,10 @@ use super::handle::{Command, Shared};
 use super::job::{CallJob, Context, Job, PublishJob, SettleKind, Settling};
 use super::restore::Restore;
 use super::subscriptions::{CancelAction, Subscriptions};
+use crate::driver::protocol::Drive;
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
 use crate::fire::core::{Connection, Request, Unanswered};
 use crate::fire::error::{Rejection, RequestError, SubscriptionError};
-use crate::shell::endpoint::Drive;
 use crate::shell::job::Loss;
 
 mod events;
