@@ -1,11 +1,9 @@
 //! The Fila client and its builder.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tanda_wire::fila::DEFAULT_PORT;
-use tokio::sync::{mpsc, oneshot};
 
 use crate::admin::Admin;
 use crate::consumer::Consumer;
@@ -13,23 +11,18 @@ use crate::core::{ConnectionConfig, KeepaliveConfig};
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
 use crate::driver::nodes::Nodes;
-use crate::driver::protocol::Drive;
-use crate::driver::{TaskConfig, start, start_in_background};
+use crate::driver::{Handle, TaskConfig, start, start_in_background};
 use crate::error::ConnectError;
 use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
-use crate::shell::Handle;
-use crate::shell::handle::Command;
-use crate::shell::protocol::Driver;
+use crate::shell::protocol::{Fila, Shared};
 use crate::shell::retry::Failover;
 use crate::shell::siblings::{Role, Siblings};
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
 
-/// Default connect timeout.
-const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// Default time for which a request is retried while a cluster has no leader.
 const FAILOVER_WAIT_MS: u64 = 10_000;
 
@@ -40,8 +33,7 @@ const FAILOVER_WAIT_MS: u64 = 10_000;
 /// dropped, after in-flight requests complete.
 #[derive(Debug, Clone)]
 pub struct Client {
-    handle: Handle,
-    newest_slot: Arc<AtomicU64>,
+    handle: Arc<Handle<Fila>>,
 }
 
 impl Client {
@@ -62,28 +54,25 @@ impl Client {
     /// Returns a handle for sending messages.
     #[must_use]
     pub fn producer(&self) -> Producer {
-        Producer::new(self.handle.clone())
+        Producer::new(Arc::clone(&self.handle))
     }
 
     /// Returns a handle for receiving messages.
     #[must_use]
     pub fn consumer(&self) -> Consumer {
-        Consumer::new(self.handle.clone(), Arc::clone(&self.newest_slot))
+        Consumer::new(Arc::clone(&self.handle))
     }
 
     /// Returns a handle for managing queues, configuration, API keys and the cluster.
     #[must_use]
     pub fn admin(&self) -> Admin {
-        Admin::new(self.handle.clone())
+        Admin::new(Arc::clone(&self.handle))
     }
 
     /// Closes the client and all its handles: rejects new requests, waits up to 5 s for in-flight
     /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
-        let (sender, closed) = oneshot::channel();
-        self.handle.send(Command::Close(sender));
-        // The sender is never used; it is dropped when the task ends.
-        drop(closed.await);
+        self.handle.close().await;
     }
 }
 
@@ -100,17 +89,10 @@ pub struct ClientBuilder {
 
 impl Default for ClientBuilder {
     fn default() -> Self {
-        let config = TaskConfig {
-            connection: ConnectionConfig::default(),
-            connect_timeout_ms: CONNECT_TIMEOUT_MS,
-            reconnect: ReconnectPolicy::default(),
-            listener: StateListener::default(),
-            log: Log::default(),
-        };
         Self {
             address: format!("127.0.0.1:{DEFAULT_PORT}"),
             tls: None,
-            config,
+            config: TaskConfig::default(),
             overload: OverloadRetry::default(),
             failover_wait_ms: FAILOVER_WAIT_MS,
         }
@@ -233,28 +215,25 @@ impl ClientBuilder {
         let (nodes, settings) = (Nodes::new(&self.address, dial.clone()), self.clone());
         let siblings = Siblings::new(Box::new(move |leader, first| {
             let nodes = Nodes::new(&format!("{leader},{}", settings.address), dial.clone());
-            let (sender, commands) = mpsc::unbounded_channel();
-            let mut driver = settings.driver(true, Role::Sibling);
-            driver.on_command(first);
+            let protocol = settings.protocol(true, Role::Sibling);
             let config = TaskConfig {
                 listener: StateListener::default(),
                 ..settings.config.clone()
             };
-            start_in_background(Servers::Cluster(nodes), config, driver, commands);
-            sender
+            start_in_background(Servers::Cluster(nodes), config, protocol, first)
         }));
         self.connect_to(Servers::Cluster(nodes), Some(siblings))
             .await
     }
 
-    fn driver(&self, follows_redirects: bool, role: Role) -> Driver {
+    fn protocol(&self, follows_redirects: bool, role: Role) -> Fila {
         let reconnect = self.config.reconnect;
         let failover = Failover {
             wait_ms: self.failover_wait_ms,
             follows_redirects,
             keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none(),
         };
-        Driver::new(self.overload, failover, role, self.config.log.clone())
+        Fila::new(self.overload, failover, role, self.config.log.clone())
     }
 
     async fn connect_to<D: Dial>(
@@ -262,13 +241,14 @@ impl ClientBuilder {
         servers: Servers<D>,
         siblings: Option<Siblings>,
     ) -> Result<Client, ConnectError> {
-        let (sender, commands) = mpsc::unbounded_channel();
-        let driver = self.driver(siblings.is_some(), Role::Main(siblings));
-        let handle = Handle::new(sender, self.overload, self.config.log.clone());
-        start(servers, self.config, driver, commands).await?;
-        Ok(Client {
-            handle,
-            newest_slot: Arc::new(AtomicU64::new(0)),
-        })
+        let protocol = self.protocol(siblings.is_some(), Role::Main(siblings));
+        let shared = Shared {
+            overload: self.overload,
+            leases: Arc::default(),
+            log: self.config.log.clone(),
+        };
+        let commands = start(servers, self.config, protocol).await?;
+        let handle = Handle::new(commands, shared, usize::MAX);
+        Ok(Client { handle })
     }
 }

@@ -1,20 +1,20 @@
 //! Receiving and settling messages.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
-use crate::core::CreditWindow;
 use crate::delivery::Delivery;
+use crate::driver::{Handle, LossError, feed};
 use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::settle::{Settled, encode_acks, release_settled};
-use crate::shell::Handle;
+use crate::shell::Fila;
 use crate::shell::job::{Job, SubscribeJob};
 use crate::shell::retry::Retry;
-use crate::shell::subscriptions::{Flow, NewSubscription, SlotId};
-use crate::subscription::{Source, Subscription};
+use crate::shell::subscriber::Subscriber;
+use crate::subscription::Subscription;
 use crate::throttle::{Throttle, check_all};
 use crate::worker::Worker;
 
@@ -44,16 +44,12 @@ const PREFETCH_DEFAULT: u32 = 100;
 /// ```
 #[derive(Debug, Clone)]
 pub struct Consumer {
-    handle: Handle,
-    newest_slot: Arc<AtomicU64>,
+    handle: Arc<Handle<Fila>>,
 }
 
 impl Consumer {
-    pub(crate) const fn new(handle: Handle, newest_slot: Arc<AtomicU64>) -> Self {
-        Self {
-            handle,
-            newest_slot,
-        }
+    pub(crate) const fn new(handle: Arc<Handle<Fila>>) -> Self {
+        Self { handle }
     }
 
     /// Starts building a subscription to a queue or dead-letter queue. Call
@@ -171,46 +167,24 @@ impl Subscribe {
     /// `Forbidden`, `InvalidThrottle`, `ThrottleConflict`), or if the client cannot reach the
     /// queue's leader (`NotLeader`, `NodeNotReady`).
     pub async fn open(self) -> Result<Subscription, RequestError> {
-        let Self {
-            consumer,
-            queue,
-            prefetch,
-            messages_max,
-            buffer_bytes_max,
-            throttles,
-        } = self;
-        check_all(&throttles)?;
-        let handle = consumer.handle;
-        let slot = SlotId(consumer.newest_slot.fetch_add(1, Ordering::Relaxed));
-        let flow = Arc::new(Flow {
-            window: prefetch.map(|prefetch| match messages_max {
-                Some(messages) => CreditWindow::with_total(prefetch, messages),
-                None => CreditWindow::new(prefetch),
-            }),
-            buffered_bytes: AtomicUsize::new(0),
-            buffer_bytes_max,
-        });
-        let (sender, incoming) = mpsc::unbounded_channel();
-        let (reply, answer) = oneshot::channel();
-        let source = Arc::new(Source {
-            handle: handle.clone(),
-            slot,
-            queue: Arc::clone(&queue),
-            flow: Arc::clone(&flow),
-        });
-        let new = NewSubscription {
-            slot,
-            queue,
-            throttles,
-            flow,
-            leases: Arc::clone(&handle.leases),
-            incoming: sender,
+        check_all(&self.throttles)?;
+        let handle = self.consumer.handle;
+        let (feed, reader) = feed::channel(&handle, self.queue, self.prefetch, self.messages_max);
+        let buffered_bytes = Arc::new(AtomicUsize::new(0));
+        let new = Subscriber {
+            feed,
+            throttles: self.throttles,
+            leases: Arc::clone(&handle.shared.leases),
+            buffered_bytes: Arc::clone(&buffered_bytes),
+            buffer_bytes_max: self.prefetch.is_none().then_some(self.buffer_bytes_max),
+            is_draining: false,
         };
-        let retry = Retry::new(handle.overload());
-        handle.send_job(Job::Subscribe(Box::new(SubscribeJob { new, reply, retry })));
+        let (reply, answer) = oneshot::channel();
+        let retry = Retry::new(handle.shared.overload);
+        handle.submit(Job::Subscribe(Box::new(SubscribeJob { new, reply, retry })))?;
         answer
             .await
             .unwrap_or_else(|_dropped| Err(RequestError::closed(false)))?;
-        Ok(Subscription::new(source, incoming))
+        Ok(Subscription::new(reader, buffered_bytes))
     }
 }

@@ -12,11 +12,12 @@ use tanda_wire::fila::delivery::{DeliveryMessage, DeliveryMeta};
 use tanda_wire::fila::field::Field;
 use tokio::time::Instant;
 
+use crate::driver::feed::Source;
 use crate::error::RequestError;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
 use crate::settle::{Settlement, extend};
-use crate::subscription::Source;
+use crate::shell::Fila;
 
 /// A leased message. Settle it or extend the lease before
 /// [`lease_expires_at_ms`](Self::lease_expires_at_ms).
@@ -28,7 +29,7 @@ use crate::subscription::Source;
 /// the lease expires.
 pub struct Delivery {
     meta: DeliveryMeta,
-    source: Arc<Source>,
+    source: Arc<Source<Fila>>,
     lease: Arc<Lease>,
     /// Headers map and payload as on the wire, and the fairness key.
     body: Bytes,
@@ -42,7 +43,7 @@ pub struct Delivery {
 impl Delivery {
     /// Decodes the message at `offset` of a `Delivery` body, and returns it with the next offset.
     pub(crate) fn decode(
-        source: &Arc<Source>,
+        source: &Arc<Source<Fila>>,
         frame: &Bytes,
         offset: usize,
         lease: Arc<Lease>,
@@ -53,7 +54,7 @@ impl Delivery {
         // The layout ends the content with the payload and puts the fairness key after it.
         let content_start = message.payload_start as usize - 4 - message.headers.as_bytes().len();
         let body_end = content_start + message.content.len() + 2 + message.fairness_key.len();
-        let queue = (message.queue != source.queue()).then(|| Arc::from(message.queue));
+        let queue = (message.queue != &*source.queue).then(|| Arc::from(message.queue));
         let delivery = Self {
             meta: message.meta,
             source: Arc::clone(source),
@@ -76,7 +77,7 @@ impl Delivery {
     /// The queue it came from.
     #[must_use]
     pub fn queue(&self) -> &str {
-        self.queue.as_deref().unwrap_or_else(|| self.source.queue())
+        self.queue.as_deref().unwrap_or(&self.source.queue)
     }
 
     /// The headers, in the order they were sent.
@@ -228,7 +229,7 @@ impl Delivery {
         &self.lease
     }
 
-    pub(crate) const fn source(&self) -> &Arc<Source> {
+    pub(crate) const fn source(&self) -> &Arc<Source<Fila>> {
         &self.source
     }
 

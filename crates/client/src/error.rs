@@ -9,6 +9,7 @@ use std::sync::Arc;
 use tanda_wire::fila::error::{META_OUTCOME, META_RETRY_AFTER_MS, OUTCOME_UNKNOWN};
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
+use crate::driver::LossError;
 use crate::shared_error;
 use crate::throttle::InvalidThrottle;
 use crate::tls;

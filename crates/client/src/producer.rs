@@ -2,19 +2,20 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use tanda_wire::fila::EncodeError;
 use tanda_wire::fila::enqueue::{EnqueueItem, EnqueueWriter};
-use tokio::sync::oneshot;
 
+use crate::driver::{Handle, Response};
 use crate::error::RequestError;
 use crate::message::Message;
 use crate::message_id::MessageId;
 use crate::policy::OverloadRetry;
-use crate::shell::Handle;
-use crate::shell::job::{EnqueueJob, Job, Reply, SendResult};
+use crate::shell::Fila;
+use crate::shell::job::{EnqueueJob, Job, Responder, SendResult};
 use crate::shell::retry::Retry;
 
 /// The broker's confirmation: the message is on disk.
@@ -55,15 +56,15 @@ pub struct Receipt {
 /// ```
 #[derive(Debug, Clone)]
 pub struct Producer {
-    handle: Handle,
+    handle: Arc<Handle<Fila>>,
     overload: OverloadRetry,
     resends_after_loss: bool,
     gathers: bool,
 }
 
 impl Producer {
-    pub(crate) fn new(handle: Handle) -> Self {
-        let overload = handle.overload();
+    pub(crate) fn new(handle: Arc<Handle<Fila>>) -> Self {
+        let overload = handle.shared.overload;
         Self {
             handle,
             overload,
@@ -120,9 +121,9 @@ impl Producer {
         if let Some((_, error)) = encoded.refused.first() {
             return Err(RequestError::Unencodable(*error));
         }
-        let (reply, results) = oneshot::channel();
+        let (reply, results) = Response::channel();
         let is_repeatable = message.idempotency_key.is_some();
-        self.enqueue(encoded, Reply::One(reply), is_repeatable)
+        self.enqueue(encoded, Responder::One(reply), is_repeatable)
             .await?;
         Ok(Confirm { result: results })
     }
@@ -158,8 +159,8 @@ impl Producer {
             .iter()
             .all(|message| message.idempotency_key.is_some());
         drop(messages);
-        let (reply, results) = oneshot::channel();
-        self.enqueue(encoded, Reply::Many(reply), is_repeatable)
+        let (reply, results) = Response::channel();
+        self.enqueue(encoded, Responder::Many(reply), is_repeatable)
             .await?;
         Ok(BatchConfirm {
             result: Some(results),
@@ -171,12 +172,12 @@ impl Producer {
     async fn enqueue(
         &self,
         encoded: Encoded,
-        reply: Reply<Receipt>,
+        reply: Responder<Receipt>,
         is_repeatable: bool,
     ) -> Result<(), RequestError> {
-        let permit = self.handle.permit(encoded.body.len()).await?;
-        let gathers = self.gathers && matches!(reply, Reply::One(_));
-        self.handle.send_job(Job::Enqueue(EnqueueJob {
+        let permit = self.handle.permit(encoded.body.len()).await;
+        let gathers = self.gathers && matches!(reply, Responder::One(_));
+        self.handle.submit(Job::Enqueue(EnqueueJob {
             body: encoded.body,
             count: encoded.count,
             reply,
@@ -184,8 +185,7 @@ impl Producer {
             is_repeatable: self.resends_after_loss && is_repeatable,
             gathers,
             _permit: permit,
-        }));
-        Ok(())
+        }))
     }
 }
 
@@ -246,15 +246,14 @@ fn size_hint(message: &Message) -> usize {
 #[derive(Debug)]
 #[must_use = "await it to learn whether the message was stored"]
 pub struct Confirm {
-    result: oneshot::Receiver<SendResult>,
+    result: Response<Receipt, RequestError>,
 }
 
 impl Future for Confirm {
     type Output = Result<Receipt, RequestError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = Pin::new(&mut self.result).poll(cx);
-        result.map(|result| result.unwrap_or_else(|_dropped| Err(RequestError::closed(true))))
+        Pin::new(&mut self.result).poll(cx)
     }
 }
 
@@ -264,7 +263,7 @@ impl Future for Confirm {
 #[must_use = "await it to learn whether the messages were stored"]
 pub struct BatchConfirm {
     /// `None`: nothing was sent.
-    result: Option<oneshot::Receiver<Result<Vec<SendResult>, RequestError>>>,
+    result: Option<Response<Vec<SendResult>, RequestError>>,
     refused: Vec<(usize, EncodeError)>,
     count: usize,
 }
@@ -276,11 +275,7 @@ impl Future for BatchConfirm {
         let this = &mut *self;
         let results = match &mut this.result {
             None => Ok(Vec::new()),
-            Some(result) => match Pin::new(result).poll(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Ok(results)) => results,
-                Poll::Ready(Err(_dropped)) => Err(RequestError::closed(true)),
-            },
+            Some(result) => ready!(Pin::new(result).poll(cx)),
         };
         let sent = this.count - this.refused.len();
         let mut results = results.unwrap_or_else(|error| vec![Err(error); sent]);

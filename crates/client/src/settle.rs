@@ -4,7 +4,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,30 +12,30 @@ use tanda_wire::fila::EncodeError;
 use tanda_wire::fila::settle::{
     AckItem, AckWriter, ExtendItem, ExtendWriter, NackItem, NackWriter,
 };
-use tokio::sync::oneshot;
 
 use crate::delivery::Delivery;
+use crate::driver::feed::Source;
+use crate::driver::{Handle, Response};
 use crate::error::RequestError;
 use crate::lease::Lease;
 use crate::message::whole_ms;
 use crate::message_id::MessageId;
-use crate::shell::Handle;
-use crate::shell::job::{Job, Reply, SettleJob, SettleKind, SettleResult};
+use crate::shell::Fila;
+use crate::shell::job::{Job, Responder, SettleJob, SettleKind, SettleResult};
 use crate::shell::retry::Retry;
-use crate::subscription::Source;
 
 /// A future for a batch of settlements, with one result per message, in order.
 #[derive(Debug)]
 #[must_use = "await it to learn whether the messages were settled"]
 pub struct Settled {
     /// `None`: there was nothing to send.
-    result: Option<oneshot::Receiver<Result<Vec<SettleResult>, RequestError>>>,
+    result: Option<Response<Vec<SettleResult>, RequestError>>,
     count: usize,
 }
 
 impl Settled {
     /// Sends these acknowledgements in one request.
-    pub(crate) async fn submit(handle: &Handle, acks: Items) -> Result<Self, RequestError> {
+    pub(crate) async fn submit(handle: &Handle<Fila>, acks: Items) -> Result<Self, RequestError> {
         let count = acks.count;
         if count == 0 {
             return Ok(Self {
@@ -43,8 +43,8 @@ impl Settled {
                 count,
             });
         }
-        let (reply, result) = oneshot::channel();
-        settle(handle, SettleKind::Ack, acks, Reply::Many(reply)).await?;
+        let (reply, result) = Response::channel();
+        settle(handle, SettleKind::Ack, acks, Responder::Many(reply)).await?;
         Ok(Self {
             result: Some(result),
             count,
@@ -59,13 +59,7 @@ impl Future for Settled {
         let Some(result) = &mut self.result else {
             return Poll::Ready(Vec::new());
         };
-        let results = match Pin::new(result).poll(cx) {
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready(results) => {
-                results.unwrap_or_else(|_dropped| Err(RequestError::closed(true)))
-            }
-        };
-        Poll::Ready(match results {
+        Poll::Ready(match ready!(Pin::new(result).poll(cx)) {
             Ok(results) => results
                 .into_iter()
                 .map(|result| result.map(|_| ()))
@@ -149,16 +143,15 @@ async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> Set
     if !lease.begin(kind) {
         return Err(Lease::lost());
     }
-    let (reply, answer) = oneshot::channel();
+    let (reply, answer) = Response::channel();
     let items = Items {
         body: Bytes::from(body),
         count: 1,
         leases: vec![Arc::clone(lease)],
     };
-    let result = match settle(delivery.source().handle(), kind, items, Reply::One(reply)).await {
-        Ok(()) => answer
-            .await
-            .unwrap_or_else(|_dropped| Err(RequestError::closed(true))),
+    let handle = &delivery.source().handle;
+    let result = match settle(handle, kind, items, Responder::One(reply)).await {
+        Ok(()) => answer.await,
         Err(error) => Err(error),
     };
     if let (SettleKind::Nack, Err(error)) = (kind, &result) {
@@ -168,22 +161,21 @@ async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> Set
 }
 
 async fn settle(
-    handle: &Handle,
+    handle: &Handle<Fila>,
     kind: SettleKind,
     items: Items,
-    reply: Reply<u64>,
+    reply: Responder<u64>,
 ) -> Result<(), RequestError> {
-    let permit = handle.permit(items.body.len()).await?;
-    handle.send_job(Job::Settle(SettleJob {
+    let permit = handle.permit(items.body.len()).await;
+    handle.submit(Job::Settle(SettleJob {
         kind,
         body: items.body,
         count: items.count,
         leases: items.leases,
         reply,
-        retry: Retry::new(handle.overload()),
+        retry: Retry::new(handle.shared.overload),
         _permit: permit,
-    }));
-    Ok(())
+    }))
 }
 
 /// The body of an acknowledgement of these messages.
@@ -218,7 +210,7 @@ pub(crate) fn release_settled(deliveries: &[Delivery], results: &[Result<(), Req
         .iter()
         .zip(results)
         .filter(|(_, result)| result.as_ref().err().is_none_or(RequestError::ends_lease));
-    let mut run: Option<(&Arc<Source>, u64)> = None;
+    let mut run: Option<(&Arc<Source<Fila>>, u64)> = None;
     for (delivery, _) in settled.filter(|(delivery, _)| delivery.mark_released()) {
         let source = delivery.source();
         run = match run {

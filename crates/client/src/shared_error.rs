@@ -43,22 +43,16 @@ pub(crate) fn timed_out(timeout_ms: &u64, f: &mut fmt::Formatter<'_>) -> fmt::Re
 /// peer that uses another protocol.
 macro_rules! impl_shared {
     ($request:ident, $connect:ident::$foreign:ident) => {
-        impl $request {
-            pub(crate) fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
+        impl $crate::driver::LossError for $request {
+            fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
                 Self::ConnectionLost {
                     outcome_unknown,
                     reason: Arc::clone(reason),
                 }
             }
+        }
 
-            /// The client's task has ended: the client was closed or its runtime shut down.
-            pub(crate) fn closed(outcome_unknown: bool) -> Self {
-                Self::ConnectionLost {
-                    outcome_unknown,
-                    reason: Arc::from("the client is closed"),
-                }
-            }
-
+        impl $request {
             pub(crate) fn invalid_reply(reason: impl fmt::Display) -> Self {
                 Self::InvalidReply {
                     reason: Arc::from(reason.to_string()),
@@ -77,7 +71,7 @@ macro_rules! impl_shared {
             }
         }
 
-        impl $crate::driver::protocol::OpenError for $connect {
+        impl $crate::driver::OpenError for $connect {
             fn timed_out(timeout_ms: u64) -> Self {
                 Self::TimedOut { timeout_ms }
             }

@@ -4,67 +4,18 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
 use futures_core::Stream;
-use tanda_wire::fila::delivery::DeliveryBatch;
-use tokio::sync::mpsc;
 
 use crate::delivery::Delivery;
+use crate::driver::feed::{Incoming, Reader};
 use crate::error::SubscriptionError;
 use crate::lease::Lease;
 use crate::log::Log;
-use crate::shell::Handle;
-use crate::shell::handle::Command;
-use crate::shell::subscriptions::{Flow, Incoming, SlotId};
-
-/// The state that deliveries need to settle and to return credit.
-#[derive(Debug)]
-pub(crate) struct Source {
-    pub(crate) handle: Handle,
-    pub(crate) slot: SlotId,
-    pub(crate) queue: Arc<str>,
-    pub(crate) flow: Arc<Flow>,
-}
-
-impl Source {
-    pub(crate) const fn handle(&self) -> &Handle {
-        &self.handle
-    }
-
-    pub(crate) fn queue(&self) -> &str {
-        &self.queue
-    }
-
-    /// Records settled or dropped messages.
-    pub(crate) fn release(&self, messages: u64) {
-        if let Some(window) = &self.flow.window
-            && window.release(messages)
-        {
-            self.handle.send(Command::Credit(self.slot));
-        }
-    }
-
-    /// Records that the reader is waiting after taking `taken` messages in total.
-    fn wait(&self, taken: u64) {
-        if let Some(window) = &self.flow.window
-            && window.wait(taken)
-        {
-            self.handle.send(Command::Credit(self.slot));
-        }
-    }
-}
-
-/// A frame that is being read.
-#[derive(Debug)]
-struct Reading {
-    frame: Bytes,
-    offset: usize,
-    left: u32,
-    leases: std::vec::IntoIter<Arc<Lease>>,
-}
+use crate::shell::protocol::{Control, Fila};
+use crate::shell::subscriber::DeliveryFrame;
 
 /// The messages of one subscription. Read them with [`next`](Self::next),
 /// [`next_batch`](Self::next_batch) or as a [`Stream`].
@@ -73,37 +24,35 @@ struct Reading {
 /// as its last item. Dropping it cancels it; unread messages are redelivered when their leases
 /// expire.
 pub struct Subscription {
-    source: Arc<Source>,
-    incoming: mpsc::UnboundedReceiver<Incoming>,
-    reading: Option<Reading>,
-    /// Messages in all frames taken from `incoming`.
-    taken: u64,
+    reader: Reader<Fila>,
+    /// Bytes of the frames in `reader`.
+    buffered_bytes: Arc<AtomicUsize>,
+    reading: Option<DeliveryFrame>,
     is_ended: bool,
+    /// The error that ended the subscription, until it is returned.
+    error: Option<SubscriptionError>,
 }
 
 impl Subscription {
-    pub(crate) const fn new(
-        source: Arc<Source>,
-        incoming: mpsc::UnboundedReceiver<Incoming>,
-    ) -> Self {
+    pub(crate) const fn new(reader: Reader<Fila>, buffered_bytes: Arc<AtomicUsize>) -> Self {
         Self {
-            source,
-            incoming,
+            reader,
+            buffered_bytes,
             reading: None,
-            taken: 0,
             is_ended: false,
+            error: None,
         }
     }
 
     /// The queue name.
     #[must_use]
     pub fn queue(&self) -> &str {
-        self.source.queue()
+        &self.reader.source.queue
     }
 
     /// Returns the next message, or `None` once the subscription has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
-        poll_fn(|cx| self.poll_delivery(cx)).await
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
     /// Waits for one message, then returns up to `max` (at least 1) of those already received.
@@ -123,148 +72,95 @@ impl Subscription {
             .map_or(0, |reading| reading.left as usize);
         let mut batch = Vec::with_capacity(max.min(ready + 1));
         batch.push(first);
-        while batch.len() < max {
-            match self.take_ready() {
-                Some(Ok(delivery)) => batch.push(delivery),
-                // Defer the error to the next call.
-                Some(Err(error)) => return self.end_after(batch, error),
-                None => break,
-            }
-        }
+        batch.extend(std::iter::from_fn(|| self.take_ready()).take(max.saturating_sub(1)));
         Ok(batch)
     }
 
     /// Cancels the subscription. The stream ends after the buffered deliveries.
     pub fn cancel(&mut self) {
-        self.source.handle.send(Command::Cancel(self.source.slot));
+        let source = &self.reader.source;
+        source.handle.control(Control::Cancel(source.id));
     }
 
     /// Like [`cancel`](Self::cancel), but the stream also has the deliveries that are in flight.
     pub(crate) fn drain(&self) {
-        self.source.handle.send(Command::Drain(self.source.slot));
+        let source = &self.reader.source;
+        source.handle.control(Control::Drain(source.id));
     }
 
     pub(crate) fn log(&self) -> &Log {
-        &self.source.handle.log
-    }
-
-    fn poll_delivery(
-        &mut self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Delivery, SubscriptionError>>> {
-        loop {
-            if let Some(delivery) = self.take_read() {
-                return Poll::Ready(Some(delivery));
-            }
-            if self.is_ended {
-                return Poll::Ready(None);
-            }
-            if self.incoming.is_empty() {
-                self.source.wait(self.taken);
-            }
-            match ready!(self.incoming.poll_recv(cx)) {
-                Some(incoming) => {
-                    if let Err(error) = self.begin(incoming) {
-                        return Poll::Ready(Some(Err(error)));
-                    }
-                }
-                None => self.is_ended = true,
-            }
-        }
+        &self.reader.source.handle.shared.log
     }
 
     /// The next buffered message, without waiting.
-    fn take_ready(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
+    fn take_ready(&mut self) -> Option<Delivery> {
         loop {
-            if let Some(delivery) = self.take_read() {
-                return Some(delivery);
+            let delivery = self.take_read();
+            if delivery.is_some() || self.is_ended {
+                return delivery;
             }
-            if self.is_ended {
-                return None;
-            }
-            let incoming = self.incoming.try_recv().ok()?;
-            if let Err(error) = self.begin(incoming) {
-                return Some(Err(error));
-            }
+            let incoming = self.reader.receiver.try_recv().ok()?;
+            self.begin(incoming);
         }
     }
 
     /// The next message of the frame that is being read.
-    fn take_read(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
-        let reading = self.reading.as_mut()?;
-        let Some(left) = reading.left.checked_sub(1) else {
-            self.reading = None;
-            return None;
-        };
-        reading.left = left;
+    fn take_read(&mut self) -> Option<Delivery> {
+        self.reading.take_if(|frame| frame.left == 0);
+        let frame = self.reading.as_mut()?;
+        frame.left -= 1;
         // Only a malformed message has no lease.
-        let lease = reading.leases.next().unwrap_or_else(Lease::ended);
-        match Delivery::decode(&self.source, &reading.frame, reading.offset, lease) {
+        let lease = frame.leases.next().unwrap_or_else(Lease::ended);
+        match Delivery::decode(&self.reader.source, &frame.body, frame.offset, lease) {
             Ok((delivery, next)) => {
-                reading.offset = next;
-                Some(Ok(delivery))
+                frame.offset = next;
+                Some(delivery)
             }
             Err(error) => {
                 let reason = Arc::from(error.to_string());
                 self.cancel();
-                Some(Err(self.end(SubscriptionError::InvalidDelivery { reason })))
+                self.end(SubscriptionError::InvalidDelivery { reason });
+                None
             }
         }
     }
 
-    fn begin(&mut self, incoming: Incoming) -> Result<(), SubscriptionError> {
+    fn begin(&mut self, incoming: Incoming<Fila>) {
         match incoming {
-            Incoming::Frame(frame, leases) => {
-                self.source
-                    .flow
-                    .buffered_bytes
-                    .fetch_sub(frame.len(), Ordering::Relaxed);
-                // The connection has checked the count already.
-                let left =
-                    DeliveryBatch::decode_header(&frame).map_or(0, |batch| batch.item_count());
-                self.taken += u64::from(left);
-                self.reading = Some(Reading {
-                    frame,
-                    offset: COUNT_BYTES,
-                    left,
-                    leases: leases.into_iter(),
-                });
-                Ok(())
+            Ok(frame) => {
+                let bytes = frame.body.len();
+                self.buffered_bytes.fetch_sub(bytes, Ordering::Relaxed);
+                self.reader.taken += u64::from(frame.left);
+                self.reading = Some(frame);
             }
-            Incoming::End(error) => Err(self.end(error)),
+            Err(error) => self.end(error),
         }
     }
 
-    fn end(&mut self, error: SubscriptionError) -> SubscriptionError {
+    fn end(&mut self, error: SubscriptionError) {
         self.is_ended = true;
+        self.error = Some(error);
         self.reading = None;
-        self.incoming.close();
-        error
-    }
-
-    /// Keeps an error for the next call, because there are messages to return before it.
-    fn end_after(
-        &mut self,
-        batch: Vec<Delivery>,
-        error: SubscriptionError,
-    ) -> Result<Vec<Delivery>, SubscriptionError> {
-        self.is_ended = false;
-        let (sender, incoming) = mpsc::unbounded_channel();
-        // The receiver is here, so this cannot fail.
-        drop(sender.send(Incoming::End(error)));
-        self.incoming = incoming;
-        Ok(batch)
+        self.reader.receiver.close();
     }
 }
-
-/// Bytes of the count at the front of the body.
-const COUNT_BYTES: usize = 4;
 
 impl Stream for Subscription {
     type Item = Result<Delivery, SubscriptionError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_delivery(cx)
+        loop {
+            if let Some(delivery) = self.take_read() {
+                return Poll::Ready(Some(Ok(delivery)));
+            }
+            if self.is_ended {
+                return Poll::Ready(self.error.take().map(Err));
+            }
+            match ready!(self.reader.poll(cx)) {
+                Some(incoming) => self.begin(incoming),
+                None => self.is_ended = true,
+            }
+        }
     }
 }
 

@@ -11,7 +11,6 @@ use tanda_wire::fila::cluster::{
 use super::{Admin, check, read};
 use crate::error::RequestError;
 use crate::message::whole_ms;
-use crate::shell::handle::Repeat;
 
 /// The requested mode for rebalancing queue leadership across nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +120,7 @@ impl Admin {
         let request = GetRoutes {
             queues: queues.to_vec(),
         };
-        let body = self.handle.call(&request, Repeat::Harmless).await?;
+        let body = self.query(&request).await?;
         let answer = read(GetRoutesResult::decode(&body))?;
         check(answer.error_code)?;
         let routes = answer.routes.iter().map(|route| QueueRoute {
@@ -146,10 +145,7 @@ impl Admin {
     /// # Errors
     /// `Forbidden`.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, RequestError> {
-        let body = self
-            .handle
-            .call(&GetClusterStatus {}, Repeat::Harmless)
-            .await?;
+        let body = self.query(&GetClusterStatus {}).await?;
         let answer = read(GetClusterStatusResult::decode(&body))?;
         check(answer.error_code)?;
         let rebalancing = match RebalancingMode::from_wire(answer.rebalancing) {
@@ -187,7 +183,7 @@ impl Admin {
             mode: mode.to_wire(),
             pause_ms,
         };
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         check(read(SetRebalancingResult::decode(&body))?.error_code)
     }
 
@@ -216,7 +212,7 @@ impl Admin {
     }
 
     async fn set_drain(&self, request: DrainNode) -> Result<(), RequestError> {
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         check(read(DrainNodeResult::decode(&body))?.error_code)
     }
 
@@ -233,7 +229,7 @@ impl Admin {
             queue,
             target_node_id,
         };
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         check(read(MoveQueueLeaderResult::decode(&body))?.error_code)
     }
 }

@@ -7,7 +7,6 @@ use tanda_wire::fila::config::{
 
 use super::{Admin, check, read};
 use crate::error::RequestError;
-use crate::shell::handle::Repeat;
 
 impl Admin {
     /// Sets a key, which scripts read with `fila.get`. Keys hold at most 1 KiB, values 64 KiB.
@@ -15,10 +14,7 @@ impl Admin {
     /// # Errors
     /// `InvalidConfigValue`, `Forbidden`.
     pub async fn set_config(&self, key: &str, value: &str) -> Result<(), RequestError> {
-        let body = self
-            .handle
-            .call(&SetConfig { key, value }, Repeat::Harmful)
-            .await?;
+        let body = self.modify(&SetConfig { key, value }).await?;
         check(read(SetConfigResult::decode(&body))?.error_code)
     }
 
@@ -27,10 +23,7 @@ impl Admin {
     /// # Errors
     /// `Forbidden`.
     pub async fn config(&self, key: &str) -> Result<Option<String>, RequestError> {
-        let body = self
-            .handle
-            .call(&GetConfig { key }, Repeat::Harmless)
-            .await?;
+        let body = self.query(&GetConfig { key }).await?;
         let answer = read(GetConfigResult::decode(&body))?;
         // The protocol has no other way to say that a key is not set.
         if answer.error_code == ErrorCode::InvalidConfigValue {
@@ -45,10 +38,7 @@ impl Admin {
     /// # Errors
     /// `Forbidden`.
     pub async fn list_config(&self, prefix: &str) -> Result<Vec<(String, String)>, RequestError> {
-        let body = self
-            .handle
-            .call(&ListConfig { prefix }, Repeat::Harmless)
-            .await?;
+        let body = self.query(&ListConfig { prefix }).await?;
         let answer = read(ListConfigResult::decode(&body))?;
         check(answer.error_code)?;
         let entries = answer.entries.iter();

@@ -10,7 +10,6 @@ use tanda_wire::fila::keys::{
 
 use super::{Admin, check, read};
 use crate::error::RequestError;
-use crate::shell::handle::Repeat;
 
 /// When an API key expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -159,7 +158,7 @@ impl Admin {
             expires_at_ms: expiry.to_wire(),
             is_superadmin,
         };
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         let answer = read(CreateApiKeyResult::decode(&body))?;
         check(answer.error_code)?;
         Ok(CreatedApiKey {
@@ -174,10 +173,7 @@ impl Admin {
     /// # Errors
     /// `ApiKeyNotFound`, `Forbidden`.
     pub async fn revoke_api_key(&self, key_id: &str) -> Result<(), RequestError> {
-        let body = self
-            .handle
-            .call(&RevokeApiKey { key_id }, Repeat::Harmful)
-            .await?;
+        let body = self.modify(&RevokeApiKey { key_id }).await?;
         check(read(RevokeApiKeyResult::decode(&body))?.error_code)
     }
 
@@ -186,7 +182,7 @@ impl Admin {
     /// # Errors
     /// `Forbidden`.
     pub async fn list_api_keys(&self) -> Result<Vec<ApiKeyInfo>, RequestError> {
-        let body = self.handle.call(&ListApiKeys {}, Repeat::Harmless).await?;
+        let body = self.query(&ListApiKeys {}).await?;
         let answer = read(ListApiKeysResult::decode(&body))?;
         check(answer.error_code)?;
         let keys = answer.keys.iter().map(|key| ApiKeyInfo {
@@ -216,7 +212,7 @@ impl Admin {
             key_id,
             permissions: permissions.collect(),
         };
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         check(read(SetAclResult::decode(&body))?.error_code)
     }
 
@@ -225,10 +221,7 @@ impl Admin {
     /// # Errors
     /// `ApiKeyNotFound`, `Forbidden`.
     pub async fn acl(&self, key_id: &str) -> Result<KeyAcl, RequestError> {
-        let body = self
-            .handle
-            .call(&GetAcl { key_id }, Repeat::Harmless)
-            .await?;
+        let body = self.query(&GetAcl { key_id }).await?;
         let answer = read(GetAclResult::decode(&body))?;
         check(answer.error_code)?;
         let permissions = answer.permissions.iter().map(|permission| Permission {

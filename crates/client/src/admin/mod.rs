@@ -12,11 +12,17 @@ mod queues;
 mod stats;
 mod throttles;
 
-use tanda_wire::cursor::DecodeError;
-use tanda_wire::fila::ErrorCode;
+use std::sync::Arc;
 
+use bytes::Bytes;
+use tanda_wire::cursor::DecodeError;
+use tanda_wire::fila::{Body, ErrorCode};
+
+use crate::driver::{Handle, Response};
 use crate::error::RequestError;
-use crate::shell::Handle;
+use crate::shell::Fila;
+use crate::shell::job::{CallJob, CallResult, Job};
+use crate::shell::retry::Retry;
 
 pub use cluster::{
     ClusterStatus, NodeInfo, NodeState, QueueRoute, Rebalancing, SetRebalancingTo, ShardRoute,
@@ -48,12 +54,37 @@ pub use throttles::{BucketId, BucketStats, ThrottleStats};
 /// ```
 #[derive(Debug, Clone)]
 pub struct Admin {
-    handle: Handle,
+    handle: Arc<Handle<Fila>>,
 }
 
 impl Admin {
-    pub(crate) const fn new(handle: Handle) -> Self {
+    pub(crate) const fn new(handle: Arc<Handle<Fila>>) -> Self {
         Self { handle }
+    }
+
+    /// Sends a read-only request, which is retried after a disconnect.
+    async fn query<'a>(&self, request: &impl Body<'a>) -> CallResult {
+        self.call(request, true).await
+    }
+
+    async fn modify<'a>(&self, request: &impl Body<'a>) -> CallResult {
+        self.call(request, false).await
+    }
+
+    async fn call<'a, B: Body<'a>>(&self, request: &B, is_repeatable: bool) -> CallResult {
+        let mut body = Vec::with_capacity(request.size());
+        request.write(&mut body)?;
+        let permit = self.handle.permit(body.len()).await;
+        let (reply, response) = Response::channel();
+        self.handle.submit(Job::Call(CallJob {
+            opcode: B::OPCODE,
+            body: Bytes::from(body),
+            reply,
+            retry: Retry::new(self.handle.shared.overload),
+            is_repeatable,
+            _permit: permit,
+        }))?;
+        response.await
     }
 }
 

@@ -9,7 +9,6 @@ use tanda_wire::fila::redrive::{Redrive, RedriveResult};
 
 use super::{Admin, QueueChanges, QueueSettings, check, read};
 use crate::error::RequestError;
-use crate::shell::handle::Repeat;
 
 /// A queue in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,10 +43,7 @@ impl Admin {
     /// `QueueAlreadyExists`, `ReservedQueueName`, `LuaCompilationError`, `InvalidConfigValue`,
     /// `Forbidden`.
     pub async fn create_queue(&self, settings: &QueueSettings) -> Result<String, RequestError> {
-        let body = self
-            .handle
-            .call(&settings.to_wire(), Repeat::Harmful)
-            .await?;
+        let body = self.modify(&settings.to_wire()).await?;
         let answer = read(CreateQueueResult::decode(&body))?;
         check(answer.error_code)?;
         Ok(answer.queue_id.to_owned())
@@ -62,10 +58,7 @@ impl Admin {
         queue: &str,
         changes: &QueueChanges,
     ) -> Result<(), RequestError> {
-        let body = self
-            .handle
-            .call(&changes.to_wire(queue), Repeat::Harmful)
-            .await?;
+        let body = self.modify(&changes.to_wire(queue)).await?;
         check(read(UpdateQueueResult::decode(&body))?.error_code)
     }
 
@@ -74,10 +67,7 @@ impl Admin {
     /// # Errors
     /// `QueueNotFound`, `ReservedQueueName`, `Forbidden`.
     pub async fn delete_queue(&self, queue: &str) -> Result<(), RequestError> {
-        let body = self
-            .handle
-            .call(&DeleteQueue { queue }, Repeat::Harmful)
-            .await?;
+        let body = self.modify(&DeleteQueue { queue }).await?;
         check(read(DeleteQueueResult::decode(&body))?.error_code)
     }
 
@@ -86,7 +76,7 @@ impl Admin {
     /// # Errors
     /// Fails if there is no connection or the server rejects the request.
     pub async fn list_queues(&self) -> Result<Vec<QueueInfo>, RequestError> {
-        let body = self.handle.call(&ListQueues {}, Repeat::Harmless).await?;
+        let body = self.query(&ListQueues {}).await?;
         let answer = read(ListQueuesResult::decode(&body))?;
         check(answer.error_code)?;
         let queues = answer.queues.iter().map(|queue| QueueInfo {
@@ -116,7 +106,7 @@ impl Admin {
             count,
             reclassify: reclassify.to_wire(),
         };
-        let body = self.handle.call(&request, Repeat::Harmful).await?;
+        let body = self.modify(&request).await?;
         let answer = read(RedriveResult::decode(&body))?;
         check(answer.error_code)?;
         Ok(Redriven {

@@ -7,7 +7,6 @@ use tanda_wire::fila::stats::{GetStats, GetStatsResult, ThrottleSummary as WireS
 use super::{Admin, check, read};
 use crate::error::RequestError;
 use crate::property_key::PropertyKey;
-use crate::shell::handle::Repeat;
 
 /// A snapshot of a queue's statistics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -88,10 +87,7 @@ impl Admin {
     /// # Errors
     /// `QueueNotFound`, `Forbidden`.
     pub async fn queue_stats(&self, queue: &str) -> Result<QueueStats, RequestError> {
-        let body = self
-            .handle
-            .call(&GetStats { queue }, Repeat::Harmless)
-            .await?;
+        let body = self.query(&GetStats { queue }).await?;
         let answer = read(GetStatsResult::decode(&body))?;
         check(answer.error_code)?;
         let oldest_ms = answer.oldest_unclassified_at_ms;

@@ -7,7 +7,6 @@ use tanda_wire::fila::throttle::{
 
 use super::{Admin, ThrottleSummary, check, read};
 use crate::error::RequestError;
-use crate::shell::handle::Repeat;
 
 /// Identifies a bucket of a throttle.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,7 +107,7 @@ impl Admin {
         top_buckets: u32,
     ) -> Result<ThrottleStats, RequestError> {
         let request = GetThrottleStats { name, top_buckets };
-        let body = self.handle.call(&request, Repeat::Harmless).await?;
+        let body = self.query(&request).await?;
         let answer = read(GetThrottleStatsResult::decode(&body))?;
         check(answer.error_code)?;
         Ok(ThrottleStats {
@@ -139,7 +138,7 @@ impl Admin {
             bucket_kind: bucket.kind(),
             values: bucket.values(),
         };
-        let body = self.handle.call(&request, Repeat::Harmless).await?;
+        let body = self.query(&request).await?;
         let answer = read(GetThrottleBucketResult::decode(&body))?;
         check(answer.error_code)?;
         Ok(BucketStats::from_wire(&answer.bucket))

@@ -6,29 +6,22 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tanda_wire::amaquet::Opcode;
-use tokio::sync::{mpsc, oneshot};
-
 use super::command::Command;
 use super::core::{ConnectionConfig, Hello, Login};
 use super::error::{ConnectError, RequestError};
 use super::reply::Reply;
-use super::shell::handle::{Call, CallResult, Command as TaskCommand, Handle, RequestIds, Shared};
-use super::shell::protocol::Driver;
-use super::shell::subscriptions::NewSubscription;
-use super::subscription::{Receiving, Subscription};
+use super::shell::protocol::{Amaquet, CallJob, Control, Job};
+use super::shell::subscriber::Topic;
+use super::subscription::Subscription;
 use super::watch::ConnectionWatch;
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
-use crate::driver::{TaskConfig, start};
+use crate::driver::{Handle, LossError, Response, TaskConfig, start};
 use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
-use crate::state::StateListener;
 use crate::tls::Tls;
 
-/// Default connect timeout.
-const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// Default limit on commands in flight; matches the server's default.
 const COMMANDS_MAX: usize = 256;
 /// Default subscription buffer size, in events.
@@ -43,7 +36,7 @@ const BUFFER_MAX: u32 = 65_536;
 /// requests complete.
 #[derive(Debug, Clone)]
 pub struct AmaquetClient {
-    handle: Handle,
+    handle: Arc<Handle<Amaquet>>,
 }
 
 impl AmaquetClient {
@@ -64,19 +57,19 @@ impl AmaquetClient {
     /// Returns the server information from the handshake.
     #[must_use]
     pub fn server(&self) -> Option<Hello> {
-        self.handle.shared().greeting().map(|(hello, _)| hello)
+        Some(self.handle.shared.greeting().as_ref()?.0.clone())
     }
 
     /// Returns the authenticated identity, or `None` if no API key was sent.
     #[must_use]
     pub fn login(&self) -> Option<Login> {
-        self.handle.shared().greeting()?.1
+        self.handle.shared.greeting().as_ref()?.1.clone()
     }
 
     /// Returns a watcher for disconnects and reconnects.
     #[must_use]
     pub fn watch(&self) -> ConnectionWatch {
-        ConnectionWatch::new(self.handle.shared().link())
+        ConnectionWatch::new(self.handle.shared.state.subscribe())
     }
 
     /// Runs a command and waits for its result. Dropping the future cancels the command.
@@ -95,20 +88,19 @@ impl AmaquetClient {
     pub async fn start(&self, command: Command) -> Result<Running, RequestError> {
         let is_repeatable = command.only_reads();
         let payload = command.into_payload();
-        let permits = self.handle.permits(payload.len()).await?;
-        let (reply, result) = oneshot::channel();
-        let request_id = self.handle.next_id();
-        self.handle.send_call(Call {
+        let permit = self.handle.window_permit(payload.len()).await;
+        let (reply, result) = Response::channel();
+        let request_id = self.handle.shared.next_request_id();
+        self.handle.submit(Job::Call(Box::new(CallJob {
             request_id,
-            opcode: Opcode::Command,
             payload,
             reply,
             is_repeatable,
             was_sent: false,
-            _permits: permits,
-        })?;
+            _permit: permit,
+        })))?;
         Ok(Running {
-            handle: self.handle.clone(),
+            handle: Arc::clone(&self.handle),
             request_id,
             result: Some(result),
         })
@@ -140,37 +132,14 @@ impl AmaquetClient {
         buffer: u32,
     ) -> Result<Subscription, RequestError> {
         let (key, channel) = (key.into(), channel.into());
-        let buffer = buffer.clamp(1, BUFFER_MAX);
-        let capacity = usize::try_from(buffer).unwrap_or(usize::MAX);
-        let (sender, events) = mpsc::channel(capacity);
-        let (end_sender, end) = oneshot::channel();
-        let (reply, made) = oneshot::channel();
-        let slot = self.handle.next_id();
-        self.handle
-            .send(TaskCommand::Subscribe(Box::new(NewSubscription {
-                slot,
-                key: key.clone(),
-                channel: channel.clone(),
-                buffer,
-                events: sender,
-                end: end_sender,
-                reply,
-            })));
-        // Created before the await, so that dropping this future unsubscribes.
-        let receiving = Receiving { events, end };
-        let subscription = Subscription::new(self.handle.clone(), slot, key, channel, receiving);
-        let made = made.await;
-        made.unwrap_or_else(|_dropped| Err(RequestError::closed(false)))?;
-        Ok(subscription)
+        let buffer = buffer.clamp(1, BUFFER_MAX) as usize;
+        Subscription::open(&self.handle, Topic { key, channel }, buffer).await
     }
 
     /// Closes the client and all its clones: rejects new requests, waits up to 5 s for in-flight
     /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
-        let (sender, closed) = oneshot::channel();
-        self.handle.send(TaskCommand::Close(sender));
-        // The sender is never used; it is dropped when the task ends.
-        drop(closed.await);
+        self.handle.close().await;
     }
 }
 
@@ -178,16 +147,16 @@ impl AmaquetClient {
 #[derive(Debug)]
 #[must_use = "dropping it cancels the command"]
 pub struct Running {
-    handle: Handle,
+    handle: Arc<Handle<Amaquet>>,
     request_id: u64,
-    result: Option<oneshot::Receiver<CallResult>>,
+    result: Option<Response<Reply, RequestError>>,
 }
 
 impl Running {
     /// Asks the server to cancel the command. The future resolves to `CANCELLED`, or to the result
     /// if the command already completed.
     pub fn cancel(&self) {
-        self.handle.send(TaskCommand::Cancel(self.request_id));
+        self.handle.control(Control::Cancel(self.request_id));
     }
 }
 
@@ -200,7 +169,7 @@ impl Future for Running {
         };
         let result = ready!(Pin::new(result).poll(cx));
         self.result = None;
-        Poll::Ready(result.unwrap_or_else(|_dropped| Err(RequestError::closed(true))))
+        Poll::Ready(result)
     }
 }
 
@@ -218,10 +187,7 @@ impl Drop for Running {
 pub struct AmaquetClientBuilder {
     address: String,
     tls: Option<Tls>,
-    connection: ConnectionConfig,
-    connect_timeout_ms: u64,
-    reconnect: ReconnectPolicy,
-    log: Log,
+    config: TaskConfig<ConnectionConfig>,
     commands_max: usize,
 }
 
@@ -230,10 +196,7 @@ impl Default for AmaquetClientBuilder {
         Self {
             address: "127.0.0.1:7272".to_owned(),
             tls: None,
-            connection: ConnectionConfig::default(),
-            connect_timeout_ms: CONNECT_TIMEOUT_MS,
-            reconnect: ReconnectPolicy::default(),
-            log: Log::default(),
+            config: TaskConfig::default(),
             commands_max: COMMANDS_MAX,
         }
     }
@@ -255,25 +218,25 @@ impl AmaquetClientBuilder {
     /// Sets the API key. It is sent only after the server has proved its identity, and in plain
     /// text unless TLS is used.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
-        self.connection.api_key = Some(api_key.into());
+        self.config.connection.api_key = Some(api_key.into());
         self
     }
 
     /// Pins the node's public key ([`Hello::public_key`]). By default any key is accepted.
     pub const fn server_key(mut self, public_key: [u8; 32]) -> Self {
-        self.connection.server_key = Some(public_key);
+        self.config.connection.server_key = Some(public_key);
         self
     }
 
     /// Sets the timeout for connecting, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout_ms = whole_ms(timeout);
+        self.config.connect_timeout_ms = whole_ms(timeout);
         self
     }
 
     /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
-        self.reconnect = policy;
+        self.config.reconnect = policy;
         self
     }
 
@@ -281,7 +244,7 @@ impl AmaquetClientBuilder {
     /// logs outages, each kind at most 10 times a minute.
     /// `sink` must not block.
     pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        self.log = Log::new(sink);
+        self.config.log = Log::new(sink);
         self
     }
 
@@ -311,18 +274,10 @@ impl AmaquetClientBuilder {
     /// # Errors
     /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<AmaquetClient, ConnectError> {
-        let config = TaskConfig {
-            connection: self.connection,
-            connect_timeout_ms: self.connect_timeout_ms,
-            reconnect: self.reconnect,
-            listener: StateListener::default(),
-            log: self.log,
-        };
-        let (ids, shared) = (RequestIds::new(), Arc::new(Shared::default()));
-        let (sender, commands) = mpsc::unbounded_channel();
-        let driver = Driver::new(ids.clone(), Arc::clone(&shared));
-        start(Servers::One(dial), config, driver, commands).await?;
-        let handle = Handle::new(sender, ids, shared, self.commands_max);
+        let protocol = Amaquet::default();
+        let shared = Arc::clone(&protocol.shared);
+        let commands = start(Servers::One(dial), self.config, protocol).await?;
+        let handle = Handle::new(commands, shared, self.commands_max);
         Ok(AmaquetClient { handle })
     }
 }

@@ -25,15 +25,15 @@ pub enum ConnectionState {
 /// Watches the connection state for changes.
 #[derive(Debug)]
 pub struct ConnectionWatch {
-    link: watch::Receiver<ConnectionState>,
+    state: watch::Receiver<ConnectionState>,
     /// `ConnectionState::Ended` has been returned.
     is_over: bool,
 }
 
 impl ConnectionWatch {
-    pub(crate) const fn new(link: watch::Receiver<ConnectionState>) -> Self {
+    pub(crate) const fn new(state: watch::Receiver<ConnectionState>) -> Self {
         Self {
-            link,
+            state,
             is_over: false,
         }
     }
@@ -41,7 +41,7 @@ impl ConnectionWatch {
     /// Returns the current state.
     #[must_use]
     pub fn now(&self) -> ConnectionState {
-        self.link.borrow().clone()
+        self.state.borrow().clone()
     }
 
     /// Waits for a state change and returns the latest state, skipping intermediate ones. Returns
@@ -50,9 +50,9 @@ impl ConnectionWatch {
         if self.is_over {
             return None;
         }
-        self.link.changed().await.ok()?;
-        let link = self.link.borrow_and_update().clone();
-        self.is_over = matches!(link, ConnectionState::Ended { .. });
-        Some(link)
+        self.state.changed().await.ok()?;
+        let state = self.state.borrow_and_update().clone();
+        self.is_over = matches!(state, ConnectionState::Ended { .. });
+        Some(state)
     }
 }

@@ -10,13 +10,13 @@ use tokio::time::timeout;
 
 use super::dial::Dial;
 use super::nodes::{Nodes, Redirect};
-use super::protocol::{Endpoint, OpenError};
-use super::stream::Link;
+use super::protocol::{ConnectionCore, OpenError};
+use super::stream::BufferedStream;
 use super::task::{Clock, TaskConfig};
 
 /// A connection after its handshake.
-pub(super) type Opened<D, E> = (Link<<D as Dial>::Stream>, E);
-type OpenResult<D, E> = Result<Opened<D, E>, <E as Endpoint>::OpenError>;
+pub(super) type Opened<D, E> = (BufferedStream<<D as Dial>::Stream>, E);
+type OpenResult<D, E> = Result<Opened<D, E>, <E as ConnectionCore>::OpenError>;
 type Opening<D, E> = Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>;
 
 /// Where a client connects.
@@ -27,7 +27,7 @@ pub(crate) enum Servers<D> {
     Cluster(Nodes<D>),
 }
 
-pub(super) struct Connector<D: Dial, E: Endpoint> {
+pub(super) struct Connector<D: Dial, E: ConnectionCore> {
     servers: Servers<D>,
     pub(super) config: Arc<TaskConfig<E::Config>>,
     clock: Clock,
@@ -37,7 +37,7 @@ pub(super) struct Connector<D: Dial, E: Endpoint> {
     opened: Option<Opened<D, E>>,
 }
 
-impl<D: Dial, E: Endpoint> Connector<D, E> {
+impl<D: Dial, E: ConnectionCore> Connector<D, E> {
     pub(super) fn new(servers: Servers<D>, config: TaskConfig<E::Config>, clock: Clock) -> Self {
         Self {
             servers,
@@ -114,7 +114,7 @@ impl<D: Dial, E: Endpoint> Connector<D, E> {
     }
 }
 
-async fn open<D: Dial, E: Endpoint>(
+async fn open<D: Dial, E: ConnectionCore>(
     dial: &mut D,
     config: &TaskConfig<E::Config>,
     clock: Clock,
@@ -122,7 +122,7 @@ async fn open<D: Dial, E: Endpoint>(
     let timeout_ms = config.connect_timeout_ms;
     let opening = async {
         let stream = dial.dial().await?;
-        Link::open(stream, &config.connection, clock.now_ms()).await
+        BufferedStream::open(stream, &config.connection, clock.now_ms()).await
     };
     // The handshake's state would otherwise enlarge the futures of the application.
     let opened = timeout(Duration::from_millis(timeout_ms), Box::pin(opening)).await;

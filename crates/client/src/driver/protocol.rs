@@ -2,14 +2,97 @@
 
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 
+use super::Backlog;
 use super::nodes::Redirect;
-use crate::shell::job::Loss;
+
+/// Encoding pauses while this much output is unsent.
+const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
+
+/// A protocol's handling of jobs and events, with its state that survives a reconnect.
+pub(crate) trait Protocol: Sized + Send + 'static {
+    type Connection: ConnectionCore;
+    /// Work that waits in the backlog until a connection can take it.
+    type Job: Send;
+    /// A command that takes effect at once, with or without a connection.
+    type Control: Send;
+    /// The protocol's state in the handle.
+    type Shared: fmt::Debug;
+    type Error: LossError;
+
+    /// Starts to restore the subscriptions on a new connection.
+    fn on_connected(&mut self, connection: &Self::Connection, backlog: &mut Backlog<Self::Job>);
+
+    /// Called before a new job enters the backlog.
+    fn on_queued(&mut self, _job: &mut Self::Job) {}
+
+    fn on_control(
+        &mut self,
+        control: Self::Control,
+        connection: Option<&mut Self::Connection>,
+        backlog: &mut Backlog<Self::Job>,
+    );
+
+    /// Encodes jobs until the output is congested. The connection is open.
+    fn flush(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Self::Connection,
+        backlog: &mut Backlog<Self::Job>,
+    );
+
+    /// Drains the connection's events, and returns the node that they redirect to.
+    fn on_events(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Self::Connection,
+        backlog: &mut Backlog<Self::Job>,
+    ) -> Option<Redirect>;
+
+    /// Starts to leave the connection, or learns why the other node cannot be reached.
+    fn on_redirected(&mut self, _connection: &mut Self::Connection, _result: Result<(), String>) {}
+
+    /// When `flush` must run for work outside the backlog.
+    fn next_deadline_ms(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether the task should close although its command channel is open.
+    fn is_unused(&self) -> bool {
+        false
+    }
+
+    fn on_closing(&mut self) {}
+
+    /// Ends the subscriptions and the connection, unless that would lose a response.
+    fn close_when_idle(&mut self, connection: &mut Self::Connection);
+
+    /// Requeues the unanswered jobs that are safe to repeat, and fails the others. Returns the
+    /// reason to report to callers.
+    fn on_lost(
+        &mut self,
+        connection: Self::Connection,
+        loss: Loss,
+        backlog: &mut Backlog<Self::Job>,
+    ) -> Loss;
+
+    /// Fails a job for lack of a connection.
+    fn fail(&mut self, job: Self::Job, loss: &Loss);
+
+    /// Fails the requests that wait outside the backlog.
+    fn fail_waiting(&mut self, _loss: &Loss) {}
+
+    /// Called when no connection will follow, before the jobs fail and the subscriptions end.
+    fn on_stopping(&mut self, _loss: &Loss) {}
+
+    fn end_subscriptions(&mut self, loss: &Loss);
+}
 
 /// A sans-I/O connection.
-pub(crate) trait Endpoint: Sized + Send + 'static {
+pub(crate) trait ConnectionCore: Sized + Send + 'static {
     type Config: Send + Sync + 'static;
     type OpenError: OpenError;
     /// A fatal protocol error.
@@ -21,8 +104,19 @@ pub(crate) trait Endpoint: Sized + Send + 'static {
     /// Whether the peer has accepted the handshake.
     fn is_accepted(&mut self) -> Result<bool, Self::OpenError>;
 
+    /// Whether requests can be sent.
+    fn is_open(&self) -> bool;
+
+    /// Whether the connection has closed, and has nothing left to send or receive.
+    fn is_finished(&self) -> bool;
+
     /// The bytes to send.
     fn output(&self) -> &[u8];
+
+    /// Whether the output is too full for more requests.
+    fn is_congested(&self) -> bool {
+        self.output().len() >= OUTPUT_BYTES_HIGH
+    }
 
     /// Consumes `bytes` bytes of the output.
     fn on_sent(&mut self, bytes: usize, now_ms: u64);
@@ -33,7 +127,13 @@ pub(crate) trait Endpoint: Sized + Send + 'static {
     /// Consumes all complete frames in `input`.
     fn receive(&mut self, now_ms: u64, input: &mut BytesMut) -> Result<(), Self::Fault>;
 
-    fn on_timer(&mut self, now_ms: u64) -> Result<(), Self::Fault>;
+    fn next_deadline_ms(&self) -> Option<u64> {
+        None
+    }
+
+    fn on_timer(&mut self, _now_ms: u64) -> Result<(), Self::Fault> {
+        Ok(())
+    }
 }
 
 /// Why a connection could not be opened.
@@ -47,60 +147,41 @@ pub(crate) trait OpenError: fmt::Display + From<io::Error> + Send {
     fn is_retryable(&self) -> bool;
 }
 
-/// The protocol-specific handling of commands and events.
-pub(crate) trait Drive: Send + 'static {
-    type Endpoint: Endpoint;
-    /// The commands that handles send.
-    type Command: Send + 'static;
+/// A request error that can report the loss of the connection.
+pub(crate) trait LossError: Sized {
+    fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self;
 
-    /// Adopts a connection that has completed its handshake.
-    fn attach(&mut self, connection: Self::Endpoint);
+    /// The client's task has ended: the client was closed or its runtime shut down.
+    fn closed(outcome_unknown: bool) -> Self {
+        Loss::closed().error(outcome_unknown)
+    }
+}
 
-    fn connection(&mut self) -> Option<&mut Self::Endpoint>;
+/// The reason a connection was lost or could not be opened.
+#[derive(Debug, Clone)]
+pub(crate) struct Loss {
+    pub(crate) reason: Arc<str>,
+}
 
-    /// Whether the client was closed or all its handles were dropped.
-    fn is_closing(&self) -> bool;
-
-    /// Whether the shutdown is complete and the socket can be closed.
-    fn is_finished(&self) -> bool;
-
-    /// The next timer deadline.
-    fn next_deadline_ms(&self) -> Option<u64>;
-
-    /// Whether the output is too full to accept more commands.
-    fn is_congested(&self) -> bool;
-
-    fn on_command(&mut self, command: Self::Command);
-
-    /// Starts closing; earlier requests still complete.
-    fn close(&mut self);
-
-    /// Encodes queued requests until the output is congested.
-    fn flush(&mut self, now_ms: u64);
-
-    /// Drains the connection's events.
-    fn on_events(&mut self, now_ms: u64);
-
-    /// Takes the node that the server has named since the last call. Only Fila has redirects.
-    fn take_redirect(&mut self) -> Option<Redirect> {
-        None
+impl Loss {
+    pub(super) fn new(reason: impl fmt::Display) -> Self {
+        let reason = reason.to_string().into();
+        Self { reason }
     }
 
-    /// Starts to leave the present connection, or learns why the other node cannot be reached.
-    fn on_redirected(&mut self, _result: Result<(), String>) {}
-
-    /// Whether the connection that is being left has answered all its requests.
-    fn has_left(&self) -> bool {
-        false
+    pub(super) fn closed() -> Self {
+        Self::new("the client is closed")
     }
 
-    /// Handles a disconnect and returns the reason to report to callers.
-    fn on_lost(&mut self, loss: &Loss) -> Loss;
+    /// Adds the server's last error, which usually explains why it closed the connection.
+    pub(crate) fn after(self, server_error: Option<impl fmt::Display>) -> Self {
+        match server_error {
+            Some(error) => Self::new(format_args!("{error}; {}", self.reason)),
+            None => self,
+        }
+    }
 
-    /// Fails queued requests, and new ones until the next connection, after the request wait
-    /// expires.
-    fn refuse(&mut self, loss: &Loss);
-
-    /// Fails everything once reconnection is abandoned.
-    fn give_up(&mut self, loss: &Loss);
+    pub(crate) fn error<E: LossError>(&self, outcome_unknown: bool) -> E {
+        E::lost(outcome_unknown, &self.reason)
+    }
 }

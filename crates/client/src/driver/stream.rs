@@ -1,4 +1,4 @@
-//! Performs the handshake on a stream and moves bytes between the stream and an [`Endpoint`].
+//! Performs the handshake on a stream, and moves bytes between it and a [`ConnectionCore`].
 
 use std::future::Future;
 use std::io;
@@ -8,8 +8,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::protocol::{Endpoint, OpenError};
-use crate::shell::job::Loss;
+use super::protocol::{ConnectionCore, Loss, OpenError};
 
 /// The read buffer size. Payloads are slices of this buffer.
 const READ_BYTES: usize = 128 * 1024;
@@ -18,21 +17,21 @@ const READ_BYTES_MIN: usize = 16 * 1024;
 
 /// A stream and its unparsed input.
 #[derive(Debug)]
-pub(super) struct Link<S> {
+pub(super) struct BufferedStream<S> {
     stream: S,
     input: BytesMut,
     is_flushed: bool,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
     /// Performs the handshake on a new stream.
-    pub(super) async fn open<E: Endpoint>(
+    pub(super) async fn open<E: ConnectionCore>(
         stream: S,
         config: &E::Config,
         now_ms: u64,
     ) -> Result<(Self, E), E::OpenError> {
         let mut connection = E::begin(config, now_ms)?;
-        let mut link = Self {
+        let mut opened = Self {
             stream,
             input: BytesMut::with_capacity(READ_BYTES),
             is_flushed: true,
@@ -40,27 +39,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         loop {
             let bytes = connection.output().len();
             if bytes > 0 {
-                link.stream.write_all(connection.output()).await?;
-                link.stream.flush().await?;
+                opened.stream.write_all(connection.output()).await?;
+                opened.stream.flush().await?;
                 connection.on_sent(bytes, now_ms);
             }
-            if link.stream.read_buf(&mut link.input).await? == 0 {
+            if opened.stream.read_buf(&mut opened.input).await? == 0 {
                 let error = io::Error::new(
                     io::ErrorKind::UnexpectedEof,
                     "the server closed the connection before it answered the handshake",
                 );
                 return Err(error.into());
             }
-            let received = connection.receive(now_ms, &mut link.input);
+            let received = connection.receive(now_ms, &mut opened.input);
             if connection.is_accepted()? {
-                return Ok((link, connection));
+                return Ok((opened, connection));
             }
             received.map_err(|error| E::OpenError::foreign(error.to_string()))?;
         }
     }
 
     /// Writes as much output as the stream accepts. Returns whether any was written.
-    pub(super) fn poll_send<E: Endpoint>(
+    pub(super) fn poll_send<E: ConnectionCore>(
         &mut self,
         cx: &mut Context<'_>,
         connection: &mut E,
@@ -74,7 +73,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
                     return Err(Loss::new("the connection is closed for writing"));
                 }
                 Poll::Ready(Ok(bytes)) => connection.on_sent(bytes, now_ms),
-                Poll::Ready(Err(error)) => return Err(Loss::new(error.to_string())),
+                Poll::Ready(Err(error)) => return Err(Loss::new(error)),
             }
             has_sent = true;
             self.is_flushed = false;
@@ -83,14 +82,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
             match Pin::new(&mut self.stream).poll_flush(cx) {
                 Poll::Pending => {}
                 Poll::Ready(Ok(())) => self.is_flushed = true,
-                Poll::Ready(Err(error)) => return Err(Loss::new(error.to_string())),
+                Poll::Ready(Err(error)) => return Err(Loss::new(error)),
             }
         }
         Ok(has_sent)
     }
 
     /// Reads once and passes the bytes to the connection. Returns whether any were read.
-    pub(super) fn poll_receive<E: Endpoint>(
+    pub(super) fn poll_receive<E: ConnectionCore>(
         &mut self,
         cx: &mut Context<'_>,
         connection: &mut E,
@@ -105,11 +104,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
             Poll::Ready(Ok(0)) => Err(Loss::new("the server closed the connection")),
             Poll::Ready(Ok(_)) => {
                 let received = connection.receive(now_ms, &mut self.input);
-                received
-                    .map(|()| true)
-                    .map_err(|error| Loss::new(error.to_string()))
+                received.map(|()| true).map_err(Loss::new)
             }
-            Poll::Ready(Err(error)) => Err(Loss::new(error.to_string())),
+            Poll::Ready(Err(error)) => Err(Loss::new(error)),
         }
     }
 

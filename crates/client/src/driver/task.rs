@@ -1,5 +1,4 @@
-//! The task behind a client: the connection loop, timers and reconnection. The driver interprets
-//! commands and events.
+//! The task behind a client: the connection loop, timers and reconnection.
 
 use std::future::{Future, poll_fn};
 use std::hash::{BuildHasher, RandomState};
@@ -10,13 +9,13 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::connector::{Connector, Servers};
+use super::connector::{Connector, Opened, Servers};
 use super::dial::Dial;
-use super::protocol::{Drive, Endpoint, OpenError};
-use super::stream::Link;
+use super::handle::TaskSender;
+use super::stream::BufferedStream;
+use super::{ConnectionCore, Driver, Loss, OpenError, Protocol, TaskCommand};
 use crate::log::Log;
 use crate::policy::ReconnectPolicy;
-use crate::shell::job::Loss;
 use crate::state::{ConnectionState, StateListener};
 
 /// Commands processed per loop iteration.
@@ -36,75 +35,53 @@ pub(crate) struct TaskConfig<C> {
     pub(crate) log: Log,
 }
 
-type Config<V> = TaskConfig<<<V as Drive>::Endpoint as Endpoint>::Config>;
-type Error<V> = <<V as Drive>::Endpoint as Endpoint>::OpenError;
+impl<C: Default> Default for TaskConfig<C> {
+    fn default() -> Self {
+        Self {
+            connection: C::default(),
+            connect_timeout_ms: 5_000,
+            reconnect: ReconnectPolicy::default(),
+            listener: StateListener::default(),
+            log: Log::default(),
+        }
+    }
+}
 
-/// Opens the first connection, then spawns the task on the current runtime. The task ends when all
-/// senders of `commands` are dropped.
-pub(crate) async fn start<D: Dial, V: Drive>(
+type ConfigOf<P> = TaskConfig<<<P as Protocol>::Connection as ConnectionCore>::Config>;
+
+/// Opens the first connection, then spawns the task on the current runtime.
+pub(crate) async fn start<D: Dial, P: Protocol>(
     servers: Servers<D>,
-    config: Config<V>,
-    mut driver: V,
-    commands: mpsc::UnboundedReceiver<V::Command>,
-) -> Result<(), Error<V>> {
-    let clock = Clock {
-        epoch: Instant::now(),
-    };
-    let mut connector = Connector::new(servers, config, clock);
-    // `?` would try to convert the error from `io::Error`.
-    let (link, connection) = match connector.open().await {
-        Ok(opened) => opened,
-        Err(error) => return Err(error),
-    };
-    driver.attach(connection);
-    let inbox = Inbox {
-        commands,
-        taken: Vec::new(),
-        is_ended: false,
-    };
-    let task = Task {
-        connector,
-        clock,
-        driver,
-        inbox,
-    };
-    drop(tokio::spawn(task.run(link)));
-    Ok(())
+    config: ConfigOf<P>,
+    protocol: P,
+) -> Result<TaskSender<P>, <P::Connection as ConnectionCore>::OpenError> {
+    let (mut task, sender) = Task::new(servers, config, protocol);
+    task.connector.open().await.map(|opened| {
+        let stream = task.attach(opened);
+        drop(tokio::spawn(task.run(stream)));
+        sender
+    })
 }
 
 /// Like [`start`], but the task opens the first connection, and retries as after a loss.
-pub(crate) fn start_in_background<D: Dial, V: Drive>(
+pub(crate) fn start_in_background<D: Dial, P: Protocol>(
     servers: Servers<D>,
-    config: Config<V>,
-    driver: V,
-    commands: mpsc::UnboundedReceiver<V::Command>,
-) {
-    let clock = Clock {
-        epoch: Instant::now(),
-    };
-    let mut task = Task {
-        connector: Connector::new(servers, config, clock),
-        clock,
-        driver,
-        inbox: Inbox {
-            commands,
-            taken: Vec::new(),
-            is_ended: false,
-        },
-    };
+    config: ConfigOf<P>,
+    protocol: P,
+    first: TaskCommand<P>,
+) -> TaskSender<P> {
+    let (mut task, sender) = Task::new(servers, config, protocol);
+    task.driver.on_command(first);
     drop(tokio::spawn(async move {
-        let link = match task.connector.open().await {
-            Ok((link, connection)) => {
-                task.driver.attach(connection);
-                Some(link)
-            }
-            Err(error) => task.reconnect(Loss::new(error.to_string())).await,
+        let stream = match task.connector.open().await {
+            Ok(opened) => Some(task.attach(opened)),
+            Err(error) => task.reconnect(Loss::new(error)).await,
         };
-        match link {
-            Some(link) => task.run(link).await,
-            None => task.driver.give_up(&Loss::new("the client is closed")),
+        if let Some(stream) = stream {
+            task.run(stream).await;
         }
     }));
+    sender
 }
 
 /// Milliseconds since the client was created.
@@ -128,16 +105,15 @@ impl Clock {
 }
 
 /// The receiving end of the command channel.
-#[derive(Debug)]
-struct Inbox<C> {
-    commands: mpsc::UnboundedReceiver<C>,
-    taken: Vec<C>,
+struct Inbox<P: Protocol> {
+    commands: mpsc::UnboundedReceiver<TaskCommand<P>>,
+    taken: Vec<TaskCommand<P>>,
     is_ended: bool,
 }
 
-impl<C> Inbox<C> {
+impl<P: Protocol> Inbox<P> {
     /// Passes queued commands to the driver. Returns whether there were any.
-    fn poll<V: Drive<Command = C>>(&mut self, cx: &mut Context<'_>, driver: &mut V) -> bool {
+    fn poll(&mut self, cx: &mut Context<'_>, driver: &mut Driver<P>) -> bool {
         if self.is_ended {
             return false;
         }
@@ -188,40 +164,60 @@ impl Timer {
     }
 }
 
-struct Task<D: Dial, V: Drive> {
-    connector: Connector<D, V::Endpoint>,
+struct Task<D: Dial, P: Protocol> {
+    connector: Connector<D, P::Connection>,
     clock: Clock,
-    driver: V,
-    inbox: Inbox<V::Command>,
+    driver: Driver<P>,
+    inbox: Inbox<P>,
 }
 
-impl<D: Dial, V: Drive> Task<D, V> {
-    async fn run(mut self, mut link: Link<D::Stream>) {
+impl<D: Dial, P: Protocol> Task<D, P> {
+    fn new(servers: Servers<D>, config: ConfigOf<P>, protocol: P) -> (Self, TaskSender<P>) {
+        let (sender, commands) = mpsc::unbounded_channel();
+        let clock = Clock {
+            epoch: Instant::now(),
+        };
+        let task = Self {
+            connector: Connector::new(servers, config, clock),
+            clock,
+            driver: Driver::new(protocol),
+            inbox: Inbox {
+                commands,
+                taken: Vec::new(),
+                is_ended: false,
+            },
+        };
+        (task, sender)
+    }
+
+    fn attach(&mut self, opened: Opened<D, P::Connection>) -> BufferedStream<D::Stream> {
+        let (stream, connection) = opened;
+        self.driver.attach(connection);
+        stream
+    }
+
+    async fn run(mut self, mut stream: BufferedStream<D::Stream>) {
         loop {
-            let lost = self.serve(&mut link).await;
+            let lost = self.serve(&mut stream).await;
             let Some(loss) = lost else {
-                link.shutdown().await;
+                stream.shutdown().await;
                 break;
             };
             // Close the socket now instead of after reconnecting.
-            drop(link);
-            let loss = self.driver.on_lost(&loss);
+            drop(stream);
+            let loss = self.driver.on_lost(loss);
             let next = match self.connector.take_redirected().await {
-                Some((link, connection)) => {
-                    self.driver.attach(connection);
-                    Some(link)
-                }
+                Some(opened) => Some(self.attach(opened)),
                 None => self.reconnect(loss).await,
             };
             let Some(next) = next else {
                 break;
             };
-            link = next;
+            stream = next;
         }
         // Close the channel, then fail the commands already in it.
         self.inbox.commands.close();
-        let loss = Loss::new("the client is closed");
-        self.driver.give_up(&loss);
+        self.driver.give_up(&Loss::closed());
         while let Ok(command) = self.inbox.commands.try_recv() {
             self.driver.on_command(command);
         }
@@ -233,12 +229,12 @@ impl<D: Dial, V: Drive> Task<D, V> {
     }
 
     /// Serves one connection until it is lost. Returns `None` after a graceful close.
-    async fn serve(&mut self, link: &mut Link<D::Stream>) -> Option<Loss> {
+    async fn serve(&mut self, stream: &mut BufferedStream<D::Stream>) -> Option<Loss> {
         let mut timer = Timer::new(self.clock);
         let mut close_by_ms = None;
         poll_fn(|cx| {
             loop {
-                match self.turn(cx, link, &mut timer, &mut close_by_ms) {
+                match self.turn(cx, stream, &mut timer, &mut close_by_ms) {
                     Ok(true) => {}
                     Ok(false) if self.connector.is_moving() && self.driver.has_left() => {
                         return Poll::Ready(Some(Loss::new("the client moved to another node")));
@@ -259,29 +255,29 @@ impl<D: Dial, V: Drive> Task<D, V> {
     fn turn(
         &mut self,
         cx: &mut Context<'_>,
-        link: &mut Link<D::Stream>,
+        stream: &mut BufferedStream<D::Stream>,
         timer: &mut Timer,
         close_by_ms: &mut Option<u64>,
     ) -> Result<bool, Loss> {
         let now_ms = self.clock.now_ms();
         let mut is_busy = !self.driver.is_congested() && self.inbox.poll(cx, &mut self.driver);
         self.driver.flush(now_ms);
-        let Some(connection) = self.driver.connection() else {
+        let Some(connection) = self.driver.connection.as_mut() else {
             return Ok(false);
         };
-        is_busy |= link.poll_send(cx, connection, now_ms)?;
-        let received = link.poll_receive(cx, connection, now_ms);
+        is_busy |= stream.poll_send(cx, connection, now_ms)?;
+        let received = stream.poll_receive(cx, connection, now_ms);
         // Handle the events received before any error.
-        self.driver.on_events(now_ms);
-        if let Some(redirect) = self.driver.take_redirect() {
+        let protocol = &mut self.driver.protocol;
+        if let Some(redirect) = protocol.on_events(now_ms, connection, &mut self.driver.backlog) {
             self.connector.follow(redirect);
         }
         is_busy |= received?;
         if let Poll::Ready(result) = self.connector.poll_redirect(cx) {
-            self.driver.on_redirected(result);
+            protocol.on_redirected(connection, result);
             is_busy = true;
         }
-        if self.driver.is_closing() {
+        if self.driver.is_closing {
             close_by_ms.get_or_insert(now_ms + CLOSE_WAIT_MS);
         }
         let deadline_ms = self
@@ -306,13 +302,13 @@ impl<D: Dial, V: Drive> Task<D, V> {
                 "the server did not answer before the client closed",
             ));
         }
-        let connection = self.driver.connection();
+        let connection = self.driver.connection.as_mut();
         let alive = connection.map_or(Ok(()), |connection| connection.on_timer(now_ms));
-        alive.map_err(|error| Loss::new(error.to_string()))
+        alive.map_err(Loss::new)
     }
 
     /// Reconnects according to the policy. Returns `None` if the client must stop.
-    async fn reconnect(&mut self, mut loss: Loss) -> Option<Link<D::Stream>> {
+    async fn reconnect(&mut self, mut loss: Loss) -> Option<BufferedStream<D::Stream>> {
         let policy = self.connector.config.reconnect;
         let refuse_at_ms = self.clock.now_ms().saturating_add(policy.request_wait_ms);
         let log = self.connector.config.log.clone();
@@ -321,7 +317,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
             let is_over = policy
                 .attempts_max
                 .is_some_and(|attempts_max| attempt >= attempts_max);
-            if !policy.enabled || is_over || self.driver.is_closing() {
+            if !policy.enabled || is_over || self.driver.is_closing {
                 if policy.enabled && is_over {
                     log.write("the client has stopped", &loss.reason);
                 }
@@ -348,17 +344,17 @@ impl<D: Dial, V: Drive> Task<D, V> {
                 .await?;
             let opened = waiting.until(self.connector.open()).await?;
             match opened {
-                Ok((link, connection)) => {
+                Ok((stream, connection)) => {
                     self.driver.attach(connection);
                     log.write(
                         "reconnected",
                         format_args!("attempt {}", attempt.saturating_add(1)),
                     );
                     self.report(ConnectionState::Connected);
-                    return Some(link);
+                    return Some(stream);
                 }
                 Err(error) => {
-                    loss = Loss::new(error.to_string());
+                    loss = Loss::new(&error);
                     if !error.is_retryable() {
                         log.write("the client has stopped", &loss.reason);
                         self.driver.give_up(&loss);
@@ -372,16 +368,16 @@ impl<D: Dial, V: Drive> Task<D, V> {
 }
 
 /// Handles commands while disconnected.
-struct Waiting<'a, V: Drive> {
-    driver: &'a mut V,
-    inbox: &'a mut Inbox<V::Command>,
+struct Waiting<'a, P: Protocol> {
+    driver: &'a mut Driver<P>,
+    inbox: &'a mut Inbox<P>,
     clock: Clock,
     /// When waiting requests fail.
     refuse_at_ms: u64,
     loss: Loss,
 }
 
-impl<V: Drive> Waiting<'_, V> {
+impl<P: Protocol> Waiting<'_, P> {
     /// Processes commands until `event` completes. Returns `None` if the client is closing.
     async fn until<F: Future>(&mut self, event: F) -> Option<F::Output> {
         let mut event = pin!(event);
@@ -392,7 +388,7 @@ impl<V: Drive> Waiting<'_, V> {
                 return Poll::Ready(Some(output));
             }
             while self.inbox.poll(cx, self.driver) {}
-            if self.driver.is_closing() {
+            if self.driver.is_closing {
                 self.driver.give_up(&self.loss);
                 return Poll::Ready(None);
             }

@@ -3,34 +3,29 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tanda_wire::firemq::Url;
-use tokio::sync::{mpsc, oneshot};
 
 use super::consume::Subscribe;
 use super::core::{Answer, ConnectionConfig};
-use super::delivery::Delivery;
+use super::delivery::{Delivery, Origin};
 use super::error::{ConnectError, Rejection, RequestError};
 use super::message::{Message, Published};
-use super::shell::handle::{Command, Handle, Shared};
-use super::shell::job::{Call, Job, Outgoing, PublishJob, PublishResult};
-use super::shell::protocol::Driver;
+use super::shell::job::{Call, Job, Outgoing, PublishJob};
+use super::shell::protocol::FireMq;
 use super::shell::web_socket::WebDial;
 use super::topology::{Binding, DeclaredQueue, Exchange, Queue};
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
-use crate::driver::{TaskConfig, start};
+use crate::driver::{Handle, Response, TaskConfig, start};
 use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
 
-/// Default connect timeout.
-const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// Default limit on unconfirmed publishes.
 const PUBLISHES_MAX: usize = 1_024;
 
@@ -40,8 +35,7 @@ const PUBLISHES_MAX: usize = 1_024;
 /// [`close`](Self::close), or when all of these are dropped, after in-flight requests complete.
 #[derive(Debug, Clone)]
 pub struct FireClient {
-    handle: Handle,
-    newest_slot: Arc<AtomicU64>,
+    handle: Arc<Handle<FireMq>>,
 }
 
 impl FireClient {
@@ -199,13 +193,13 @@ impl FireClient {
     /// Fails if the client is closed.
     pub async fn submit(&self, message: Message) -> Result<Confirm, RequestError> {
         let message = Outgoing::new(message);
-        let permits = self.handle.publish_permits(message.size()).await?;
-        let (reply, result) = oneshot::channel();
-        self.handle.send_job(Job::Publish(Box::new(PublishJob {
+        let permit = self.handle.window_permit(message.size()).await;
+        let (reply, result) = Response::channel();
+        self.handle.submit(Job::Publish(Box::new(PublishJob {
             message,
             reply: Some(reply),
             was_sent: false,
-            _permits: permits,
+            _permit: permit,
         })))?;
         Ok(Confirm { result })
     }
@@ -220,22 +214,18 @@ impl FireClient {
             return Err(RequestError::MandatoryUnconfirmed);
         }
         let message = Outgoing::new(message);
-        let permits = self.handle.post_permits(message.size()).await?;
-        self.handle.send_job(Job::Publish(Box::new(PublishJob {
+        let permit = self.handle.permit(message.size()).await;
+        self.handle.submit(Job::Publish(Box::new(PublishJob {
             message,
             reply: None,
             was_sent: false,
-            _permits: permits,
+            _permit: permit,
         })))
     }
 
     /// Starts building a subscription to a queue. Call [`open`](Subscribe::open) to subscribe.
     pub fn subscribe(&self, queue: impl Into<Arc<str>>) -> Subscribe {
-        Subscribe::new(
-            self.handle.clone(),
-            Arc::clone(&self.newest_slot),
-            queue.into(),
-        )
+        Subscribe::new(Arc::clone(&self.handle), queue.into())
     }
 
     /// Fetches one message, which must be settled. Returns `None` if no message is ready.
@@ -261,14 +251,14 @@ impl FireClient {
     /// server-named queue after a reconnect. Use the current name in `reply_to`.
     #[must_use]
     pub fn current_queue_name(&self, name: &str) -> String {
-        self.handle.shared().current_name(name)
+        self.handle.shared.current_name(name)
     }
 
     /// Takes the most recent server error that is not tied to a request: from a publish without a
     /// confirm, a settlement, or a redeclaration after a reconnect.
     #[must_use]
     pub fn take_async_error(&self) -> Option<Rejection> {
-        self.handle.shared().take_complaint()
+        self.handle.shared.take_async_error()
     }
 
     /// An alias of [`Self::take_async_error`].
@@ -280,24 +270,21 @@ impl FireClient {
     /// Closes the client and all its clones: rejects new requests, waits up to 5 s for in-flight
     /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
-        let (sender, closed) = oneshot::channel();
-        self.handle.send(Command::Close(sender));
-        // The sender is never used; it is dropped when the task ends.
-        drop(closed.await);
+        self.handle.close().await;
     }
 
     async fn call(&self, call: Call) -> Result<Answer, RequestError> {
-        Ok(self.handle.call(call).await?.answer)
+        Ok(call.send(&self.handle).await?.answer)
     }
 
     async fn take(&self, queue: String, no_ack: bool) -> Result<Option<Delivery>, RequestError> {
-        let replied = self.handle.call(Call::Get { queue, no_ack }).await?;
+        let replied = Call::Get { queue, no_ack }.send(&self.handle).await?;
         match replied.answer {
-            Answer::Got { received, .. } => Ok(Some(Delivery::of_get(
-                self.handle.clone(),
+            Answer::Got { received, .. } => Ok(Some(Delivery::new(
+                Origin::Get(Arc::clone(&self.handle)),
+                no_ack,
                 replied.generation,
                 received,
-                no_ack,
             ))),
             // The task has checked that the reply matches the request.
             Answer::Empty | Answer::Done { .. } => Ok(None),
@@ -329,15 +316,14 @@ fn declared(answer: Answer) -> DeclaredQueue {
 #[derive(Debug)]
 #[must_use = "await it to learn whether the message was accepted"]
 pub struct Confirm {
-    result: oneshot::Receiver<PublishResult>,
+    result: Response<Published, RequestError>,
 }
 
 impl Future for Confirm {
     type Output = Result<Published, RequestError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = Pin::new(&mut self.result).poll(cx);
-        result.map(|result| result.unwrap_or_else(|_dropped| Err(RequestError::closed(true))))
+        Pin::new(&mut self.result).poll(cx)
     }
 }
 
@@ -347,12 +333,7 @@ impl Future for Confirm {
 pub struct FireClientBuilder {
     url: Secret,
     tls: Option<Tls>,
-    name: String,
-    heartbeat_s: Option<u16>,
-    connect_timeout_ms: u64,
-    reconnect: ReconnectPolicy,
-    listener: StateListener,
-    log: Log,
+    config: TaskConfig<ConnectionConfig>,
     publishes_max: usize,
 }
 
@@ -371,12 +352,7 @@ impl FireClientBuilder {
         Self {
             url: Secret(url),
             tls: None,
-            name: String::new(),
-            heartbeat_s: None,
-            connect_timeout_ms: CONNECT_TIMEOUT_MS,
-            reconnect: ReconnectPolicy::default(),
-            listener: StateListener::default(),
-            log: Log::default(),
+            config: TaskConfig::default(),
             publishes_max: PUBLISHES_MAX,
         }
     }
@@ -390,26 +366,26 @@ impl FireClientBuilder {
 
     /// Sets the client name that the server displays.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = name.into();
+        self.config.connection.name = name.into();
         self
     }
 
     /// Sets the heartbeat interval; 20 s by default. The server may choose a shorter one. 0
     /// disables heartbeats, so a silently broken connection goes undetected.
     pub const fn heartbeat_s(mut self, seconds: u16) -> Self {
-        self.heartbeat_s = Some(seconds);
+        self.config.connection.heartbeat_s = seconds;
         self
     }
 
     /// Sets the timeout for connecting, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout_ms = whole_ms(timeout);
+        self.config.connect_timeout_ms = whole_ms(timeout);
         self
     }
 
     /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
-        self.reconnect = policy;
+        self.config.reconnect = policy;
         self
     }
 
@@ -417,7 +393,7 @@ impl FireClientBuilder {
     /// logs outages, each kind at most 10 times a minute.
     /// `sink` must not block.
     pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        self.log = Log::new(sink);
+        self.config.log = Log::new(sink);
         self
     }
 
@@ -427,7 +403,7 @@ impl FireClientBuilder {
         mut self,
         listener: impl Fn(ConnectionState) + Send + Sync + 'static,
     ) -> Self {
-        self.listener = StateListener::new(listener);
+        self.config.listener = StateListener::new(listener);
         self
     }
 
@@ -479,34 +455,15 @@ impl FireClientBuilder {
     }
 
     async fn connect_over<D: Dial>(self, url: &Url, dial: D) -> Result<FireClient, ConnectError> {
-        let mut connection = ConnectionConfig {
-            vhost: url.vhost.clone(),
-            user: url.user.clone(),
-            password: url.password.clone(),
-            name: self.name,
-            ..ConnectionConfig::default()
-        };
-        connection.heartbeat_s = self.heartbeat_s.unwrap_or(connection.heartbeat_s);
-        let config = TaskConfig {
-            connection,
-            connect_timeout_ms: self.connect_timeout_ms,
-            reconnect: self.reconnect,
-            listener: self.listener,
-            log: self.log,
-        };
-        let shared = Arc::new(Shared::default());
-        let (sender, commands) = mpsc::unbounded_channel();
-        start(
-            Servers::One(dial),
-            config,
-            Driver::new(Arc::clone(&shared)),
-            commands,
-        )
-        .await?;
-        Ok(FireClient {
-            handle: Handle::new(sender, shared, self.publishes_max),
-            newest_slot: Arc::new(AtomicU64::new(0)),
-        })
+        let mut config = self.config;
+        config.connection.vhost.clone_from(&url.vhost);
+        config.connection.user.clone_from(&url.user);
+        config.connection.password.clone_from(&url.password);
+        let protocol = FireMq::default();
+        let shared = Arc::clone(&protocol.shared);
+        let commands = start(Servers::One(dial), config, protocol).await?;
+        let handle = Handle::new(commands, shared, self.publishes_max);
+        Ok(FireClient { handle })
     }
 }
 

@@ -1,17 +1,14 @@
 //! The subscription builder.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use tokio::sync::mpsc;
 
 use super::error::RequestError;
 use super::fields::Fields;
-use super::shell::handle::Handle;
 use super::shell::job::Call;
-use super::shell::subscriptions::NewSubscription;
-use super::subscription::{Source, Subscription};
-use crate::core::CreditWindow;
+use super::shell::protocol::FireMq;
+use super::shell::subscriber::Subscriber;
+use super::subscription::Subscription;
+use crate::driver::{Handle, feed};
 
 /// Default prefetch, in messages.
 const PREFETCH_DEFAULT: u32 = 100;
@@ -20,8 +17,7 @@ const PREFETCH_DEFAULT: u32 = 100;
 #[derive(Debug, Clone)]
 #[must_use = "call open() to subscribe"]
 pub struct Subscribe {
-    handle: Handle,
-    newest_slot: Arc<AtomicU64>,
+    handle: Arc<Handle<FireMq>>,
     queue: Arc<str>,
     prefetch: u32,
     messages_max: Option<u64>,
@@ -32,10 +28,9 @@ pub struct Subscribe {
 }
 
 impl Subscribe {
-    pub(super) const fn new(handle: Handle, newest_slot: Arc<AtomicU64>, queue: Arc<str>) -> Self {
+    pub(super) const fn new(handle: Arc<Handle<FireMq>>, queue: Arc<str>) -> Self {
         Self {
             handle,
-            newest_slot,
             queue,
             prefetch: PREFETCH_DEFAULT,
             messages_max: None,
@@ -92,30 +87,17 @@ impl Subscribe {
     /// 404 if the queue does not exist, 405 if the queue or its consumer is exclusive, 403 without
     /// permission.
     pub async fn open(self) -> Result<Subscription, RequestError> {
-        let slot = self.newest_slot.fetch_add(1, Ordering::Relaxed) + 1;
-        let window = Arc::new(match self.messages_max {
-            Some(messages) => CreditWindow::with_total(self.prefetch, messages),
-            None => CreditWindow::new(self.prefetch),
-        });
-        let (sender, incoming) = mpsc::unbounded_channel();
-        let source = Arc::new(Source {
-            handle: self.handle.clone(),
-            slot,
-            queue: Arc::clone(&self.queue),
-            no_ack: self.no_ack,
-            window: Arc::clone(&window),
-        });
-        let new = NewSubscription {
-            slot,
-            queue: self.queue,
+        let prefetch = Some(self.prefetch);
+        let (feed, reader) = feed::channel(&self.handle, self.queue, prefetch, self.messages_max);
+        let new = Subscriber {
+            feed,
             no_ack: self.no_ack,
             is_exclusive: self.is_exclusive,
             tag: self.tag,
             arguments: self.arguments.encode(),
-            window,
-            incoming: sender,
+            on_end: None,
         };
-        self.handle.call(Call::Subscribe(new)).await?;
-        Ok(Subscription::new(source, incoming))
+        Call::Subscribe(new).send(&self.handle).await?;
+        Ok(Subscription::new(reader, self.no_ack))
     }
 }

@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::core::{Content, Received};
 use super::error::RequestError;
-use super::shell::handle::Handle;
-use super::shell::job::{SettleKind, Settling};
-use super::subscription::Source;
+use super::shell::job::{Job, SettleKind, Settling};
+use super::shell::protocol::FireMq;
+use crate::driver::Handle;
+use crate::driver::feed::Source;
 
-enum Origin {
-    Subscription(Arc<Source>),
-    Get { handle: Handle, no_ack: bool },
+pub(super) enum Origin {
+    Subscription(Arc<Source<FireMq>>),
+    Get(Arc<Handle<FireMq>>),
 }
 
 /// A message held by this client until it is settled or the connection closes. Dereferences to
@@ -24,6 +25,7 @@ enum Origin {
 /// [cumulatively](Self::ack_all).
 pub struct Delivery {
     from: Origin,
+    no_ack: bool,
     /// The connection it arrived on.
     generation: u64,
     received: Received,
@@ -32,26 +34,15 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    pub(crate) fn of(source: &Arc<Source>, generation: u64, received: Received) -> Self {
-        Self::new(
-            Origin::Subscription(Arc::clone(source)),
-            generation,
-            received,
-        )
-    }
-
-    pub(crate) const fn of_get(
-        handle: Handle,
+    pub(super) const fn new(
+        from: Origin,
+        no_ack: bool,
         generation: u64,
         received: Received,
-        no_ack: bool,
     ) -> Self {
-        Self::new(Origin::Get { handle, no_ack }, generation, received)
-    }
-
-    const fn new(from: Origin, generation: u64, received: Received) -> Self {
         Self {
             from,
+            no_ack,
             generation,
             received,
             is_settled: AtomicBool::new(false),
@@ -123,35 +114,30 @@ impl Delivery {
     /// redelivered. A `no_ack` delivery is never stale.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        !self.no_ack() && !self.handle().shared().is_current(self.generation)
+        !self.no_ack && !self.handle().shared.is_current(self.generation)
     }
 
     fn settle(&self, kind: SettleKind, multiple: bool) -> Result<(), RequestError> {
-        if self.no_ack() || self.is_settled.swap(true, Ordering::Relaxed) {
+        if self.no_ack || self.is_settled.swap(true, Ordering::Relaxed) {
             return Err(RequestError::AlreadySettled);
         }
-        let settled = self.handle().settle(Settling {
+        let settling = Settling {
             generation: self.generation,
             tag: self.received.tag,
             multiple,
             kind,
-        });
+        };
+        let marked = self.handle().shared.settle(&settling);
+        let settled = marked.and_then(|()| self.handle().submit(Job::Settle(settling)));
         // The client no longer holds the message, whatever the result.
         self.release();
         settled
     }
 
-    fn no_ack(&self) -> bool {
-        match &self.from {
-            Origin::Subscription(source) => source.no_ack,
-            Origin::Get { no_ack, .. } => *no_ack,
-        }
-    }
-
-    fn handle(&self) -> &Handle {
+    fn handle(&self) -> &Handle<FireMq> {
         match &self.from {
             Origin::Subscription(source) => &source.handle,
-            Origin::Get { handle, .. } => handle,
+            Origin::Get(handle) => handle,
         }
     }
 
@@ -160,7 +146,7 @@ impl Delivery {
         if let Origin::Subscription(source) = &self.from
             && !self.is_released.swap(true, Ordering::Relaxed)
         {
-            source.release();
+            source.release(1);
         }
     }
 }

@@ -2,12 +2,12 @@
 
 use bytes::BytesMut;
 
-use super::job::Group;
+use super::job::InFlight;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
-use crate::driver::protocol::Endpoint;
+use crate::driver::ConnectionCore;
 use crate::error::ConnectError;
 
-impl Endpoint for Connection<Group> {
+impl ConnectionCore for Connection<InFlight> {
     type Config = ConnectionConfig;
     type OpenError = ConnectError;
     type Fault = ProtocolError;
@@ -24,6 +24,14 @@ impl Endpoint for Connection<Group> {
         }
     }
 
+    fn is_open(&self) -> bool {
+        self.is_open()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.is_finished()
+    }
+
     fn output(&self) -> &[u8] {
         self.output()
     }
@@ -38,6 +46,10 @@ impl Endpoint for Connection<Group> {
 
     fn receive(&mut self, now_ms: u64, input: &mut BytesMut) -> Result<(), ProtocolError> {
         self.receive(now_ms, input)
+    }
+
+    fn next_deadline_ms(&self) -> Option<u64> {
+        Some(self.next_deadline_ms())
     }
 
     fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {

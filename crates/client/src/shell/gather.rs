@@ -10,7 +10,7 @@ const GATHER_BYTES_MAX: usize = 63 * 1024;
 const GATHER_ITEMS_MAX: usize = 1_000;
 
 /// Bytes of the count at the front of a body.
-const COUNT_BYTES: usize = 4;
+pub(super) const COUNT_BYTES: usize = 4;
 
 /// A request that can share a frame with others of its kind.
 pub(super) trait Gather {

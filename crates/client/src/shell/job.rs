@@ -5,12 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_wire::fila::settle::AckBatch;
 use tanda_wire::fila::{EncodeError, Opcode};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::gather::write_body;
 use super::retry::Retry;
-use super::subscriptions::{NewSubscription, SlotId, Subscriptions};
+use super::subscriber::Subscriber;
+use crate::driver::{Permit, SubscriptionId, Subscriptions};
 use crate::error::RequestError;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
@@ -26,14 +27,14 @@ pub(crate) type CallResult = Result<Bytes, RequestError>;
 
 /// The reply channel for some items of a frame.
 #[derive(Debug)]
-pub(crate) enum Reply<T> {
+pub(crate) enum Responder<T> {
     /// One item.
     One(oneshot::Sender<Result<T, RequestError>>),
     /// Several items; a failure of the entire request is a single error.
     Many(oneshot::Sender<Result<Vec<Result<T, RequestError>>, RequestError>>),
 }
 
-impl<T> Reply<T> {
+impl<T> Responder<T> {
     /// Reports an error if the caller is still waiting.
     pub(crate) fn fail(self, error: RequestError) {
         match self {
@@ -49,14 +50,13 @@ pub(crate) struct EnqueueJob {
     /// A complete `Enqueue` body: a `u32` count and the messages.
     pub(crate) body: Bytes,
     pub(crate) count: usize,
-    pub(crate) reply: Reply<Receipt>,
+    pub(crate) reply: Responder<Receipt>,
     pub(crate) retry: Retry,
     /// Safe to retry.
     pub(crate) is_repeatable: bool,
     /// Whether it may share a frame.
     pub(crate) gathers: bool,
-    /// Released on completion.
-    pub(crate) _permit: OwnedSemaphorePermit,
+    pub(crate) _permit: Permit,
 }
 
 /// Each kind of settlement uses its own frame.
@@ -86,10 +86,9 @@ pub(crate) struct SettleJob {
     pub(crate) count: usize,
     /// The lease of each item; empty if the caller named the messages by ID.
     pub(crate) leases: Vec<Arc<Lease>>,
-    pub(crate) reply: Reply<u64>,
+    pub(crate) reply: Responder<u64>,
     pub(crate) retry: Retry,
-    /// Released on completion.
-    pub(crate) _permit: OwnedSemaphorePermit,
+    pub(crate) _permit: Permit,
 }
 
 impl SettleJob {
@@ -127,14 +126,13 @@ pub(crate) struct CallJob {
     pub(crate) retry: Retry,
     /// Read-only, and so safe to retry.
     pub(crate) is_repeatable: bool,
-    /// Released on completion.
-    pub(crate) _permit: OwnedSemaphorePermit,
+    pub(crate) _permit: Permit,
 }
 
 /// A subscription to be opened for the first time.
 #[derive(Debug)]
 pub(crate) struct SubscribeJob {
-    pub(crate) new: NewSubscription,
+    pub(crate) new: Subscriber,
     pub(crate) reply: oneshot::Sender<Result<(), RequestError>>,
     pub(crate) retry: Retry,
 }
@@ -147,26 +145,26 @@ pub(crate) enum Job {
     Call(CallJob),
     Subscribe(Box<SubscribeJob>),
     /// Opens a subscription of an earlier connection again.
-    Resubscribe(SlotId, Retry),
+    Resubscribe(SubscriptionId, Retry),
 }
 
 /// The jobs sent in one frame; the context of its request.
 #[derive(Debug)]
-pub(crate) enum Group {
+pub(crate) enum InFlight {
     Enqueue(Vec<EnqueueJob>),
     Settle(Vec<SettleJob>),
     Call(CallJob),
     Subscribe(Box<SubscribeJob>),
-    Resubscribe(SlotId, Retry),
+    Resubscribe(SubscriptionId, Retry),
     /// A `Ping`, whose answer follows the subscription's last delivery.
-    Drain(SlotId),
+    Drain(SubscriptionId),
 }
 
-impl Group {
+impl InFlight {
     /// Appends the request's body.
     pub(super) fn write(
         &self,
-        subscriptions: &Subscriptions,
+        subscriptions: &Subscriptions<Subscriber, u32>,
         out: &mut Vec<u8>,
     ) -> Result<(), EncodeError> {
         match self {
@@ -174,7 +172,11 @@ impl Group {
             Self::Settle(jobs) => write_body(jobs, out),
             Self::Call(job) => out.extend_from_slice(&job.body),
             Self::Subscribe(job) => job.new.write_consume(out)?,
-            Self::Resubscribe(slot, _) => subscriptions.write_reopen(*slot, out)?,
+            Self::Resubscribe(id, _) => {
+                if let Some(subscriber) = subscriptions.get(*id) {
+                    subscriber.write_consume(out)?;
+                }
+            }
             Self::Drain(_) => {}
         }
         Ok(())
@@ -186,7 +188,7 @@ impl Group {
             Self::Settle(jobs) => jobs.into_iter().map(Job::Settle).collect(),
             Self::Call(job) => vec![Job::Call(job)],
             Self::Subscribe(job) => vec![Job::Subscribe(job)],
-            Self::Resubscribe(slot, retry) => vec![Job::Resubscribe(slot, retry)],
+            Self::Resubscribe(id, retry) => vec![Job::Resubscribe(id, retry)],
             Self::Drain(_) => Vec::new(),
         }
     }
@@ -222,26 +224,8 @@ impl Job {
             Self::Call(job) => job.is_repeatable,
             // A subscription ends with its connection, so the first attempt leaves nothing behind.
             Self::Subscribe(_) => true,
-            // `attach` resubscribes everything.
+            // `on_connected` resubscribes everything.
             Self::Resubscribe(..) => false,
         }
-    }
-}
-
-/// The reason a connection was lost or could not be opened.
-#[derive(Debug, Clone)]
-pub(crate) struct Loss {
-    pub(crate) reason: Arc<str>,
-}
-
-impl Loss {
-    pub(crate) fn new(reason: impl Into<Arc<str>>) -> Self {
-        Self {
-            reason: reason.into(),
-        }
-    }
-
-    pub(crate) fn error(&self, outcome_unknown: bool) -> RequestError {
-        RequestError::lost(outcome_unknown, &self.reason)
     }
 }

@@ -1,68 +1,253 @@
-//! The I/O-free logic of the connection task: request order, batching, retries, and the
-//! state that survives a reconnect.
+//! Fila's handling of jobs and events.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_wire::fila::Opcode;
-use tokio::sync::oneshot;
 
-use super::backlog::Backlog;
 use super::batches::Batches;
-use super::handle::Command;
-use super::job::{Group, Job, Loss};
+use super::job::{InFlight, Job};
 use super::results::{answer_enqueue, answer_settle};
 use super::retry::{Failover, Retry};
 use super::siblings::Role;
+use super::subscriber::{DeliveryFrame, Subscriber};
 use super::subscription_errors::{resubscribe_error, subscription_error};
-use super::subscriptions::{Delivered, SlotId, Subscriptions};
-use crate::core::{Connection, Event, Failure};
+use crate::core::{Event, Failure};
+use crate::driver::feed::Consume;
 use crate::driver::nodes::Redirect;
-use crate::driver::protocol::Drive;
+use crate::driver::{
+    Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, Subscriptions, TaskCommand,
+};
 use crate::error::{Rejection, RequestError, SubscriptionError};
-use crate::lease::Lease;
+use crate::lease::{Lease, LeaseTable};
 use crate::log::Log;
 use crate::policy::OverloadRetry;
 
-/// Encoding pauses while this much output is unsent.
-const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
+type Connection = crate::core::Connection<InFlight>;
 
 /// How long a client stays on a node after following a route hint, and after a batch without one.
 const STAY_AFTER_HINT_MS: u64 = 10_000;
 const STAY_AFTER_LOCAL_MS: u64 = 1_000;
 
-/// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
-pub(crate) struct Driver {
-    connection: Option<Connection<Group>>,
-    backlog: Backlog,
-    subscriptions: Subscriptions,
+pub(crate) enum Control {
+    /// Grants due credit to a subscription.
+    Credit(SubscriptionId),
+    Cancel(SubscriptionId),
+    /// Cancels a subscription, but first passes on the deliveries that are in flight.
+    Drain(SubscriptionId),
+    /// Gives a task that has not connected yet a subscription of another task.
+    Adopt(Box<Subscriber>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) overload: OverloadRetry,
+    pub(crate) leases: Arc<LeaseTable>,
+    pub(crate) log: Log,
+}
+
+#[derive(Debug)]
+pub(crate) struct Fila {
+    /// The wire ID is the request ID of `Consume`.
+    subscriptions: Subscriptions<Subscriber, u32>,
     overload: OverloadRetry,
     failover: Failover,
     redirect: Option<Redirect>,
     /// Route hints are ignored until then, so that queues with different leaders cause no moves.
     stay_until_ms: u64,
     /// The subscriptions that wait for their first `ConsumeOk`.
-    opening: BTreeSet<SlotId>,
+    opening: BTreeSet<SubscriptionId>,
     role: Role,
     log: Log,
     /// Why the last redirect failed.
     unreachable: Option<String>,
-    /// While set, new requests fail immediately.
-    refusing: Option<Loss>,
     /// The most recent error not tied to a request.
-    complaint: Option<Rejection>,
-    is_closing: bool,
-    /// Dropped on exit to wake callers of `close`.
-    closers: Vec<oneshot::Sender<()>>,
+    async_error: Option<Rejection>,
 }
 
-impl Driver {
+impl Consume for Fila {
+    type Item = DeliveryFrame;
+    type SubscriptionError = SubscriptionError;
+
+    fn request_grant(handle: &Handle<Self>, id: SubscriptionId) {
+        handle.control(Control::Credit(id));
+    }
+}
+
+impl Protocol for Fila {
+    type Connection = Connection;
+    type Job = Job;
+    type Control = Control;
+    type Shared = Shared;
+    type Error = RequestError;
+
+    fn on_connected(&mut self, _connection: &Connection, backlog: &mut Backlog<Job>) {
+        for id in self.subscriptions.ids() {
+            backlog.push(Job::Resubscribe(id, Retry::new(self.overload)));
+        }
+    }
+
+    fn on_queued(&mut self, job: &mut Job) {
+        if let Job::Subscribe(job) = job {
+            self.opening.insert(job.new.feed.id);
+        }
+    }
+
+    fn on_control(
+        &mut self,
+        control: Control,
+        connection: Option<&mut Connection>,
+        _backlog: &mut Backlog<Job>,
+    ) {
+        match control {
+            // `on_connected` reopens it.
+            Control::Adopt(it) => self.subscriptions.insert(it.feed.id, *it),
+            Control::Credit(id) => {
+                self.role.forward(id, control);
+                if let Some(connection) = connection {
+                    self.grant(connection, id);
+                }
+            }
+            Control::Cancel(id) => {
+                self.role.cancel(id);
+                self.remove(connection, id);
+            }
+            Control::Drain(id) => {
+                self.role.forward(id, control);
+                self.drain(connection, id);
+            }
+        }
+    }
+
+    fn flush(&mut self, _now_ms: u64, connection: &mut Connection, backlog: &mut Backlog<Job>) {
+        let mut batches = Batches::default();
+        while !connection.is_congested()
+            && let Some(job) = backlog.pop()
+        {
+            let request = match job {
+                Job::Enqueue(job) => batches.push_enqueue(job),
+                Job::Settle(mut job) => {
+                    if job.retain_held() {
+                        batches.push_settle(job)
+                    } else {
+                        self.fail_with(Job::Settle(job), &Lease::lost());
+                        None
+                    }
+                }
+                Job::Call(job) => Some((job.opcode, InFlight::Call(job))),
+                Job::Subscribe(job) => Some((Opcode::Consume, InFlight::Subscribe(job))),
+                // It may have been cancelled while queued.
+                Job::Resubscribe(id, _) if self.subscriptions.get(id).is_none() => None,
+                Job::Resubscribe(id, retry) => {
+                    // A repeated nack must not follow a delivery of the new subscription.
+                    self.send_batches(connection, std::mem::take(&mut batches));
+                    Some((Opcode::Consume, InFlight::Resubscribe(id, retry)))
+                }
+            };
+            if let Some((opcode, in_flight)) = request {
+                self.request(connection, opcode, in_flight);
+            }
+        }
+        self.send_batches(connection, batches);
+    }
+
+    fn on_events(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Connection,
+        backlog: &mut Backlog<Job>,
+    ) -> Option<Redirect> {
+        while let Some(event) = connection.next_event() {
+            match event {
+                Event::Answer {
+                    request_id,
+                    context,
+                    body,
+                } => self.on_answer(now_ms, connection, request_id, context, body),
+                Event::Failed { context, failure } => {
+                    self.on_failed(now_ms, backlog, context, &failure);
+                }
+                Event::Delivery {
+                    request_id,
+                    messages,
+                    body,
+                } => match self.subscriptions.find(request_id) {
+                    Some((id, subscriber)) => {
+                        if !subscriber.deliver(body, messages) {
+                            self.remove(Some(connection), id);
+                        }
+                    }
+                    None => connection.cancel(request_id),
+                },
+                Event::SubscriptionEnded {
+                    request_id,
+                    failure,
+                } => self.on_subscription_ended(now_ms, backlog, request_id, failure),
+                Event::Complaint(error) | Event::Refused(error) => self.async_error = Some(error),
+                // The handshake precedes `on_connected`, and the socket reports the close.
+                Event::Ready(_) | Event::Closing => {}
+            }
+        }
+        self.redirect.take()
+    }
+
+    fn on_redirected(&mut self, connection: &mut Connection, result: Result<(), String>) {
+        self.unreachable = result.err();
+        if self.unreachable.is_none() {
+            connection.disconnect();
+        }
+    }
+
+    fn is_unused(&self) -> bool {
+        matches!(self.role, Role::Sibling) && self.ids().next().is_none()
+    }
+
+    fn on_closing(&mut self) {
+        self.role.close_siblings();
+    }
+
+    fn close_when_idle(&mut self, connection: &mut Connection) {
+        // The server answers pending requests before it closes.
+        self.subscriptions.take_all();
+        connection.disconnect();
+    }
+
+    fn on_lost(&mut self, connection: Connection, loss: Loss, backlog: &mut Backlog<Job>) -> Loss {
+        let loss = loss.after(self.async_error.take());
+        self.subscriptions.detach_all();
+        self.subscriptions.remove_if(|_, it| it.is_draining);
+        let unanswered = connection.into_unanswered().into_iter();
+        let mut repeated = Vec::new();
+        for mut job in unanswered.flat_map(InFlight::into_jobs) {
+            if job.repeats_after_unknown_outcome() {
+                repeated.push(job);
+            } else if !matches!(job, Job::Resubscribe(..)) {
+                self.fail_with(job, &loss.error(true));
+            }
+        }
+        // The next connection resubscribes everything, so these would be duplicates.
+        backlog.retain(|job| !matches!(job, Job::Resubscribe(..)));
+        backlog.prepend(repeated);
+        loss
+    }
+
+    fn fail(&mut self, job: Job, loss: &Loss) {
+        self.fail_with(job, &loss.error(false));
+    }
+
+    fn end_subscriptions(&mut self, loss: &Loss) {
+        for mut it in self.subscriptions.take_all() {
+            let reason = Arc::clone(&loss.reason);
+            it.feed.fail(SubscriptionError::ConnectionLost { reason });
+        }
+    }
+}
+
+impl Fila {
     pub(crate) fn new(overload: OverloadRetry, failover: Failover, role: Role, log: Log) -> Self {
         Self {
-            connection: None,
-            backlog: Backlog::default(),
             subscriptions: Subscriptions::default(),
             overload,
             failover,
@@ -72,309 +257,103 @@ impl Driver {
             role,
             log,
             unreachable: None,
-            refusing: None,
-            complaint: None,
-            is_closing: false,
-            closers: Vec::new(),
-        }
-    }
-}
-
-impl Drive for Driver {
-    type Endpoint = Connection<Group>;
-    type Command = Command;
-
-    /// Adopts a new connection and restores the subscriptions on it.
-    fn attach(&mut self, connection: Connection<Group>) {
-        self.connection = Some(connection);
-        self.complaint = None;
-        self.refusing = None;
-        let retry = Retry::new(self.overload);
-        for slot in self.subscriptions.slots() {
-            self.backlog.push(Job::Resubscribe(slot, retry));
+            async_error: None,
         }
     }
 
-    fn connection(&mut self) -> Option<&mut Connection<Group>> {
-        self.connection.as_mut()
-    }
-
-    fn is_closing(&self) -> bool {
-        self.is_closing
-    }
-
-    fn is_finished(&self) -> bool {
-        self.is_closing && self.has_left()
-    }
-
-    fn next_deadline_ms(&self) -> Option<u64> {
-        let own = self.backlog.next_due_ms();
-        let connection = self.connection.as_ref().map(Connection::next_deadline_ms);
-        own.into_iter().chain(connection).min()
-    }
-
-    fn is_congested(&self) -> bool {
-        self.connection
-            .as_ref()
-            .is_some_and(|it| it.output().len() >= OUTPUT_BYTES_HIGH)
-    }
-
-    fn on_command(&mut self, command: Command) {
-        match command {
-            Command::Job(job) => match self.refusing.clone() {
-                Some(loss) => self.fail(job, &loss.error(false)),
-                None => {
-                    if let Job::Subscribe(it) = &job {
-                        self.opening.insert(it.new.slot);
-                    }
-                    self.backlog.push(job);
-                }
-            },
-            // `attach` reopens it.
-            Command::Adopt(entry) => _ = self.subscriptions.adopt(*entry),
-            Command::Credit(slot) => {
-                self.role.forward(slot, Command::Credit(slot));
-                self.grant(slot);
-            }
-            Command::Cancel(slot) => {
-                self.role.cancel(slot);
-                self.remove(slot);
-            }
-            Command::Drain(slot) => {
-                self.role.forward(slot, Command::Drain(slot));
-                self.drain(slot);
-            }
-            Command::Close(closer) => {
-                self.closers.push(closer);
-                self.close();
-            }
+    fn send_batches(&mut self, connection: &mut Connection, batches: Batches) {
+        for (opcode, in_flight) in batches.finish() {
+            self.request(connection, opcode, in_flight);
         }
     }
 
-    fn close(&mut self) {
-        self.is_closing = true;
-        self.role.close_siblings();
-        self.refusing = Some(Loss::new("the client is closed"));
-    }
-
-    fn flush(&mut self, now_ms: u64) {
-        self.backlog.wake_delayed(now_ms);
-        if self.connection.as_ref().is_none_or(|it| !it.is_open()) {
-            return;
-        }
-        let mut batches = Batches::default();
-        while !self.is_congested()
-            && let Some(job) = self.backlog.pop()
-        {
-            let request = match job {
-                Job::Enqueue(job) => batches.push_enqueue(job),
-                Job::Settle(mut job) => {
-                    if job.retain_held() {
-                        batches.push_settle(job)
-                    } else {
-                        self.fail(Job::Settle(job), &Lease::lost());
-                        None
-                    }
-                }
-                Job::Call(job) => Some((job.opcode, Group::Call(job))),
-                Job::Subscribe(job) => Some((Opcode::Consume, Group::Subscribe(job))),
-                // It may have been cancelled while queued.
-                Job::Resubscribe(slot, _) if !self.subscriptions.contains(slot) => None,
-                Job::Resubscribe(slot, retry) => {
-                    // A repeated nack must not follow a delivery of the new subscription.
-                    self.send_batches(std::mem::take(&mut batches));
-                    Some((Opcode::Consume, Group::Resubscribe(slot, retry)))
-                }
-            };
-            if let Some((opcode, group)) = request {
-                self.request(opcode, group);
-            }
-        }
-        self.send_batches(batches);
-        self.disconnect_when_idle();
-    }
-
-    fn on_events(&mut self, now_ms: u64) {
-        while let Some(event) = self.connection.as_mut().and_then(Connection::next_event) {
-            match event {
-                Event::Answer {
-                    request_id,
-                    context,
-                    body,
-                } => {
-                    self.on_answer(now_ms, request_id, context, body);
-                }
-                Event::Failed { context, failure } => self.on_failed(now_ms, context, &failure),
-                Event::Delivery {
-                    request_id,
-                    messages,
-                    body,
-                } => {
-                    if self.subscriptions.deliver(request_id, messages, body) == Delivered::Ended {
-                        self.cancel(request_id);
-                    }
-                }
-                Event::SubscriptionEnded {
-                    request_id,
-                    failure,
-                } => {
-                    self.on_subscription_ended(now_ms, request_id, failure);
-                }
-                Event::Complaint(rejection) | Event::Refused(rejection) => {
-                    self.complaint = Some(rejection);
-                }
-                // The handshake precedes `attach`, and the socket reports the close.
-                Event::Ready(_) | Event::Closing => {}
-            }
-        }
-    }
-
-    fn take_redirect(&mut self) -> Option<Redirect> {
-        self.redirect.take()
-    }
-
-    fn on_redirected(&mut self, result: Result<(), String>) {
-        self.unreachable = result.err();
-        if let (None, Some(connection)) = (&self.unreachable, &mut self.connection) {
-            connection.disconnect();
-        }
-    }
-
-    fn has_left(&self) -> bool {
-        self.connection.as_ref().is_none_or(Connection::is_finished)
-    }
-
-    /// Requeues retryable jobs for the next connection and fails the rest.
-    fn on_lost(&mut self, loss: &Loss) -> Loss {
-        let loss = match self.complaint.take() {
-            Some(rejection) => Loss::new(format!("{rejection}; {}", loss.reason)),
-            None => loss.clone(),
-        };
-        self.subscriptions.detach();
-        let unanswered = self.connection.take().map(Connection::into_unanswered);
-        let jobs = unanswered.into_iter().flatten().flat_map(Group::into_jobs);
-        let mut repeated = VecDeque::new();
-        for mut job in jobs.collect::<Vec<Job>>() {
-            if job.repeats_after_unknown_outcome() {
-                repeated.push_back(job);
-            } else if !matches!(job, Job::Resubscribe(..)) {
-                self.fail(job, &loss.error(true));
-            }
-        }
-        self.backlog.requeue(repeated);
-        loss
-    }
-
-    fn refuse(&mut self, loss: &Loss) {
-        self.refusing.get_or_insert_with(|| loss.clone());
-        for job in self.backlog.take_all() {
-            self.fail(job, &loss.error(false));
-        }
-    }
-
-    fn give_up(&mut self, loss: &Loss) {
-        self.refuse(loss);
-        let reason = Arc::clone(&loss.reason);
-        self.subscriptions
-            .end_all(&SubscriptionError::ConnectionLost { reason });
-    }
-}
-
-impl Driver {
-    fn disconnect_when_idle(&mut self) {
-        self.is_closing |= matches!(self.role, Role::Sibling) && self.slots().next().is_none();
-        if self.is_closing && self.backlog.is_empty() {
-            self.subscriptions = Subscriptions::default();
-            if let Some(connection) = &mut self.connection {
-                connection.disconnect();
-            }
-        }
-    }
-
-    fn send_batches(&mut self, batches: Batches) {
-        for (opcode, group) in batches.finish() {
-            self.request(opcode, group);
-        }
-    }
-
-    fn request(&mut self, opcode: Opcode, group: Group) {
-        let Some(connection) = &mut self.connection else {
-            return;
-        };
+    fn request(&mut self, connection: &mut Connection, opcode: Opcode, in_flight: InFlight) {
         let subscriptions = &self.subscriptions;
-        let written = connection.request(opcode, group, |it, out| it.write(subscriptions, out));
-        if let Err((group, error)) = written {
-            for job in group.into_jobs() {
-                self.fail(job, &RequestError::Unencodable(error));
+        let written = connection.request(opcode, in_flight, |it, out| it.write(subscriptions, out));
+        if let Err((in_flight, error)) = written {
+            for job in in_flight.into_jobs() {
+                self.fail_with(job, &RequestError::Unencodable(error));
             }
         }
     }
 
-    fn grant(&mut self, slot: SlotId) {
-        if let Some((request_id, credit)) = self.subscriptions.take_grant(slot)
-            && let Some(connection) = &mut self.connection
+    /// A subscription that is not open gets its due credit when it is reopened.
+    fn grant(&mut self, connection: &mut Connection, id: SubscriptionId) {
+        if let Some((request_id, subscriber)) = self.subscriptions.get_open(id)
+            && let Some(credit) = subscriber.feed.take_grant()
         {
             connection.grant(request_id, credit);
         }
     }
 
-    fn drain(&mut self, slot: SlotId) {
-        match (self.subscriptions.begin_drain(slot), &mut self.connection) {
-            (Some(request_id), Some(connection)) if connection.is_open() => {
+    fn drain(&mut self, connection: Option<&mut Connection>, id: SubscriptionId) {
+        match (self.subscriptions.get_open(id), connection) {
+            (Some((request_id, subscriber)), Some(connection)) if connection.is_open() => {
+                subscriber.is_draining = true;
                 connection.stop_deliveries(request_id);
-                self.request(Opcode::Ping, Group::Drain(slot));
+                self.request(connection, Opcode::Ping, InFlight::Drain(id));
             }
-            _ => self.remove(slot),
+            (_, connection) => self.remove(connection, id),
         }
     }
 
-    fn remove(&mut self, slot: SlotId) {
-        if let Some(request_id) = self.subscriptions.remove(slot) {
-            self.cancel(request_id);
-        }
-    }
-
-    fn cancel(&mut self, request_id: u32) {
-        if let Some(connection) = &mut self.connection {
+    /// Cancels a subscription. The reader's stream ends after the buffered frames.
+    fn remove(&mut self, connection: Option<&mut Connection>, id: SubscriptionId) {
+        if let (Some(request_id), Some(connection)) = (self.subscriptions.detach(id), connection) {
             connection.cancel(request_id);
         }
+        self.subscriptions.remove(id);
     }
 
-    fn on_answer(&mut self, now_ms: u64, request_id: u32, group: Group, body: Bytes) {
-        match group {
-            Group::Enqueue(jobs) => self.on_hint(now_ms, answer_enqueue(jobs, &body)),
-            Group::Settle(jobs) => answer_settle(jobs, &body),
+    fn on_answer(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Connection,
+        request_id: u32,
+        in_flight: InFlight,
+        body: Bytes,
+    ) {
+        match in_flight {
+            InFlight::Enqueue(jobs) => self.on_hint(now_ms, answer_enqueue(jobs, &body)),
+            InFlight::Settle(jobs) => answer_settle(jobs, &body),
             // The caller may have dropped its future.
-            Group::Call(job) => drop(job.reply.send(Ok(body))),
-            Group::Subscribe(job) => {
-                let slot = job.new.slot;
-                self.opening.remove(&slot);
-                self.subscriptions.insert(job.new, request_id);
+            InFlight::Call(job) => drop(job.reply.send(Ok(body))),
+            InFlight::Subscribe(job) => {
+                let id = job.new.feed.id;
+                self.opening.remove(&id);
+                self.subscriptions.insert(id, job.new);
+                self.subscriptions.attach(id, request_id);
                 if job.reply.send(Ok(())).is_err() {
-                    self.remove(slot);
+                    self.remove(Some(connection), id);
                 }
             }
-            Group::Drain(slot) => self.remove(slot),
-            Group::Resubscribe(slot, _) => {
-                if self.subscriptions.attach(slot, request_id) {
+            InFlight::Drain(id) => self.remove(Some(connection), id),
+            InFlight::Resubscribe(id, _) => {
+                if self.subscriptions.attach(id, request_id) {
                     // Grant the credit released since the request was sent.
-                    self.grant(slot);
+                    self.grant(connection, id);
                 } else {
-                    self.cancel(request_id);
+                    connection.cancel(request_id);
                 }
             }
         }
     }
 
-    fn on_failed(&mut self, now_ms: u64, group: Group, failure: &Failure) {
-        for mut job in group.into_jobs() {
+    fn on_failed(
+        &mut self,
+        now_ms: u64,
+        backlog: &mut Backlog<Job>,
+        in_flight: InFlight,
+        failure: &Failure,
+    ) {
+        for mut job in in_flight.into_jobs() {
             let error = match failure {
                 Failure::Rejected(rejection) => {
                     let redirect = self.failover.redirect(rejection);
                     if let Some(Redirect::To(leader)) = &redirect
-                        && let Some(slot) = self.conflict_of(&job)
+                        && let Some(id) = self.conflict_of(&job)
                     {
-                        self.move_to_sibling(slot, leader, job);
+                        self.move_to_sibling(id, leader, job);
                         continue;
                     }
                     self.redirect = redirect.or_else(|| self.redirect.take());
@@ -382,21 +361,21 @@ impl Driver {
                         if matches!(&job, Job::Resubscribe(_, retry) if retry.is_reminder_due()) {
                             self.log.write("still resubscribing", rejection);
                         }
-                        self.backlog.delay(now_ms.saturating_add(delay_ms), job);
+                        backlog.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
                     }
                     RequestError::rejected(rejection.clone(), self.unreachable.as_deref())
                 }
                 Failure::InvalidFrame(reason) => RequestError::invalid_reply(reason),
             };
-            self.fail(job, &error);
+            self.fail_with(job, &error);
         }
     }
 
     /// Subscriptions decide where the connection is, because publishes are forwarded.
     fn on_hint(&mut self, now_ms: u64, leader: Option<&str>) {
         match leader {
-            Some(leader) if self.stay_until_ms <= now_ms && self.slots().next().is_none() => {
+            Some(leader) if self.stay_until_ms <= now_ms && self.ids().next().is_none() => {
                 self.redirect = Some(Redirect::To(leader.into()));
                 self.stay_until_ms = now_ms + STAY_AFTER_HINT_MS;
             }
@@ -405,58 +384,71 @@ impl Driver {
         }
     }
 
-    fn slots(&self) -> impl Iterator<Item = SlotId> {
-        self.subscriptions
-            .slots()
-            .chain(self.opening.iter().copied())
+    fn ids(&self) -> impl Iterator<Item = SubscriptionId> {
+        self.subscriptions.ids().chain(self.opening.iter().copied())
     }
 
     /// The subscription of a job, if following its redirect would move other subscriptions too.
-    fn conflict_of(&mut self, job: &Job) -> Option<SlotId> {
-        let slot = match job {
-            Job::Subscribe(job) => job.new.slot,
-            Job::Resubscribe(slot, _) => *slot,
+    fn conflict_of(&mut self, job: &Job) -> Option<SubscriptionId> {
+        let id = match job {
+            Job::Subscribe(job) => job.new.feed.id,
+            Job::Resubscribe(id, _) => *id,
             Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None,
         };
         self.role.siblings()?;
-        (self.failover.wait_ms > 0 && self.slots().any(|it| it != slot)).then_some(slot)
+        (self.failover.wait_ms > 0 && self.ids().any(|it| it != id)).then_some(id)
     }
 
-    fn move_to_sibling(&mut self, slot: SlotId, leader: &str, job: Job) {
-        let first = match self.subscriptions.take(slot) {
-            Some(entry) => Command::Adopt(Box::new(entry)),
-            None if self.opening.remove(&slot) => Command::Job(job),
+    fn move_to_sibling(&mut self, id: SubscriptionId, leader: &str, job: Job) {
+        let first = match self.subscriptions.remove(id) {
+            Some(subscriber) => TaskCommand::Control(Control::Adopt(Box::new(subscriber))),
+            None if self.opening.remove(&id) => TaskCommand::Job(job),
             // The subscription was cancelled.
             None => return,
         };
         if let Some(siblings) = self.role.siblings() {
-            siblings.start(slot, leader, first);
+            siblings.start(id, leader, first);
         }
     }
 
     /// Ends a subscription, unless another node or a later attempt can continue it.
-    fn on_subscription_ended(&mut self, now_ms: u64, request_id: u32, failure: Failure) {
-        if matches!(&failure, Failure::Rejected(it) if self.failover.covers(it))
-            && let Some(slot) = self.subscriptions.detach_request(request_id)
-        {
-            let group = Group::Resubscribe(slot, Retry::new(self.overload));
-            return self.on_failed(now_ms, group, &failure);
+    fn on_subscription_ended(
+        &mut self,
+        now_ms: u64,
+        backlog: &mut Backlog<Job>,
+        request_id: u32,
+        failure: Failure,
+    ) {
+        let Some((id, subscriber)) = self.subscriptions.find(request_id) else {
+            return;
+        };
+        let is_draining = subscriber.is_draining;
+        self.subscriptions.detach(id);
+        if !matches!(&failure, Failure::Rejected(it) if self.failover.covers(it)) {
+            self.end(id, subscription_error(failure));
+        } else if !is_draining {
+            let in_flight = InFlight::Resubscribe(id, Retry::new(self.overload));
+            self.on_failed(now_ms, backlog, in_flight, &failure);
         }
-        self.subscriptions
-            .end_request(request_id, subscription_error(failure));
+    }
+
+    fn end(&mut self, id: SubscriptionId, error: SubscriptionError) {
+        if let Some(mut subscriber) = self.subscriptions.remove(id) {
+            subscriber.feed.fail(error);
+        }
     }
 
     /// Reports a failure to the job's caller, if it is still waiting.
-    fn fail(&mut self, job: Job, error: &RequestError) {
+    fn fail_with(&mut self, job: Job, error: &RequestError) {
         match job {
             Job::Enqueue(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Settle(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
             Job::Subscribe(job) => {
-                self.opening.remove(&job.new.slot);
+                self.opening.remove(&job.new.feed.id);
                 drop(job.reply.send(Err(error.clone())));
             }
-            Job::Resubscribe(slot, _) => self.subscriptions.end(slot, resubscribe_error(error)),
+            Job::Resubscribe(id, _) => self.end(id, resubscribe_error(error)),
         }
     }
 }

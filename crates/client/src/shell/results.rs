@@ -5,7 +5,7 @@ use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::enqueue::{EnqueueItemResult, EnqueueResult};
 use tanda_wire::fila::settle::{AckResult, ExtendLeaseResult, NackResult};
 
-use super::job::{EnqueueJob, Reply, SendResult, SettleJob, SettleKind, SettleResult};
+use super::job::{EnqueueJob, Responder, SendResult, SettleJob, SettleKind, SettleResult};
 use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::producer::Receipt;
@@ -45,7 +45,7 @@ pub(super) fn answer_settle(jobs: Vec<SettleJob>, body: &[u8]) {
 }
 
 fn answer_all<T>(
-    waiting: Vec<(usize, Reply<T>)>,
+    waiting: Vec<(usize, Responder<T>)>,
     results: Result<Vec<Result<T, RequestError>>, DecodeError>,
 ) {
     let expected: usize = waiting.iter().map(|(count, _)| count).sum();
@@ -71,13 +71,13 @@ fn answer_all<T>(
 
 /// Sends a job its results, if the caller is still waiting.
 fn answer<T>(
-    reply: Reply<T>,
+    reply: Responder<T>,
     count: usize,
     results: &mut impl Iterator<Item = Result<T, RequestError>>,
 ) {
     match reply {
-        Reply::Many(reply) => drop(reply.send(Ok(results.take(count).collect()))),
-        Reply::One(reply) => {
+        Responder::Many(reply) => drop(reply.send(Ok(results.take(count).collect()))),
+        Responder::One(reply) => {
             if let Some(result) = results.next() {
                 drop(reply.send(result));
             }

@@ -7,18 +7,17 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use tokio::sync::mpsc::UnboundedSender;
-
-use super::handle::Command;
-use super::subscriptions::SlotId;
+use super::protocol::{Control, Fila};
+use crate::driver::handle::TaskSender;
+use crate::driver::{SubscriptionId, TaskCommand};
 
 /// Starts a task that tries this address first, and takes this command.
-pub(crate) type Spawn = Box<dyn Fn(&str, Command) -> UnboundedSender<Command> + Send>;
+pub(crate) type Spawn = Box<dyn Fn(&str, TaskCommand<Fila>) -> TaskSender<Fila> + Send>;
 
 pub(crate) struct Siblings {
     spawn: Spawn,
     /// Dropping a sender closes its task.
-    tasks: BTreeMap<SlotId, UnboundedSender<Command>>,
+    tasks: BTreeMap<SubscriptionId, TaskSender<Fila>>,
 }
 
 impl Siblings {
@@ -29,9 +28,9 @@ impl Siblings {
         }
     }
 
-    pub(super) fn start(&mut self, slot: SlotId, leader: &str, first: Command) {
+    pub(super) fn start(&mut self, id: SubscriptionId, leader: &str, first: TaskCommand<Fila>) {
         self.tasks.retain(|_, task| !task.is_closed());
-        self.tasks.insert(slot, (self.spawn)(leader, first));
+        self.tasks.insert(id, (self.spawn)(leader, first));
     }
 }
 
@@ -57,16 +56,16 @@ impl Role {
         }
     }
 
-    pub(super) fn forward(&mut self, slot: SlotId, command: Command) {
-        if let Some(task) = self.siblings().and_then(|it| it.tasks.get(&slot)) {
+    pub(super) fn forward(&mut self, id: SubscriptionId, control: Control) {
+        if let Some(task) = self.siblings().and_then(|it| it.tasks.get(&id)) {
             // The subscription may have ended.
-            drop(task.send(command));
+            drop(task.send(TaskCommand::Control(control)));
         }
     }
 
-    pub(super) fn cancel(&mut self, slot: SlotId) {
-        if let Some(task) = self.siblings().and_then(|it| it.tasks.remove(&slot)) {
-            drop(task.send(Command::Cancel(slot)));
+    pub(super) fn cancel(&mut self, id: SubscriptionId) {
+        if let Some(task) = self.siblings().and_then(|it| it.tasks.remove(&id)) {
+            drop(task.send(TaskCommand::Control(Control::Cancel(id))));
         }
     }
 

@@ -126,7 +126,7 @@ async fn renew_until_lost(delivery: &Delivery) {
 fn log(delivery: &Delivery, event: &'static str, cause: impl Display) {
     let (queue, id, attempt) = (delivery.queue(), delivery.id(), delivery.attempt());
     let detail = format_args!("queue {queue:?}, message {id}, attempt {attempt}: {cause}");
-    delivery.source().handle().log.write(event, detail);
+    delivery.source().handle.shared.log.write(event, detail);
 }
 
 const CANCELLED: &str = "the handler was cancelled";

@@ -1,17 +1,20 @@
 //! The state machine of an Amaquet connection.
 
 use std::collections::{HashMap, VecDeque};
+use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
+use ring::rand::{SecureRandom, SystemRandom};
 use tanda_wire::amaquet::envelope::{self, Response};
 use tanda_wire::amaquet::frame::{
     Header, PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge, Sender, Split, split_frame, write_frame,
 };
 use tanda_wire::amaquet::{Kind, Opcode};
 
-use super::event::{Event, ProtocolError};
+use super::event::{ConnectionEvent, ProtocolError};
 use super::greeting::{self, GreetingProblem, Hello, Login, NONCE_BYTES};
 use crate::amaquet::error::{ConnectError, Rejection};
+use crate::driver::ConnectionCore;
 use crate::outbox::Outbox;
 
 /// The request id of HELLO.
@@ -38,13 +41,6 @@ impl std::fmt::Debug for ConnectionConfig {
     }
 }
 
-/// Arguments for a new connection.
-pub(crate) struct NewConnection {
-    pub(crate) config: ConnectionConfig,
-    /// Random and never reused.
-    pub(crate) nonce: [u8; NONCE_BYTES],
-}
-
 #[derive(Debug)]
 enum State {
     /// Waiting for the response to HELLO.
@@ -68,20 +64,25 @@ pub(crate) struct Connection<C> {
     state: State,
     refused: Option<ConnectError>,
     output: Outbox,
-    waiting: HashMap<u64, (Opcode, C)>,
-    events: VecDeque<Event<C>>,
+    waiting: HashMap<u64, C>,
+    events: VecDeque<ConnectionEvent<C>>,
     payload_bytes_max: u32,
     is_closed: bool,
 }
 
-impl<C> Connection<C> {
-    /// Creates a connection with HELLO queued for sending.
-    pub(crate) fn new(new: NewConnection) -> Self {
+impl<C: Send + 'static> ConnectionCore for Connection<C> {
+    type Config = ConnectionConfig;
+    type OpenError = ConnectError;
+    type Fault = ProtocolError;
+
+    fn begin(config: &ConnectionConfig, _now_ms: u64) -> Result<Self, ConnectError> {
+        let mut nonce = [0; NONCE_BYTES];
+        if SystemRandom::new().fill(&mut nonce).is_err() {
+            return Err(io::Error::other("the system random number generator failed").into());
+        }
+        let config = config.clone();
         let mut connection = Self {
-            state: State::Greeting {
-                nonce: new.nonce,
-                config: new.config,
-            },
+            state: State::Greeting { nonce, config },
             refused: None,
             output: Outbox::default(),
             waiting: HashMap::new(),
@@ -90,34 +91,69 @@ impl<C> Connection<C> {
             is_closed: false,
         };
         let written = connection.write(Opcode::Hello, HELLO_ID, |out| {
-            greeting::write_hello(out, &new.nonce);
+            greeting::write_hello(out, &nonce);
         });
         debug_assert!(written.is_ok(), "a few bytes are within every limit");
-        connection
+        Ok(connection)
     }
 
-    /// Whether the handshake is complete, or the error if it failed.
-    pub(crate) fn is_accepted(&mut self) -> Result<bool, ConnectError> {
+    fn is_accepted(&mut self) -> Result<bool, ConnectError> {
         match self.refused.take() {
             Some(error) => Err(error),
             None => Ok(matches!(self.state, State::Open { .. })),
         }
     }
 
-    /// The server information and the authenticated identity.
-    pub(crate) const fn greeting(&self) -> Option<(&Hello, Option<&Login>)> {
-        match &self.state {
-            State::Open { hello, login } => Some((hello, login.as_ref())),
-            State::Greeting { .. } | State::Login(_) | State::Refused => None,
-        }
+    fn is_open(&self) -> bool {
+        !self.is_closed
     }
 
-    pub(crate) fn output(&self) -> &[u8] {
+    fn is_finished(&self) -> bool {
+        self.is_closed && self.output().is_empty()
+    }
+
+    fn output(&self) -> &[u8] {
         self.output.unsent()
     }
 
-    pub(crate) fn on_sent(&mut self, bytes: usize) {
+    fn on_sent(&mut self, bytes: usize, _now_ms: u64) {
         self.output.on_sent(bytes);
+    }
+
+    fn missing_bytes(&self, input: &[u8]) -> usize {
+        match split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX) {
+            Ok(Split::Incomplete { need_bytes, .. }) => need_bytes.saturating_sub(input.len()),
+            Ok(Split::Frame(_)) | Err(_) => 0,
+        }
+    }
+
+    fn receive(&mut self, _now_ms: u64, input: &mut BytesMut) -> Result<(), ProtocolError> {
+        loop {
+            let split = split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX);
+            let Split::Frame(frame) = split.map_err(ProtocolError::Frame)? else {
+                return Ok(());
+            };
+            let header = frame.header;
+            let mut whole = input.split_to(frame.consumed()).freeze();
+            whole.advance(tanda_wire::amaquet::frame::HEADER_BYTES);
+            match header.kind {
+                Kind::Event => self.events.push_back(ConnectionEvent::Published {
+                    subscription: header.request_id,
+                    payload: whole,
+                }),
+                Kind::Response | Kind::Request => self.on_response(&header, &whole)?,
+            }
+        }
+    }
+}
+
+impl<C> Connection<C> {
+    /// The server information and the authenticated identity.
+    pub(crate) fn greeting(&self) -> Option<(Hello, Option<Login>)> {
+        match &self.state {
+            State::Open { hello, login } => Some((hello.clone(), login.clone())),
+            State::Greeting { .. } | State::Login(_) | State::Refused => None,
+        }
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -127,10 +163,6 @@ impl<C> Connection<C> {
     /// Marks that no more requests will be sent.
     pub(crate) const fn close(&mut self) {
         self.is_closed = true;
-    }
-
-    pub(crate) fn is_finished(&self) -> bool {
-        self.is_closed && self.output().is_empty()
     }
 
     /// Queues a request.
@@ -146,7 +178,7 @@ impl<C> Connection<C> {
     ) -> Result<(), (C, PayloadTooLarge)> {
         match self.write(opcode, request_id, |out| write(&context, out)) {
             Ok(()) => {
-                self.waiting.insert(request_id, (opcode, context));
+                self.waiting.insert(request_id, context);
                 Ok(())
             }
             Err(error) => Err((context, error)),
@@ -163,7 +195,7 @@ impl<C> Connection<C> {
         write_frame(self.output.buffer(), header, self.payload_bytes_max, write)
     }
 
-    pub(crate) fn next_event(&mut self) -> Option<Event<C>> {
+    pub(crate) fn next_event(&mut self) -> Option<ConnectionEvent<C>> {
         self.events.pop_front()
     }
 
@@ -175,38 +207,7 @@ impl<C> Connection<C> {
     pub(crate) fn into_unanswered(self) -> Vec<C> {
         let mut waiting: Vec<_> = self.waiting.into_iter().collect();
         waiting.sort_unstable_by_key(|(id, _)| *id);
-        waiting.into_iter().map(|(_, (_, it))| it).collect()
-    }
-
-    /// The bytes to reserve so that the first frame of `input` can be read at once.
-    pub(crate) fn missing_bytes(input: &[u8]) -> usize {
-        match split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX) {
-            Ok(Split::Incomplete { need_bytes, .. }) => need_bytes.saturating_sub(input.len()),
-            Ok(Split::Frame(_)) | Err(_) => 0,
-        }
-    }
-
-    /// Consumes all complete frames in `input`.
-    ///
-    /// # Errors
-    /// Any error is fatal to the connection.
-    pub(crate) fn receive(&mut self, input: &mut BytesMut) -> Result<(), ProtocolError> {
-        loop {
-            let split = split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX);
-            let Split::Frame(frame) = split.map_err(ProtocolError::Frame)? else {
-                return Ok(());
-            };
-            let header = frame.header;
-            let mut whole = input.split_to(frame.consumed()).freeze();
-            whole.advance(tanda_wire::amaquet::frame::HEADER_BYTES);
-            match header.kind {
-                Kind::Event => self.events.push_back(Event::Published {
-                    subscription: header.request_id,
-                    payload: whole,
-                }),
-                Kind::Response | Kind::Request => self.on_response(&header, &whole)?,
-            }
-        }
+        waiting.into_iter().map(|(_, it)| it).collect()
     }
 
     fn on_response(&mut self, header: &Header, payload: &Bytes) -> Result<(), ProtocolError> {
@@ -238,13 +239,14 @@ impl<C> Connection<C> {
         answer: Result<Bytes, Rejection>,
     ) -> Result<(), ProtocolError> {
         let request_id = header.request_id;
-        if let Some((_, context)) = self.waiting.remove(&request_id) {
-            self.events.push_back(Event::Answered { context, answer });
+        if let Some(context) = self.waiting.remove(&request_id) {
+            self.events
+                .push_back(ConnectionEvent::Answered { context, answer });
             return Ok(());
         }
         match answer {
             Err(refusal) if header.opcode == Opcode::Subscribe => {
-                self.events.push_back(Event::Ended {
+                self.events.push_back(ConnectionEvent::Ended {
                     subscription: request_id,
                     refusal,
                 });

@@ -7,7 +7,7 @@ use crate::amaquet::error::Rejection;
 
 /// An event received from the server.
 #[derive(Debug)]
-pub(crate) enum Event<C> {
+pub(crate) enum ConnectionEvent<C> {
     /// The response to a request: a JSON result or a rejection.
     Answered {
         context: C,

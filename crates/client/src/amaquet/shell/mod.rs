@@ -1,11 +1,9 @@
-//! The tokio side of the Amaquet client: request order, event routing and resubscription. The task
-//! loop and reconnection are shared with Fila ([`crate::shell`]); protocol state is in
-//! [`super::core`].
+//! Amaquet's part of the connection task ([`crate::driver`]): cancellation, event routing and
+//! resubscription.
 
-mod connection;
-pub(super) mod handle;
 pub(super) mod protocol;
-pub(super) mod subscriptions;
+pub(super) mod shared;
+pub(super) mod subscriber;
 
 #[cfg(test)]
 mod tests;

@@ -1,343 +1,319 @@
-//! The I/O-free logic of the connection task: request order, and the state that survives a
-//! reconnect.
+//! Amaquet's handling of jobs and events.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_wire::amaquet::Opcode;
+use bytes::Bytes;
 use tanda_wire::amaquet::json::Writer;
+use tanda_wire::amaquet::{ErrorCode, Opcode};
 use tokio::sync::oneshot;
 
-use super::handle::{Call, Command, RequestIds, Shared};
-use super::subscriptions::{Subscriptions, Topic};
-use crate::amaquet::core::{Connection, Event};
+use super::shared::Shared;
+use super::subscriber::{Subscriber, Topic};
+use crate::amaquet::core::ConnectionEvent;
 use crate::amaquet::error::{Rejection, RequestError, SubscriptionError};
 use crate::amaquet::reply::Reply;
+use crate::amaquet::subscription::Event;
 use crate::amaquet::watch::ConnectionState;
-use crate::driver::protocol::Drive;
-use crate::shell::job::Loss;
+use crate::driver::nodes::Redirect;
+use crate::driver::{
+    Backlog, ConnectionCore, Loss, Permit, Protocol, SubscriptionId, Subscriptions,
+};
 
-/// Encoding pauses while this much output is unsent.
-const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
+type Connection = crate::amaquet::core::Connection<InFlight>;
 
-/// The context of a pending request.
-#[derive(Debug)]
-pub(crate) enum Context {
-    Call(Box<Call>),
-    Subscribe(u64),
-    /// CANCEL and UNSUBSCRIBE, whose responses are ignored.
-    Unwatched,
+/// A command of the application.
+pub(crate) struct CallJob {
+    /// Stays the same across reconnects.
+    pub(crate) request_id: u64,
+    pub(crate) payload: Vec<u8>,
+    pub(crate) reply: oneshot::Sender<Result<Reply, RequestError>>,
+    /// Safe to retry.
+    pub(crate) is_repeatable: bool,
+    pub(crate) was_sent: bool,
+    pub(crate) _permit: Permit,
 }
 
-/// A request waiting to be sent.
-#[derive(Debug)]
-enum Job {
-    Call(Box<Call>),
-    Subscribe(u64),
+pub(crate) enum Job {
+    Call(Box<CallJob>),
+    /// The job of a new subscription carries its subscriber until it is queued.
+    Subscribe(SubscriptionId, Option<Box<Subscriber>>),
     Unsubscribe(Topic),
 }
 
-/// A client's requests, subscriptions and current connection.
-#[derive(Debug)]
-pub(crate) struct Driver {
-    connection: Option<Connection<Context>>,
-    /// Requests not yet encoded, in submission order.
-    ready: VecDeque<Job>,
-    subscriptions: Subscriptions,
-    ids: RequestIds,
-    shared: Arc<Shared>,
-    /// While set, new requests fail immediately.
-    refusing: Option<Loss>,
-    is_closing: bool,
-    /// Dropped on exit to wake callers of `close`.
-    closers: Vec<oneshot::Sender<()>>,
+pub(crate) enum Control {
+    /// Cancels the command with this request ID.
+    Cancel(u64),
+    Unsubscribe(SubscriptionId),
 }
 
-impl Driver {
-    pub(crate) fn new(ids: RequestIds, shared: Arc<Shared>) -> Self {
-        Self {
-            connection: None,
-            ready: VecDeque::new(),
-            subscriptions: Subscriptions::default(),
-            ids,
-            shared,
-            refusing: None,
-            is_closing: false,
-            closers: Vec::new(),
-        }
-    }
+/// The context of a pending request.
+pub(crate) enum InFlight {
+    Call(Box<CallJob>),
+    Subscribe(SubscriptionId),
+    /// CANCEL and UNSUBSCRIBE, whose responses are ignored.
+    Ignored,
 }
 
-impl Drive for Driver {
-    type Endpoint = Connection<Context>;
-    type Command = Command;
+#[derive(Debug, Default)]
+pub(crate) struct Amaquet {
+    /// The wire ID is the request ID of SUBSCRIBE.
+    subscriptions: Subscriptions<Subscriber, u64>,
+    pub(crate) shared: Arc<Shared>,
+}
 
-    /// Adopts a new connection and restores the subscriptions on it.
-    fn attach(&mut self, connection: Connection<Context>) {
-        if let Some((hello, login)) = connection.greeting() {
-            self.shared.greet(hello.clone(), login.cloned());
+impl Protocol for Amaquet {
+    type Connection = Connection;
+    type Job = Job;
+    type Control = Control;
+    type Shared = Arc<Shared>;
+    type Error = RequestError;
+
+    fn on_connected(&mut self, connection: &Connection, backlog: &mut Backlog<Job>) {
+        *self.shared.greeting() = connection.greeting();
+        self.set_state(ConnectionState::Up);
+        // Every subscription is opened once, before the waiting commands.
+        backlog.retain(|job| matches!(job, Job::Call(_)));
+        let ids = self.subscriptions.ids();
+        backlog.prepend(ids.map(|id| Job::Subscribe(id, None)).collect());
+    }
+
+    fn on_queued(&mut self, job: &mut Job) {
+        if let Job::Subscribe(id, new) = job
+            && let Some(new) = new.take()
+        {
+            self.subscriptions.insert(*id, *new);
         }
-        self.connection = Some(connection);
-        self.refusing = self.is_closing.then(closed);
-        for slot in self.subscriptions.slots().into_iter().rev() {
-            self.ready.push_front(Job::Subscribe(slot));
+    }
+
+    fn on_control(
+        &mut self,
+        control: Control,
+        connection: Option<&mut Connection>,
+        backlog: &mut Backlog<Job>,
+    ) {
+        match control {
+            Control::Cancel(request_id) => self.cancel(connection, backlog, request_id),
+            Control::Unsubscribe(id) => {
+                let was_sent = self.subscriptions.detach(id).is_some();
+                // UNSUBSCRIBE would also end another subscription to the topic.
+                if let Some(Subscriber { topic, .. }) = self.subscriptions.remove(id)
+                    && was_sent
+                    && self.subscriptions.iter().all(|(_, it)| it.topic != topic)
+                {
+                    backlog.push(Job::Unsubscribe(topic));
+                }
+            }
         }
     }
 
-    fn connection(&mut self) -> Option<&mut Connection<Context>> {
-        self.connection.as_mut()
+    fn flush(&mut self, _now_ms: u64, connection: &mut Connection, backlog: &mut Backlog<Job>) {
+        while !connection.is_congested()
+            && let Some(job) = backlog.pop()
+        {
+            match job {
+                // The caller has dropped its future.
+                Job::Call(job) if job.reply.is_closed() => {}
+                Job::Call(job) => call(connection, job),
+                Job::Subscribe(id, _) => self.subscribe(connection, id),
+                Job::Unsubscribe(topic) => {
+                    let write = |out: &mut Writer<'_>| topic.write(out);
+                    // Cannot exceed the limit: no larger than the subscribe request.
+                    drop(self.request(connection, Opcode::Unsubscribe, InFlight::Ignored, write));
+                }
+            }
+        }
     }
 
-    fn is_closing(&self) -> bool {
-        self.is_closing
-    }
-
-    fn is_finished(&self) -> bool {
-        self.is_closing && self.connection.as_ref().is_none_or(Connection::is_finished)
-    }
-
-    fn next_deadline_ms(&self) -> Option<u64> {
+    fn on_events(
+        &mut self,
+        _now_ms: u64,
+        connection: &mut Connection,
+        _backlog: &mut Backlog<Job>,
+    ) -> Option<Redirect> {
+        while let Some(event) = connection.next_event() {
+            match event {
+                ConnectionEvent::Answered { context, answer } => {
+                    self.on_answer(context, answer.map_err(RequestError::Refused));
+                }
+                ConnectionEvent::Published {
+                    subscription,
+                    payload,
+                } => self.on_published(subscription, &payload),
+                ConnectionEvent::Ended {
+                    subscription,
+                    refusal,
+                } => self.end(subscription, SubscriptionError::Ended(refusal)),
+            }
+        }
         None
     }
 
-    fn is_congested(&self) -> bool {
-        let connection = self.connection.as_ref();
-        connection.is_some_and(|it| it.output().len() >= OUTPUT_BYTES_HIGH)
-    }
-
-    fn on_command(&mut self, command: Command) {
-        match command {
-            Command::Call(call) => match &self.refusing {
-                Some(loss) => fail(call, loss),
-                None => self.ready.push_back(Job::Call(Box::new(call))),
-            },
-            Command::Cancel(request_id) => self.cancel(request_id),
-            Command::Subscribe(new) => {
-                if let Some(loss) = &self.refusing {
-                    drop(new.reply.send(Err(RequestError::lost(false, &loss.reason))));
-                    return;
-                }
-                let slot = self.subscriptions.add(*new);
-                // Otherwise `attach` subscribes on the next connection.
-                if self.connection.is_some() {
-                    self.ready.push_back(Job::Subscribe(slot));
-                }
-            }
-            Command::Unsubscribe(slot) => {
-                if let Some(topic) = self.subscriptions.leave(slot) {
-                    self.ready.push_back(Job::Unsubscribe(topic));
-                }
-            }
-            Command::Close(closer) => {
-                self.closers.push(closer);
-                self.close();
-            }
-        }
-    }
-
-    fn close(&mut self) {
-        self.is_closing = true;
-        self.refusing = Some(closed());
-    }
-
-    fn flush(&mut self, _now_ms: u64) {
-        while !self.is_congested()
-            && self.connection.is_some()
-            && let Some(job) = self.ready.pop_front()
-        {
-            match job {
-                Job::Call(call) => self.call(call),
-                Job::Subscribe(slot) => self.subscribe(slot),
-                Job::Unsubscribe(topic) => self.unsubscribe(&topic),
-            }
-        }
-        if self.is_closing
-            && self.ready.is_empty()
-            && let Some(connection) = &mut self.connection
-            && connection.is_idle()
-        {
-            self.subscriptions = Subscriptions::default();
+    fn close_when_idle(&mut self, connection: &mut Connection) {
+        if connection.is_idle() {
+            self.subscriptions.take_all();
             connection.close();
         }
     }
 
-    fn on_events(&mut self, _now_ms: u64) {
-        while let Some(event) = self.connection.as_mut().and_then(Connection::next_event) {
-            match event {
-                Event::Answered { context, answer } => match context {
-                    Context::Call(call) => {
-                        let answer = answer.map(Reply::new).map_err(RequestError::Refused);
-                        // The caller may have dropped its future.
-                        drop(call.reply.send(answer));
-                    }
-                    Context::Subscribe(slot) => match answer {
-                        Ok(_) => self.subscriptions.on_subscribed(slot),
-                        Err(refusal) => {
-                            let error = RequestError::Refused(refusal);
-                            self.subscriptions.on_refused(slot, error);
-                        }
-                    },
-                    Context::Unwatched => {}
-                },
-                Event::Published {
-                    subscription,
-                    payload,
-                } => self.subscriptions.on_event(subscription, &payload),
-                Event::Ended {
-                    subscription,
-                    refusal,
-                } => self.on_ended(subscription, refusal),
-            }
-        }
-    }
-
-    /// Requeues retryable calls for the next connection and fails the rest.
-    fn on_lost(&mut self, loss: &Loss) -> Loss {
+    fn on_lost(&mut self, connection: Connection, loss: Loss, backlog: &mut Backlog<Job>) -> Loss {
         let reason = Arc::clone(&loss.reason);
-        self.shared.part(ConnectionState::Lost { reason });
-        self.subscriptions.detach();
-        let unanswered = self.connection.take().map(Connection::into_unanswered);
-        let mut again = VecDeque::new();
-        for context in unanswered.into_iter().flatten() {
-            match context {
-                Context::Call(call) if call.is_repeatable && !call.reply.is_closed() => {
-                    again.push_back(Job::Call(call));
+        self.set_state(ConnectionState::Lost { reason });
+        self.subscriptions.detach_all();
+        let mut repeated = Vec::new();
+        for in_flight in connection.into_unanswered() {
+            match in_flight {
+                InFlight::Call(job) if job.is_repeatable && !job.reply.is_closed() => {
+                    repeated.push(Job::Call(job));
                 }
-                Context::Call(call) => fail(*call, loss),
-                // `attach` restores live subscriptions.
-                Context::Subscribe(_) | Context::Unwatched => {}
+                InFlight::Call(job) => self.fail(Job::Call(job), &loss),
+                InFlight::Subscribe(_) | InFlight::Ignored => {}
             }
         }
-        let waiting = std::mem::take(&mut self.ready).into_iter();
-        again.extend(waiting.filter(|job| matches!(job, Job::Call(_))));
-        self.ready = again;
-        loss.clone()
+        backlog.prepend(repeated);
+        loss
     }
 
-    fn refuse(&mut self, loss: &Loss) {
-        self.refusing.get_or_insert_with(|| loss.clone());
-        for job in std::mem::take(&mut self.ready) {
-            if let Job::Call(call) = job {
-                fail(*call, loss);
-            }
+    fn fail(&mut self, job: Job, loss: &Loss) {
+        match job {
+            Job::Call(job) => drop(job.reply.send(Err(loss.error(job.was_sent)))),
+            Job::Subscribe(_, Some(new)) => new.fail(loss.error(false)),
+            Job::Subscribe(_, None) | Job::Unsubscribe(_) => {}
         }
-        self.subscriptions.refuse_new(&loss.reason);
     }
 
-    fn give_up(&mut self, loss: &Loss) {
+    fn fail_waiting(&mut self, loss: &Loss) {
+        for unconfirmed in self.subscriptions.remove_if(|_, it| it.reply.is_some()) {
+            unconfirmed.fail(loss.error(false));
+        }
+    }
+
+    fn on_stopping(&mut self, loss: &Loss) {
         let reason = Arc::clone(&loss.reason);
-        self.shared.part(ConnectionState::Ended { reason });
-        self.refuse(loss);
-        self.subscriptions.end_all(&loss.reason);
+        self.set_state(ConnectionState::Ended { reason });
+    }
+
+    fn end_subscriptions(&mut self, loss: &Loss) {
+        for subscriber in self.subscriptions.take_all() {
+            subscriber.fail(loss.error(false));
+        }
     }
 }
 
-impl Driver {
-    fn call(&mut self, mut call: Box<Call>) {
-        // Skip the call if the caller dropped its future.
-        let Some(connection) = self.connection.as_mut().filter(|_| !call.reply.is_closed()) else {
-            return;
-        };
-        call.was_sent = true;
-        let (opcode, request_id) = (call.opcode, call.request_id);
-        let context = Context::Call(call);
-        let sent_request = connection.request(opcode, request_id, context, |context, out| {
-            if let Context::Call(call) = context {
-                out.extend_from_slice(&call.payload);
-            }
-        });
-        match sent_request {
-            // The payload is kept only for a retry after a reconnect.
-            Ok(()) => {}
-            Err((Context::Call(call), error)) => drop(call.reply.send(Err(error.into()))),
-            Err(_) => {}
-        }
+impl Amaquet {
+    fn set_state(&self, state: ConnectionState) {
+        self.shared.state.send_replace(state);
     }
 
     /// Sends CANCEL for a command, or drops the command if it is still unsent.
-    fn cancel(&mut self, request_id: u64) {
-        let is_it = |job: &Job| matches!(job, Job::Call(call) if call.request_id == request_id);
-        if let Some(at) = self.ready.iter().position(is_it) {
-            if let Some(Job::Call(call)) = self.ready.remove(at) {
-                let refusal = Rejection {
-                    code: tanda_wire::amaquet::ErrorCode::Cancelled.name().to_owned(),
-                    message: "cancelled before it was sent".to_owned(),
-                    retry_after_ms: None,
-                };
-                drop(call.reply.send(Err(RequestError::Refused(refusal))));
-            }
-            return;
-        }
-        let connection = self.connection.as_ref();
-        if connection.is_some_and(|it| it.is_waiting(request_id)) {
+    fn cancel(&self, connection: Option<&mut Connection>, backlog: &mut Backlog<Job>, id: u64) {
+        let unsent = backlog.remove(|job| matches!(job, Job::Call(it) if it.request_id == id));
+        if let Some(Job::Call(job)) = unsent {
+            let refusal = Rejection {
+                code: ErrorCode::Cancelled.name().to_owned(),
+                message: "cancelled before it was sent".to_owned(),
+                retry_after_ms: None,
+            };
+            drop(job.reply.send(Err(RequestError::Refused(refusal))));
+        } else if let Some(connection) = connection.filter(|it| it.is_waiting(id)) {
+            let write = |out: &mut Writer<'_>| out.key("request_id").u64(id);
             // Too small to exceed the payload limit.
-            drop(
-                self.send_request(Opcode::Cancel, Context::Unwatched, |out| {
-                    out.key("request_id").u64(request_id);
-                }),
-            );
+            drop(self.request(connection, Opcode::Cancel, InFlight::Ignored, write));
         }
     }
 
-    fn subscribe(&mut self, slot: u64) {
-        let Some(topic) = self.subscriptions.topic(slot) else {
+    fn subscribe(&mut self, connection: &mut Connection, id: SubscriptionId) {
+        let Some(Subscriber { topic, events, .. }) = self.subscriptions.get(id) else {
             return;
         };
-        let sent_request = self.send_request(Opcode::Subscribe, Context::Subscribe(slot), |out| {
-            out.key("key").str(&topic.key);
-            out.key("channel").str(&topic.channel);
-            out.key("buffer").u64(u64::from(topic.buffer));
+        let in_flight = InFlight::Subscribe(id);
+        let sent = self.request(connection, Opcode::Subscribe, in_flight, |out| {
+            topic.write(out);
+            out.key("buffer").u64(events.max_capacity() as u64);
         });
-        match sent_request {
-            Ok(request_id) => self.subscriptions.on_requested(slot, request_id),
-            Err(error) => self.subscriptions.on_refused(slot, error),
+        match sent {
+            Ok(request_id) => _ = self.subscriptions.attach(id, request_id),
+            Err(error) => self.on_answer(InFlight::Subscribe(id), Err(error)),
+        }
+        if let Some((_, subscriber)) = self.subscriptions.get_open(id) {
+            subscriber.is_after_reconnect = subscriber.reply.is_none();
         }
     }
 
-    fn unsubscribe(&mut self, topic: &Topic) {
-        // Cannot exceed the limit: no larger than the subscribe request.
-        drop(
-            self.send_request(Opcode::Unsubscribe, Context::Unwatched, |out| {
-                out.key("key").str(&topic.key);
-                out.key("channel").str(&topic.channel);
-            }),
-        );
-    }
-
-    /// Sends a client-generated request.
-    fn send_request(
-        &mut self,
+    /// Sends a client-generated request, and returns its ID.
+    fn request(
+        &self,
+        connection: &mut Connection,
         opcode: Opcode,
-        context: Context,
+        in_flight: InFlight,
         write: impl FnOnce(&mut Writer<'_>),
     ) -> Result<u64, RequestError> {
-        let request_id = self.ids.next();
-        let Some(connection) = &mut self.connection else {
-            return Err(RequestError::closed(false));
-        };
-        let sent_request = connection.request(opcode, request_id, context, |_, out| {
+        let request_id = self.shared.next_request_id();
+        let sent = connection.request(opcode, request_id, in_flight, |_, out| {
             Writer::new(out).object(write);
         });
-        match sent_request {
-            Ok(()) => Ok(request_id),
-            Err((_, error)) => Err(error.into()),
+        sent.map(|()| request_id).map_err(|(_, error)| error.into())
+    }
+
+    fn on_answer(&mut self, in_flight: InFlight, answer: Result<Bytes, RequestError>) {
+        match (in_flight, answer) {
+            // The caller may have dropped its future.
+            (InFlight::Call(job), answer) => drop(job.reply.send(answer.map(Reply::new))),
+            (InFlight::Subscribe(id), Ok(_)) => self.on_subscribed(id),
+            (InFlight::Subscribe(id), Err(error)) => {
+                if let Some(subscriber) = self.subscriptions.remove(id) {
+                    subscriber.fail(error);
+                }
+            }
+            (InFlight::Ignored, _) => {}
         }
     }
 
-    fn on_ended(&mut self, request_id: u64, refusal: Rejection) {
-        if let Some(slot) = self.subscriptions.of_request(request_id) {
-            let error = SubscriptionError::Ended(refusal);
-            self.subscriptions.end(slot, error);
+    /// Confirms a subscription, which replaces older ones to the same topic.
+    fn on_subscribed(&mut self, id: SubscriptionId) {
+        let Some((_, subscriber)) = self.subscriptions.get_open(id) else {
+            return;
+        };
+        if let Some(reply) = subscriber.reply.take() {
+            drop(reply.send(Ok(())));
+        }
+        let topic = subscriber.topic.clone();
+        let is_replaced = |other, it: &Subscriber| other < id && it.topic == topic;
+        for older in self.subscriptions.remove_if(is_replaced) {
+            drop(older.end.send(SubscriptionError::Replaced));
+        }
+    }
+
+    fn on_published(&mut self, request_id: u64, payload: &[u8]) {
+        // Events may still arrive for a subscription that ended locally.
+        let Some((_, subscriber)) = self.subscriptions.find(request_id) else {
+            return;
+        };
+        if let Some(event) = Event::read(payload) {
+            return subscriber.deliver(event);
+        }
+        let shown: String = String::from_utf8_lossy(payload).chars().take(100).collect();
+        let reason = shown.into();
+        self.end(request_id, SubscriptionError::InvalidEvent { reason });
+    }
+
+    fn end(&mut self, request_id: u64, error: SubscriptionError) {
+        if let Some((id, _)) = self.subscriptions.find(request_id)
+            && let Some(subscriber) = self.subscriptions.remove(id)
+        {
+            drop(subscriber.end.send(error));
         }
     }
 }
 
-fn closed() -> Loss {
-    Loss::new("the client is closed")
-}
-
-/// Fails a call with the loss of the connection.
-fn fail(call: Call, loss: &Loss) {
-    let error = RequestError::lost(call.was_sent, &loss.reason);
-    drop(call.reply.send(Err(error)));
+fn call(connection: &mut Connection, mut job: Box<CallJob>) {
+    job.was_sent = true;
+    let (request_id, in_flight) = (job.request_id, InFlight::Call(job));
+    let sent = connection.request(Opcode::Command, request_id, in_flight, |in_flight, out| {
+        if let InFlight::Call(job) = in_flight {
+            out.extend_from_slice(&job.payload);
+        }
+    });
+    if let Err((InFlight::Call(job), error)) = sent {
+        drop(job.reply.send(Err(error.into())));
+    }
 }

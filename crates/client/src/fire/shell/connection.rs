@@ -2,12 +2,12 @@
 
 use bytes::BytesMut;
 
-use super::job::Context;
-use crate::driver::protocol::Endpoint;
+use super::job::InFlight;
+use crate::driver::ConnectionCore;
 use crate::fire::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::fire::error::ConnectError;
 
-impl Endpoint for Connection<Context> {
+impl ConnectionCore for Connection<InFlight> {
     type Config = ConnectionConfig;
     type OpenError = ConnectError;
     type Fault = ProtocolError;
@@ -24,6 +24,14 @@ impl Endpoint for Connection<Context> {
         }
     }
 
+    fn is_open(&self) -> bool {
+        self.is_open()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.is_finished()
+    }
+
     fn output(&self) -> &[u8] {
         self.output()
     }
@@ -38,6 +46,10 @@ impl Endpoint for Connection<Context> {
 
     fn receive(&mut self, now_ms: u64, input: &mut BytesMut) -> Result<(), ProtocolError> {
         self.receive(now_ms, input)
+    }
+
+    fn next_deadline_ms(&self) -> Option<u64> {
+        self.next_deadline_ms()
     }
 
     fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_wire::firemq::consume::{Get, Subscribe};
+use tanda_wire::firemq::consume::Get;
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::topology::PurgeQueue;
 use tanda_wire::firemq::topology::{DeclareExchange, DeclareQueue, DeleteExchange, DeleteQueue};
 use tanda_wire::firemq::{Props, RawMap};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
+use super::protocol::FireMq;
 use super::restore::Step;
-use super::subscriptions::NewSubscription;
+use super::subscriber::Subscriber;
+use crate::driver::{Handle, Permit, Response, SubscriptionId};
 use crate::fire::core::declared::Declared;
 use crate::fire::core::{Answer, Request};
 use crate::fire::error::RequestError;
@@ -27,13 +29,6 @@ pub(crate) struct Replied {
     pub(crate) answer: Answer,
     /// The connection it arrived on.
     pub(crate) generation: u64,
-}
-
-/// The permits a publish holds until it completes.
-#[derive(Debug)]
-pub(crate) struct Permits {
-    pub(crate) _window: Option<OwnedSemaphorePermit>,
-    pub(crate) _budget: OwnedSemaphorePermit,
 }
 
 /// An encoded message, without its sequence number.
@@ -96,8 +91,7 @@ pub(crate) struct PublishJob {
     pub(crate) reply: Option<oneshot::Sender<PublishResult>>,
     /// Whether it was ever handed to a connection.
     pub(crate) was_sent: bool,
-    /// Released on completion.
-    pub(crate) _permits: Permits,
+    pub(crate) _permit: Permit,
 }
 
 impl PublishJob {
@@ -135,7 +129,7 @@ pub(crate) enum Call {
     Purge(String),
     Bind(Binding),
     Unbind(Binding),
-    Subscribe(NewSubscription),
+    Subscribe(Subscriber),
     Get {
         queue: String,
         no_ack: bool,
@@ -143,9 +137,18 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// The cost against the byte budget. Nominal, since requests are small.
-    pub(crate) const fn size(&self) -> usize {
-        1
+    /// Sends the request and waits for the reply.
+    pub(crate) async fn send(self, handle: &Handle<FireMq>) -> CallResult {
+        // The cost is nominal, since requests are small.
+        let permit = handle.permit(1).await;
+        let (reply, response) = Response::channel();
+        handle.submit(Job::Call(Box::new(CallJob {
+            call: self,
+            reply,
+            was_sent: false,
+            _permit: permit,
+        })))?;
+        response.await
     }
 
     /// Whether success adds an entry to the recorded topology.
@@ -157,7 +160,7 @@ impl Call {
     }
 
     /// Whether the request is idempotent.
-    fn is_repeatable(&self) -> bool {
+    pub(super) fn is_repeatable(&self) -> bool {
         match self {
             Self::DeclareExchange(_)
             | Self::CheckExchange(_)
@@ -219,10 +222,7 @@ impl Call {
             }),
             Self::Bind(binding) => Request::Bind(binding.to_wire(&arguments, current)),
             Self::Unbind(binding) => Request::Unbind(binding.to_wire_unbind(&arguments, current)),
-            Self::Subscribe(new) => Request::Subscribe(Subscribe {
-                queue: declared.current(new.queue()),
-                ..new.to_wire(new.first_credit())
-            }),
+            Self::Subscribe(new) => new.to_request(declared),
             Self::Get { queue, no_ack } => Request::Get(Get {
                 queue: declared.current(queue),
                 no_ack: *no_ack,
@@ -254,14 +254,7 @@ pub(crate) struct CallJob {
     pub(crate) reply: oneshot::Sender<CallResult>,
     /// Whether it was ever handed to a connection.
     pub(crate) was_sent: bool,
-    /// Released on completion.
-    pub(crate) _permit: OwnedSemaphorePermit,
-}
-
-impl CallJob {
-    pub(crate) fn is_repeatable(&self) -> bool {
-        self.call.is_repeatable()
-    }
+    pub(crate) _permit: Permit,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -287,15 +280,15 @@ pub(crate) enum Job {
     Call(Box<CallJob>),
     Settle(Settling),
     /// Grants due credit to a subscription. Queued behind the settlements that freed it.
-    Credit(u64),
+    Credit(SubscriptionId),
 }
 
 /// The context of a pending request or publish.
 #[derive(Debug)]
-pub(crate) enum Context {
+pub(crate) enum InFlight {
     Publish(Box<PublishJob>),
     Call(Box<CallJob>),
-    Unsubscribe(u64),
+    Unsubscribe(SubscriptionId),
     /// A recovery step and the number of earlier attempts.
     Restore(Step, u32),
 }

@@ -1,13 +1,13 @@
-//! The tokio side of the FireMQ client: request order, flow control, settlement and topology
-//! recovery. The task loop, streams and reconnection are shared with Fila ([`crate::shell`]);
-//! protocol state is in [`super::core`].
+//! FireMQ's part of the connection task ([`crate::driver`]): flow control, settlement and topology
+//! recovery.
 
 mod connection;
-pub(super) mod handle;
 pub(super) mod job;
 pub(super) mod protocol;
 mod restore;
-pub(super) mod subscriptions;
+mod restorer;
+pub(super) mod shared;
+pub(super) mod subscriber;
 pub(super) mod web_socket;
 
 #[cfg(test)]

@@ -1,249 +1,201 @@
-//! The I/O-free logic of the connection task: request order, publisher flow control, and the state
-//! that survives a reconnect.
+//! FireMQ's handling of jobs and events.
 
-use std::collections::VecDeque;
+use std::mem::take;
 use std::sync::Arc;
 
 use tanda_wire::firemq::ReplyCode;
-use tanda_wire::firemq::consume::{Ack, Nack, Unsubscribe};
+use tanda_wire::firemq::consume::{Ack, Nack};
 use tokio::sync::oneshot;
 
-use super::handle::{Command, Shared};
-use super::job::{CallJob, Context, Job, PublishJob, SettleKind, Settling};
+use super::job::{Call, CallJob, InFlight, Job, PublishJob, Replied, SettleKind, Settling};
 use super::restore::Restore;
-use super::subscriptions::{CancelAction, Subscriptions};
-use crate::driver::protocol::Drive;
+use super::restorer::Restorer;
+use super::shared::Shared;
+use super::subscriber::{Subscribers, grant, send_unsubscribe};
+use crate::driver::feed::Consume;
+use crate::driver::nodes::Redirect;
+use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId};
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
-use crate::fire::core::{Connection, Request, Unanswered};
+use crate::fire::core::{Answer, Event, Received};
 use crate::fire::error::{Rejection, RequestError, SubscriptionError};
-use crate::shell::job::Loss;
+use crate::fire::message::Published;
 
-mod events;
-mod restoring;
+pub(super) type Connection = crate::fire::core::Connection<InFlight>;
 
-/// Encoding pauses while this much output is unsent.
-const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
+pub(crate) enum Control {
+    /// Ends a subscription. The sender is dropped when it has ended.
+    Cancel(SubscriptionId, Option<oneshot::Sender<()>>),
+}
 
-/// A client's requests, subscriptions and current connection.
-#[derive(Debug)]
-pub(crate) struct Driver {
-    connection: Option<Connection<Context>>,
+#[derive(Debug, Default)]
+pub(crate) struct FireMq {
     /// Counts connections, to recognize stale delivery tags.
     generation: u64,
-    /// Jobs not yet encoded, in submission order.
-    ready: VecDeque<Job>,
-    /// Publishes held back by flow control. They precede those in `ready`.
-    held: VecDeque<Box<PublishJob>>,
+    /// Publishes held back by flow control. They precede those in the backlog.
+    held: Vec<Job>,
     declared: Declared,
-    subscriptions: Subscriptions,
+    subscriptions: Subscribers,
     /// Set while topology recovery is in progress.
     restore: Option<Restore>,
-    shared: Arc<Shared>,
-    /// While set, new requests fail immediately.
-    refusing: Option<Loss>,
+    pub(crate) shared: Arc<Shared>,
     /// The most recent error not tied to a request.
-    complaint: Option<Rejection>,
-    is_closing: bool,
-    /// Dropped on exit to wake callers of `close`.
-    closers: Vec<oneshot::Sender<()>>,
+    async_error: Option<Rejection>,
 }
 
-impl Driver {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self {
-            connection: None,
-            generation: 0,
-            ready: VecDeque::new(),
-            held: VecDeque::new(),
-            declared: Declared::default(),
-            subscriptions: Subscriptions::default(),
-            restore: None,
-            shared,
-            refusing: None,
-            complaint: None,
-            is_closing: false,
-            closers: Vec::new(),
-        }
+impl Consume for FireMq {
+    /// A message, after the generation of the connection that it arrived on.
+    type Item = (u64, Received);
+    type SubscriptionError = SubscriptionError;
+
+    fn request_grant(handle: &Handle<Self>, id: SubscriptionId) {
+        // A closed client needs no credit.
+        drop(handle.submit(Job::Credit(id)));
     }
 }
 
-impl Drive for Driver {
-    type Endpoint = Connection<Context>;
-    type Command = Command;
+impl Protocol for FireMq {
+    type Connection = Connection;
+    type Job = Job;
+    type Control = Control;
+    type Shared = Arc<Shared>;
+    type Error = RequestError;
 
-    /// Adopts a new connection and starts topology recovery.
-    fn attach(&mut self, connection: Connection<Context>) {
-        self.connection = Some(connection);
-        self.complaint = None;
-        self.refusing = self.is_closing.then(closed);
+    fn on_connected(&mut self, _connection: &Connection, _backlog: &mut Backlog<Job>) {
         self.generation += 1;
         self.shared.begin(self.generation);
-        self.restore = Some(Restore::new(&self.declared));
+        self.restore = Some(Restore::default());
     }
 
-    fn connection(&mut self) -> Option<&mut Connection<Context>> {
-        self.connection.as_mut()
+    fn on_control(
+        &mut self,
+        Control::Cancel(id, on_end): Control,
+        connection: Option<&mut Connection>,
+        _backlog: &mut Backlog<Job>,
+    ) {
+        self.cancel(connection, id, on_end);
     }
 
-    fn is_closing(&self) -> bool {
-        self.is_closing
+    fn flush(&mut self, now_ms: u64, connection: &mut Connection, backlog: &mut Backlog<Job>) {
+        let restorer = self.restorer(connection);
+        if restorer.is_some_and(|mut it| !it.flush(now_ms)) {
+            return;
+        }
+        self.restore = None;
+        if !connection.is_paused() {
+            backlog.prepend(take(&mut self.held));
+        }
+        while !connection.is_congested()
+            && let Some(job) = backlog.pop()
+        {
+            match job {
+                Job::Publish(_) if connection.is_paused() => self.held.push(job),
+                Job::Publish(job) => self.publish(connection, job),
+                Job::Call(job) => self.call(connection, job),
+                // The connection may have been lost since the handle checked.
+                Job::Settle(settling) if settling.generation != self.generation => {}
+                Job::Settle(settling) => settle(connection, settling),
+                Job::Credit(id) => grant(connection, &mut self.subscriptions, id),
+            }
+        }
     }
 
-    fn is_finished(&self) -> bool {
-        self.is_closing && self.connection.as_ref().is_none_or(Connection::is_finished)
+    fn on_events(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Connection,
+        _backlog: &mut Backlog<Job>,
+    ) -> Option<Redirect> {
+        while let Some(event) = connection.next_event() {
+            self.on_event(now_ms, connection, event);
+        }
+        None
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        let restore = self.restore.as_ref().and_then(Restore::next_deadline_ms);
-        let connection = self
-            .connection
-            .as_ref()
-            .and_then(Connection::next_deadline_ms);
-        restore.into_iter().chain(connection).min()
+        self.restore.as_ref()?.next_deadline_ms()
     }
 
-    fn is_congested(&self) -> bool {
-        self.connection
-            .as_ref()
-            .is_some_and(|it| it.output().len() >= OUTPUT_BYTES_HIGH)
-    }
-
-    fn on_command(&mut self, command: Command) {
-        match command {
-            Command::Job(job) => match self.refusing.clone() {
-                Some(loss) => fail(job, &loss),
-                None => self.ready.push_back(job),
-            },
-            Command::Cancel(slot, waiting) => self.unsubscribe(slot, waiting),
-            Command::Close(closer) => {
-                self.closers.push(closer);
-                self.close();
-            }
-        }
-    }
-
-    fn close(&mut self) {
-        self.is_closing = true;
-        self.refusing = Some(closed());
-    }
-
-    fn flush(&mut self, now_ms: u64) {
-        if self.connection.as_ref().is_none_or(|it| !it.is_open()) {
-            return;
-        }
-        self.flush_restore(now_ms);
-        if self.restore.is_some() {
-            return;
-        }
-        let is_paused = self.connection.as_ref().is_some_and(Connection::is_paused);
-        if !is_paused {
-            while let Some(job) = self.held.pop_back() {
-                self.ready.push_front(Job::Publish(job));
-            }
-        }
-        while !self.is_congested()
-            && let Some(job) = self.ready.pop_front()
-        {
-            match job {
-                Job::Publish(job) if is_paused => self.held.push_back(job),
-                Job::Publish(job) => self.publish(job),
-                Job::Call(job) => self.call(job),
-                Job::Settle(settling) => self.settle(settling),
-                Job::Credit(slot) => self.grant(slot),
-            }
-        }
-        self.close_when_idle();
-    }
-
-    fn on_events(&mut self, now_ms: u64) {
-        while let Some(event) = self.connection.as_mut().and_then(Connection::next_event) {
-            self.on_event(now_ms, event);
-        }
-    }
-
-    /// Requeues retryable jobs for the next connection and fails the rest.
-    fn on_lost(&mut self, loss: &Loss) -> Loss {
-        let loss = match self.complaint.take() {
-            Some(refusal) => Loss::new(format!("{refusal}; {}", loss.reason)),
-            None => loss.clone(),
-        };
-        self.restore = None;
-        for queue in self.subscriptions.detach() {
-            self.on_unused(&queue);
-        }
-        let unanswered = self.connection.take().map(Connection::into_unanswered);
-        let Unanswered {
-            requests,
-            publishes,
-        } = unanswered.unwrap_or(Unanswered {
-            requests: Vec::new(),
-            publishes: Vec::new(),
-        });
-        let mut again = VecDeque::new();
-        for context in requests.into_iter().chain(publishes) {
-            match context {
-                Context::Call(job) if job.is_repeatable() => again.push_back(Job::Call(job)),
-                Context::Publish(job) if job.is_repeatable() => again.push_back(Job::Publish(job)),
-                Context::Call(job) => fail(Job::Call(job), &loss),
-                Context::Publish(job) => fail(Job::Publish(job), &loss),
-                // Recovery restarts from `declared`; a pending unsubscribe is complete.
-                Context::Restore(..) | Context::Unsubscribe(_) => {}
-            }
-        }
-        let held = std::mem::take(&mut self.held).into_iter();
-        again.extend(held.map(Job::Publish));
-        let waiting = std::mem::take(&mut self.ready).into_iter();
-        // Settlements and credit apply only to the lost connection.
-        again.extend(waiting.filter(|job| matches!(job, Job::Publish(_) | Job::Call(_))));
-        self.ready = again;
-        loss
-    }
-
-    fn refuse(&mut self, loss: &Loss) {
-        self.refusing.get_or_insert_with(|| loss.clone());
-        let held = std::mem::take(&mut self.held).into_iter();
-        let waiting = std::mem::take(&mut self.ready).into_iter();
-        for job in held.map(Job::Publish).chain(waiting) {
-            fail(job, loss);
-        }
-    }
-
-    fn give_up(&mut self, loss: &Loss) {
-        self.refuse(loss);
-        let reason = Arc::clone(&loss.reason);
-        self.subscriptions
-            .end_all(&SubscriptionError::ConnectionLost { reason });
-    }
-}
-
-impl Driver {
-    fn close_when_idle(&mut self) {
-        if !self.is_closing || !self.ready.is_empty() || !self.held.is_empty() {
-            return;
-        }
-        if let Some(connection) = &mut self.connection
-            && connection.is_idle()
-        {
-            self.subscriptions = Subscriptions::default();
+    fn close_when_idle(&mut self, connection: &mut Connection) {
+        if self.restore.is_none() && self.held.is_empty() && connection.is_idle() {
+            self.subscriptions.take_all();
             connection.close();
         }
     }
 
-    fn publish(&mut self, mut job: Box<PublishJob>) {
-        let Some(connection) = &mut self.connection else {
-            return;
-        };
+    fn on_lost(&mut self, connection: Connection, loss: Loss, backlog: &mut Backlog<Job>) -> Loss {
+        let loss = loss.after(self.async_error.take());
+        self.restore = None;
+        self.subscriptions.detach_all();
+        for cancelled in self.subscriptions.remove_if(|_, it| it.feed.is_closed()) {
+            self.on_unused(&cancelled.feed.queue);
+        }
+        let unanswered = connection.into_unanswered();
+        let mut repeated = Vec::new();
+        for in_flight in unanswered.requests.into_iter().chain(unanswered.publishes) {
+            match in_flight {
+                InFlight::Call(job) if job.call.is_repeatable() => repeated.push(Job::Call(job)),
+                InFlight::Publish(job) if job.is_repeatable() => repeated.push(Job::Publish(job)),
+                InFlight::Call(job) => self.fail(Job::Call(job), &loss),
+                InFlight::Publish(job) => self.fail(Job::Publish(job), &loss),
+                // Recovery restarts from `declared`; a pending unsubscribe is complete.
+                InFlight::Restore(..) | InFlight::Unsubscribe(_) => {}
+            }
+        }
+        repeated.append(&mut self.held);
+        // Settlements and credit apply only to the lost connection.
+        backlog.retain(|job| matches!(job, Job::Publish(_) | Job::Call(_)));
+        backlog.prepend(repeated);
+        loss
+    }
+
+    fn fail(&mut self, job: Job, loss: &Loss) {
+        match job {
+            Job::Publish(job) => {
+                let error = loss.error(job.was_sent);
+                job.finish(Err(error));
+            }
+            Job::Call(job) => drop(job.reply.send(Err(loss.error(job.was_sent)))),
+            Job::Settle(_) | Job::Credit(_) => {}
+        }
+    }
+
+    fn fail_waiting(&mut self, loss: &Loss) {
+        for job in take(&mut self.held) {
+            self.fail(job, loss);
+        }
+    }
+
+    fn end_subscriptions(&mut self, loss: &Loss) {
+        for mut it in self.subscriptions.take_all() {
+            let reason = Arc::clone(&loss.reason);
+            it.feed.fail(SubscriptionError::ConnectionLost { reason });
+        }
+    }
+}
+
+impl FireMq {
+    fn restorer<'a>(&'a mut self, connection: &'a mut Connection) -> Option<Restorer<'a>> {
+        Some(Restorer {
+            restore: self.restore.as_mut()?,
+            connection,
+            declared: &mut self.declared,
+            subscriptions: &mut self.subscriptions,
+            shared: &self.shared,
+        })
+    }
+
+    fn publish(&self, connection: &mut Connection, mut job: Box<PublishJob>) {
         job.was_sent = true;
         let declared = &self.declared;
         if job.reply.is_none() {
             let message = &job.message;
             if let Err(error) = connection.post(&message.to_wire(declared), &message.body) {
                 self.shared
-                    .complain(Rejection::new(ReplyCode::FrameError, error.to_string()));
+                    .set_async_error(Rejection::new(ReplyCode::FrameError, error.to_string()));
             }
             return;
         }
-        let written = connection.publish(job, Context::Publish, |job, writer| {
+        let written = connection.publish(job, InFlight::Publish, |job, writer| {
             let message = &job.message;
             writer.write(&message.to_wire(declared), &message.body)
         });
@@ -252,10 +204,7 @@ impl Driver {
         }
     }
 
-    fn call(&mut self, mut job: Box<CallJob>) {
-        let Some(connection) = &mut self.connection else {
-            return;
-        };
+    fn call(&self, connection: &mut Connection, mut job: Box<CallJob>) {
         if job.call.declares() && self.declared.is_full() {
             let max = DECLARED_MAX;
             drop(job.reply.send(Err(RequestError::TooManyDeclared { max })));
@@ -263,7 +212,7 @@ impl Driver {
         }
         job.was_sent = true;
         let declared = &self.declared;
-        let written = connection.request(job, Context::Call, |job, writer| {
+        let written = connection.request(job, InFlight::Call, |job, writer| {
             job.call
                 .with_request(declared, |request| writer.write(request))
         });
@@ -272,89 +221,175 @@ impl Driver {
         }
     }
 
-    fn settle(&mut self, settling: Settling) {
-        let Settling {
-            generation,
-            tag,
-            multiple,
-            kind,
-        } = settling;
-        // The connection may have been lost since the handle checked.
-        if generation != self.generation {
-            return;
-        }
-        if let Some(connection) = &mut self.connection {
-            match kind {
-                SettleKind::Ack => connection.ack(&Ack { tag, multiple }),
-                SettleKind::Nack { requeue } => connection.nack(&Nack {
-                    tag,
-                    multiple,
-                    requeue,
-                }),
+    fn on_event(&mut self, now_ms: u64, connection: &mut Connection, event: Event<InFlight>) {
+        match event {
+            Event::Answered { context, answer } => {
+                self.on_reply(now_ms, connection, context, Ok(answer));
             }
-        }
-    }
-
-    fn grant(&mut self, slot: u64) {
-        if let Some(credit) = self.subscriptions.take_grant(slot)
-            && let Some(connection) = &mut self.connection
-        {
-            connection.credit(slot, credit);
-        }
-    }
-
-    /// Cancels a subscription at its reader's request.
-    fn unsubscribe(&mut self, slot: u64, waiting: Option<oneshot::Sender<()>>) {
-        match self.subscriptions.begin_end(slot, waiting) {
-            CancelAction::Ask => self.send_unsubscribe(slot),
-            CancelAction::Ending => {}
-            CancelAction::Over(queue) => {
-                if let Some(queue) = queue {
-                    self.on_unused(&queue);
+            Event::Failed { context, refusal } | Event::Rejected { context, refusal } => {
+                self.on_reply(now_ms, connection, context, Err(refusal));
+            }
+            Event::Confirmed { context, returned } => {
+                if let InFlight::Publish(job) = context {
+                    job.finish(Ok(returned.map_or(Published::Taken, Published::Returned)));
                 }
             }
+            Event::Delivery { sub, received } => {
+                self.on_delivery(connection, SubscriptionId(sub), received);
+            }
+            Event::Cancelled { sub, refusal } => {
+                let error = SubscriptionError::Cancelled(refusal);
+                self.end(SubscriptionId(sub), Some(error));
+            }
+            Event::Complaint(refusal) => {
+                self.shared.set_async_error(refusal.clone());
+                self.async_error = Some(refusal);
+            }
+            Event::Refused(refusal) => self.async_error = Some(refusal),
+            // `flush` checks flow control, posted messages are never mandatory, and the socket
+            // reports the close.
+            Event::Flow { .. } | Event::Returned(_) | Event::Ready(_) | Event::Closing(_) => {}
         }
     }
 
-    fn send_unsubscribe(&mut self, slot: u64) {
-        if let Some(connection) = &mut self.connection
-            && connection.is_open()
+    fn on_reply(
+        &mut self,
+        now_ms: u64,
+        connection: &mut Connection,
+        in_flight: InFlight,
+        reply: Result<Answer, Rejection>,
+    ) {
+        match (in_flight, reply) {
+            (InFlight::Call(job), Ok(answer)) => self.on_done(connection, *job, answer),
+            // The caller may have dropped its future.
+            (InFlight::Call(job), Err(it)) => drop(job.reply.send(Err(RequestError::Refused(it)))),
+            // An accepted publish gets a confirm, not a reply.
+            (InFlight::Publish(_), Ok(_)) => {}
+            (InFlight::Publish(job), Err(it)) => job.finish(Err(RequestError::Refused(it))),
+            (InFlight::Unsubscribe(id), _) => self.end(id, None),
+            (InFlight::Restore(step, tries), reply) => match (self.restorer(connection), reply) {
+                (Some(mut it), Ok(answer)) => it.on_restored(step, answer),
+                (Some(mut it), Err(refusal)) => it.on_refused(now_ms, step, tries, refusal),
+                (None, _) => {}
+            },
+        }
+    }
+
+    /// Records a successful request for recovery and replies to the caller.
+    fn on_done(&mut self, connection: &mut Connection, job: CallJob, answer: Answer) {
+        let CallJob { call, reply, .. } = job;
+        let generation = self.generation;
+        let name = match (&call, &answer) {
+            (Call::Get { .. }, Answer::Empty | Answer::Got { .. }) => "",
+            (Call::Get { .. }, Answer::Done { .. }) | (_, Answer::Empty | Answer::Got { .. }) => {
+                let error =
+                    RequestError::invalid_reply("received a reply for another kind of request");
+                drop(reply.send(Err(error)));
+                return;
+            }
+            (_, Answer::Done { name, .. }) => name.as_str(),
+        };
+        let replied = |answer| Ok(Replied { answer, generation });
+        match call {
+            Call::DeclareExchange(exchange) => self.declared.add_exchange(exchange),
+            Call::DeclareQueue(queue) => self.declared.add_queue(queue, name),
+            Call::Bind(binding) => self.declared.add_binding(binding),
+            Call::Unbind(binding) => self.declared.remove_binding(&binding),
+            Call::DeleteExchange { name, .. } => self.declared.remove_exchange(&name),
+            Call::DeleteQueue { name, .. } => {
+                self.declared.remove_queue(&name);
+                self.shared.forget_name(&name);
+            }
+            Call::Subscribe(new) => {
+                let id = new.feed.id;
+                self.subscriptions.insert(id, new);
+                self.subscriptions.attach(id, id.0);
+                if reply.send(replied(answer)).is_err() {
+                    self.cancel(Some(connection), id, None);
+                }
+                return;
+            }
+            Call::CheckExchange(_) | Call::CheckQueue(_) | Call::Purge(_) | Call::Get { .. } => {}
+        }
+        if let Err(Ok(unread)) = reply.send(replied(answer))
+            && let Answer::Got { received, .. } = unread.answer
         {
-            let request = Request::Unsubscribe(Unsubscribe { rid: 0, sub: slot });
-            let asked = connection.request(slot, Context::Unsubscribe, |_, writer| {
-                writer.write(&request)
-            });
-            debug_assert!(
-                asked.is_ok(),
-                "an unsubscribe frame cannot exceed the size limit"
-            );
+            // The caller is gone. For a `no_ack` message the nack only causes a harmless error.
+            requeue_unread(connection, received.tag);
+        }
+    }
+
+    fn on_delivery(&mut self, connection: &mut Connection, id: SubscriptionId, received: Received) {
+        let tag = received.tag;
+        if let Some((_, subscriber)) = self.subscriptions.get_open(id)
+            && !subscriber.feed.is_closed()
+        {
+            if !subscriber.feed.has_credit() {
+                send_unsubscribe(connection, id);
+                return self.end(id, Some(SubscriptionError::TooManyDelivered));
+            }
+            if subscriber.feed.send((self.generation, received), 1) {
+                return;
+            }
+        }
+        if self.subscriptions.get(id).is_none_or(|it| !it.no_ack) {
+            requeue_unread(connection, tag);
+        }
+    }
+
+    /// Cancels a subscription. Deliveries that arrive before the server confirms are requeued.
+    fn cancel(
+        &mut self,
+        connection: Option<&mut Connection>,
+        id: SubscriptionId,
+        on_end: Option<oneshot::Sender<()>>,
+    ) {
+        let open = connection.zip(self.subscriptions.get_open(id));
+        let Some((connection, (_, subscriber))) = open else {
+            return self.end(id, None);
+        };
+        subscriber.on_end = on_end.or_else(|| subscriber.on_end.take());
+        if !subscriber.feed.is_closed() {
+            subscriber.feed.close();
+            send_unsubscribe(connection, id);
+        }
+    }
+
+    fn end(&mut self, id: SubscriptionId, error: Option<SubscriptionError>) {
+        if let Some(mut subscriber) = self.subscriptions.remove(id) {
+            if let Some(error) = error {
+                subscriber.feed.fail(error);
+            }
+            self.on_unused(&subscriber.feed.queue);
         }
     }
 
     /// Called when a subscription to `queue` ends.
     fn on_unused(&mut self, queue: &str) {
-        if self.subscriptions.of_queue(queue).is_empty() {
+        let mut others = self.subscriptions.iter();
+        if others.all(|(_, it)| &*it.feed.queue != queue) {
             self.declared.on_unused(queue);
         }
     }
 }
 
-fn closed() -> Loss {
-    Loss::new("the client is closed")
+fn settle(connection: &mut Connection, settling: Settling) {
+    let Settling { tag, multiple, .. } = settling;
+    match settling.kind {
+        SettleKind::Ack => connection.ack(&Ack { tag, multiple }),
+        SettleKind::Nack { requeue } => connection.nack(&Nack {
+            tag,
+            multiple,
+            requeue,
+        }),
+    }
 }
 
-/// Fails a job with the loss of the connection.
-fn fail(job: Job, loss: &Loss) {
-    let error = |was_sent| RequestError::lost(was_sent, &loss.reason);
-    match job {
-        Job::Publish(job) => {
-            let error = error(job.was_sent);
-            job.finish(Err(error));
-        }
-        Job::Call(job) => {
-            let error = error(job.was_sent);
-            drop(job.reply.send(Err(error)));
-        }
-        Job::Settle(_) | Job::Credit(_) => {}
-    }
+/// Requeues a message that no reader will see.
+fn requeue_unread(connection: &mut Connection, tag: u64) {
+    connection.nack(&Nack {
+        tag,
+        multiple: false,
+        requeue: true,
+    });
 }

@@ -4,10 +4,11 @@
 //! Each stage waits for all replies of the previous one: a binding needs its queue's new name, and
 //! a subscription needs its bindings.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::subscriptions::Subscriptions;
+use super::subscriber::Subscribers;
+use crate::driver::{Backlog, SubscriptionId};
 use crate::fire::core::declared::Declared;
 use crate::fire::error::{Rejection, SubscriptionError};
 use crate::fire::topology::Binding;
@@ -26,34 +27,34 @@ pub(crate) enum Step {
     Exchange(String),
     Queue(String),
     Binding(Binding),
-    Subscription(u64),
+    Subscription(SubscriptionId),
 }
 
 /// The next recovery action.
 #[derive(Debug)]
 pub(super) enum Next {
     /// Send this step; the number counts earlier attempts.
-    Ask(Step, u32),
+    Send(Step, u32),
     /// Wait for a reply or a retry timer.
     Wait,
     Done,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default)]
 enum Stage {
-    Nodes,
+    #[default]
+    Start,
+    Declarations,
     Bindings,
     Subscriptions,
 }
 
 /// The progress of a recovery.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Restore {
     stage: Stage,
-    ready: VecDeque<(Step, u32)>,
-    /// By (time in ms, number).
-    delayed: BTreeMap<(u64, u64), (Step, u32)>,
-    delayed_count: u64,
+    /// The steps of this stage, each with the number of its earlier attempts.
+    backlog: Backlog<(Step, u32)>,
     /// Requests awaiting a reply.
     waiting: usize,
     /// Queues that would miss messages, by the application's name, with the error.
@@ -61,51 +62,42 @@ pub(super) struct Restore {
 }
 
 impl Restore {
-    pub(super) fn new(declared: &Declared) -> Self {
-        let exchanges = declared.exchanges_by_age().into_iter().map(Step::Exchange);
-        let queues = declared.queues_by_age().into_iter().map(Step::Queue);
-        Self {
-            stage: Stage::Nodes,
-            ready: exchanges.chain(queues).map(|step| (step, 0)).collect(),
-            delayed: BTreeMap::new(),
-            delayed_count: 0,
-            waiting: 0,
-            broken: HashMap::new(),
-        }
-    }
-
     /// Returns the next action, advancing to the next stage when one completes.
     pub(super) fn next(
         &mut self,
         now_ms: u64,
         declared: &Declared,
-        subscriptions: &Subscriptions,
+        subscriptions: &Subscribers,
     ) -> Next {
-        while let Some(entry) = self.delayed.first_entry()
-            && entry.key().0 <= now_ms
-        {
-            self.ready.push_back(entry.remove());
-        }
+        self.backlog.wake_delayed(now_ms);
         loop {
-            if let Some((step, tries)) = self.ready.pop_front() {
-                return Next::Ask(step, tries);
+            if let Some((step, tries)) = self.backlog.pop() {
+                return Next::Send(step, tries);
             }
-            if self.waiting > 0 || !self.delayed.is_empty() {
+            if self.waiting > 0 || !self.backlog.is_empty() {
                 return Next::Wait;
             }
             let steps: Vec<Step> = match self.stage {
-                Stage::Nodes => {
+                Stage::Start => {
+                    self.stage = Stage::Declarations;
+                    let exchanges = declared.exchanges_by_age().into_iter().map(Step::Exchange);
+                    let queues = declared.queues_by_age().into_iter().map(Step::Queue);
+                    exchanges.chain(queues).collect()
+                }
+                Stage::Declarations => {
                     self.stage = Stage::Bindings;
                     let bindings = declared.bindings_by_age().into_iter();
                     bindings.map(Step::Binding).collect()
                 }
                 Stage::Bindings => {
                     self.stage = Stage::Subscriptions;
-                    subscriptions.slots().map(Step::Subscription).collect()
+                    subscriptions.ids().map(Step::Subscription).collect()
                 }
                 Stage::Subscriptions => return Next::Done,
             };
-            self.ready.extend(steps.into_iter().map(|step| (step, 0)));
+            for step in steps {
+                self.backlog.push((step, 0));
+            }
         }
     }
 
@@ -119,7 +111,7 @@ impl Restore {
 
     /// When a delayed step is due.
     pub(super) fn next_deadline_ms(&self) -> Option<u64> {
-        self.delayed.keys().next().map(|(due_ms, _)| *due_ms)
+        self.backlog.next_due_ms()
     }
 
     /// Schedules a retry of a rejected step, or returns the step if it cannot be retried.
@@ -134,9 +126,7 @@ impl Restore {
             return Some(step);
         }
         let due_ms = now_ms.saturating_add(exponential_ms(DELAY_MS, DELAY_MS_MAX, tries));
-        self.delayed_count += 1;
-        self.delayed
-            .insert((due_ms, self.delayed_count), (step, tries + 1));
+        self.backlog.delay(due_ms, (step, tries + 1));
         None
     }
 

@@ -1,0 +1,133 @@
+//! Sends the requests of topology recovery.
+
+use tanda_wire::firemq::ReplyCode;
+
+use super::job::{Call, InFlight};
+use super::protocol::Connection;
+use super::restore::{Next, Restore, Step};
+use super::shared::Shared;
+use super::subscriber::{Subscribers, grant, send_unsubscribe};
+use crate::driver::{ConnectionCore, SubscriptionId};
+use crate::fire::core::declared::Declared;
+use crate::fire::core::{Answer, Request};
+use crate::fire::error::{Rejection, SubscriptionError};
+use crate::fire::topology::Destination;
+
+pub(super) struct Restorer<'a> {
+    pub(super) restore: &'a mut Restore,
+    pub(super) connection: &'a mut Connection,
+    pub(super) declared: &'a mut Declared,
+    pub(super) subscriptions: &'a mut Subscribers,
+    pub(super) shared: &'a Shared,
+}
+
+impl Restorer<'_> {
+    /// Sends as many requests as the output buffer allows. Returns whether recovery is complete.
+    pub(super) fn flush(&mut self, now_ms: u64) -> bool {
+        while !self.connection.is_congested() {
+            match self.restore.next(now_ms, self.declared, self.subscriptions) {
+                Next::Send(step, tries) => self.redeclare(&step, tries),
+                Next::Wait => break,
+                Next::Done => return true,
+            }
+        }
+        false
+    }
+
+    /// Sends one recovery step, skipping anything removed in the meantime.
+    fn redeclare(&mut self, step: &Step, tries: u32) {
+        // Reopening a subscription is pointless if its queue or a binding was not restored.
+        if let Step::Subscription(id) = *step
+            && let Some(subscriber) = self.subscriptions.get(id)
+            && let Some(error) = self.restore.broken(&subscriber.feed.queue).cloned()
+        {
+            return self.end(id, error);
+        }
+        let (declared, connection) = (&*self.declared, &mut *self.connection);
+        let mut send = |request: &Request<'_>| {
+            let context = |()| InFlight::Restore(step.clone(), tries);
+            connection.request((), context, |(), writer| writer.write(request))
+        };
+        let mut call = |call: Call| call.with_request(declared, &mut send);
+        let sent = match step {
+            Step::Exchange(name) => declared
+                .exchange(name)
+                .map(|it| call(Call::DeclareExchange(it.clone()))),
+            Step::Queue(name) => declared
+                .queue(name)
+                .map(|it| call(Call::DeclareQueue(it.clone()))),
+            Step::Binding(binding) => Some(call(Call::Bind(binding.clone()))),
+            Step::Subscription(id) => self
+                .subscriptions
+                .get(*id)
+                .map(|it| send(&it.to_request(declared))),
+        };
+        match sent {
+            None => {}
+            Some(Ok(())) => self.restore.on_requested(),
+            // The request fit the previous connection, so this server has a lower frame limit.
+            Some(Err(((), error))) => {
+                let refusal = Rejection::new(ReplyCode::FrameError, error.to_string());
+                self.on_not_restored(step, refusal);
+            }
+        }
+    }
+
+    pub(super) fn on_restored(&mut self, step: Step, answer: Answer) {
+        self.restore.on_answered();
+        match step {
+            Step::Queue(name) => {
+                if let Answer::Done { name: current, .. } = answer
+                    && self.declared.current(&name) != current
+                {
+                    self.shared.rename(&name, &current);
+                    self.declared.rename(&name, current);
+                }
+            }
+            Step::Subscription(id) => {
+                if self.subscriptions.attach(id, id.0) {
+                    // Grant the credit released since the request was sent.
+                    grant(self.connection, self.subscriptions, id);
+                } else {
+                    send_unsubscribe(self.connection, id);
+                }
+            }
+            Step::Exchange(_) | Step::Binding(_) => {}
+        }
+    }
+
+    pub(super) fn on_refused(&mut self, now_ms: u64, step: Step, tries: u32, refusal: Rejection) {
+        self.restore.on_answered();
+        if let Some(step) = self.restore.delay(now_ms, step, tries, &refusal) {
+            self.on_not_restored(&step, refusal);
+        }
+    }
+
+    /// Forgets a step that failed permanently, and fails the subscriptions that would miss
+    /// messages.
+    fn on_not_restored(&mut self, step: &Step, refusal: Rejection) {
+        self.shared.set_async_error(refusal.clone());
+        match step {
+            // Its bindings fail too, which marks their queues as broken.
+            Step::Exchange(name) => self.declared.forget_exchange(name),
+            Step::Queue(name) => {
+                self.restore
+                    .on_broken(name, format!("queue {name:?}"), refusal);
+                self.declared.remove_queue(name);
+            }
+            Step::Binding(binding) => {
+                if let Destination::Queue(queue) = binding.destination() {
+                    self.restore.on_broken(queue, binding.to_string(), refusal);
+                }
+                self.declared.remove_binding(binding);
+            }
+            Step::Subscription(id) => self.end(*id, SubscriptionError::Cancelled(refusal)),
+        }
+    }
+
+    fn end(&mut self, id: SubscriptionId, error: SubscriptionError) {
+        if let Some(mut subscriber) = self.subscriptions.remove(id) {
+            subscriber.feed.fail(error);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The task's state of one subscription.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use tanda_wire::fila::EncodeError;
+use tanda_wire::fila::consume::Consume;
+
+use super::Fila;
+use super::gather::COUNT_BYTES;
+use crate::driver::feed::Feed;
+use crate::error::SubscriptionError;
+use crate::lease::{Lease, LeaseTable};
+use crate::throttle::Throttle;
+
+/// A `Delivery` frame, which the reader decodes.
+#[derive(Debug)]
+pub(crate) struct DeliveryFrame {
+    pub(crate) body: Bytes,
+    /// The offset of the next message.
+    pub(crate) offset: usize,
+    /// The number of unread messages, and their leases.
+    pub(crate) left: u32,
+    pub(crate) leases: std::vec::IntoIter<Arc<Lease>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    pub(crate) feed: Feed<Fila>,
+    pub(crate) throttles: Vec<Throttle>,
+    pub(crate) leases: Arc<LeaseTable>,
+    /// Bytes of frames the reader has not taken yet.
+    pub(crate) buffered_bytes: Arc<AtomicUsize>,
+    /// `None` if a prefetch limits the buffer.
+    pub(crate) buffer_bytes_max: Option<usize>,
+    /// It waits only for deliveries in flight, and is not reopened.
+    pub(crate) is_draining: bool,
+}
+
+impl Subscriber {
+    /// Appends the body of the `Consume` that opens or reopens the subscription.
+    pub(super) fn write_consume(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        let consume = Consume {
+            queue: &self.feed.queue,
+            credit: self.feed.opening_credit(),
+            throttles: self.throttles.iter().map(Throttle::to_wire).collect(),
+        };
+        consume.encode(out)
+    }
+
+    /// Passes a frame on to the reader. Returns `false` if the subscription has ended.
+    pub(super) fn deliver(&mut self, body: Bytes, messages: u32) -> bool {
+        // A previous delivery is stale from now on, even if the reader never takes this one.
+        let leases = self.leases.add(&self.feed.queue, &body).into_iter();
+        let buffered = self.buffered_bytes.fetch_add(body.len(), Ordering::Relaxed) + body.len();
+        if let Some(buffer_bytes_max) = self.buffer_bytes_max.filter(|max| buffered > *max) {
+            let error = SubscriptionError::BufferFull { buffer_bytes_max };
+            self.feed.fail(error);
+            return false;
+        }
+        let frame = DeliveryFrame {
+            body,
+            offset: COUNT_BYTES,
+            left: messages,
+            leases,
+        };
+        self.feed.send(frame, messages)
+    }
+}
