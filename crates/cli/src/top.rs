@@ -139,11 +139,11 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
 struct Sample {
     at: Instant,
     /// `None` for an unavailable queue.
-    queues: BTreeMap<String, Option<Counts>>,
+    queues: BTreeMap<String, Option<QueueSample>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Counts {
+struct QueueSample {
     waiting: u64,
     leased: u64,
     ready: u64,
@@ -154,7 +154,7 @@ struct Counts {
     consumers: u64,
 }
 
-impl Counts {
+impl QueueSample {
     fn of(counts: &queue::Counts) -> Self {
         Self {
             waiting: counts.depth,
@@ -197,7 +197,12 @@ const HEADINGS: [&str; 9] = [
 
 impl Sample {
     fn new(response: &List, at: Instant) -> Self {
-        let entry = |queue: &Summary| (queue.name.clone(), queue.counts.as_ref().map(Counts::of));
+        let entry = |queue: &Summary| {
+            (
+                queue.name.clone(),
+                queue.counts.as_ref().map(QueueSample::of),
+            )
+        };
         let queues = response.queues.iter().map(entry);
         Self {
             at,
@@ -239,7 +244,7 @@ impl Sample {
     }
 
     fn as_json(&self, last: Option<&Self>) -> Value {
-        let queue = |(name, counts): (&String, &Option<Counts>)| {
+        let queue = |(name, counts): (&String, &Option<QueueSample>)| {
             let Some(counts) = counts else {
                 return json!({"name": name, "unavailable": true});
             };

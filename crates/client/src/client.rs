@@ -17,7 +17,7 @@ use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
-use crate::shell::protocol::{Fila, Shared};
+use crate::shell::protocol::{ClientState, Fila};
 use crate::shell::retry::Failover;
 use crate::shell::siblings::{Role, Siblings};
 use crate::state::{ConnectionState, StateListener};
@@ -242,7 +242,7 @@ impl ClientBuilder {
         siblings: Option<Siblings>,
     ) -> Result<Client, ConnectError> {
         let protocol = self.protocol(siblings.is_some(), Role::Main(siblings));
-        let shared = Shared {
+        let shared = ClientState {
             overload: self.overload,
             leases: Arc::default(),
             log: self.config.log.clone(),

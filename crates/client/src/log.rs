@@ -15,11 +15,11 @@ const DETAIL_CHARS_MAX: usize = 4096;
 
 /// Writes each event at most [`BURST`] times in [`WINDOW`]. Clones share that limit.
 #[derive(Clone)]
-pub(crate) struct Log(Arc<Shared>);
+pub(crate) struct Log(Arc<LimitedSink>);
 
 type Sink = Box<dyn Fn(&str) + Send + Sync>;
 
-struct Shared {
+struct LimitedSink {
     /// It runs outside the lock, so its panic leaves the log intact.
     sink: AssertUnwindSafe<Sink>,
     /// The end of each event's window, and its count.
@@ -28,7 +28,7 @@ struct Shared {
 
 impl Log {
     pub(crate) fn new(sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(LimitedSink {
             sink: AssertUnwindSafe(Box::new(sink)),
             windows: Mutex::default(),
         }))

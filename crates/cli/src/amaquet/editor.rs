@@ -98,7 +98,7 @@ fn editor(client: &AmaquetClient) -> rustyline::Result<LineEditor> {
         .build();
     let mut editor = Editor::with_config(config)?;
     editor.set_helper(Some(Suggestions {
-        keys: Keys {
+        keys: BrokerKeys {
             client: client.clone(),
             runtime: Handle::current(),
         },
@@ -130,12 +130,12 @@ fn read(
 }
 
 /// Fetches key names from the broker for completion.
-struct Keys {
+struct BrokerKeys {
     client: AmaquetClient,
     runtime: Handle,
 }
 
-impl KeyNames for Keys {
+impl KeyNames for BrokerKeys {
     fn beginning_with(&self, text: &str) -> Vec<String> {
         if text.contains(['*', '?']) {
             return Vec::new();
@@ -155,7 +155,7 @@ impl KeyNames for Keys {
 
 /// Completion, hints and validation for the line editor.
 struct Suggestions {
-    keys: Keys,
+    keys: BrokerKeys,
 }
 
 impl Helper for Suggestions {}

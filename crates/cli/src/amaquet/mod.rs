@@ -1,8 +1,8 @@
 //! `tanda amaquet`: runs one Amaquet command, a script, or an interactive shell.
 
 mod arguments;
+mod connector;
 mod editor;
-mod endpoint;
 mod history;
 mod once;
 mod page;
@@ -34,19 +34,19 @@ pub(crate) struct AmaquetArgs {
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]
-    endpoint: endpoint::EndpointArgs,
+    connector: connector::ConnectorArgs,
 }
 
 pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Failure> {
     let Some(command) = args.command else {
-        let endpoint = args.endpoint.or(before)?;
+        let connector = args.connector.or(before)?;
         return if io::stdin().is_terminal() {
-            shell::run(endpoint).await
+            shell::run(connector).await
         } else {
-            once::script(&endpoint).await
+            once::script(&connector).await
         };
     };
     let mut words = vec![command];
     words.extend(args.arguments);
-    once::command(&args.endpoint.or(before)?, &words).await
+    once::command(&args.connector.or(before)?, &words).await
 }

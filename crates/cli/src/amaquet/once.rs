@@ -1,6 +1,7 @@
 //! Non-interactive mode: one command from the command line, or a script from standard input.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::thread;
 
 use tanda_client::{ReconnectPolicy, amaquet::AmaquetClient};
@@ -8,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{
     arguments,
-    endpoint::Endpoint,
+    connector::Connector,
     page,
     request::{self, Channel},
     words,
@@ -18,7 +19,7 @@ use crate::{failure::Failure, note::note, output::Output, signals::StopSignals};
 /// Maximum number of lines read ahead of the running command.
 const LINES_AHEAD: usize = 64;
 
-pub(super) async fn command(endpoint: &Endpoint, words: &[String]) -> Result<(), Failure> {
+pub(super) async fn command(connector: &Connector, words: &[String]) -> Result<(), Failure> {
     let mut out = Output::new();
     if let Some(about) = asks_for_help(words) {
         let help = page::help(about).map_err(Failure::Usage)?;
@@ -29,7 +30,7 @@ pub(super) async fn command(endpoint: &Endpoint, words: &[String]) -> Result<(),
     let task = Task::of(words)?;
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
-        client = endpoint.connect(ReconnectPolicy::never()) => client?,
+        client = connector.connect(ReconnectPolicy::never()) => client?,
         () = signals.arrived() => return Ok(()),
     };
     let outcome = task.run(&client, &mut signals, &mut out).await;
@@ -46,10 +47,10 @@ fn asks_for_help(words: &[String]) -> Option<Option<&str>> {
 }
 
 /// Runs commands from standard input and stops at the first failure.
-pub(super) async fn script(endpoint: &Endpoint) -> Result<(), Failure> {
+pub(super) async fn script(connector: &Connector) -> Result<(), Failure> {
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
-        client = endpoint.connect(ReconnectPolicy::never()) => client?,
+        client = connector.connect(ReconnectPolicy::never()) => client?,
         () = signals.arrived() => return Ok(()),
     };
     let mut lines = lines();
@@ -69,8 +70,8 @@ pub(super) async fn script(endpoint: &Endpoint) -> Result<(), Failure> {
         };
         number += 1;
         match run_line(line, &client, &mut signals, &mut out).await {
-            Ok(Next::Go) => {}
-            Ok(Next::Stop) => break Ok(()),
+            Ok(ControlFlow::Continue(())) => {}
+            Ok(ControlFlow::Break(())) => break Ok(()),
             Err(failure) => break Err(failure),
         }
     };
@@ -85,24 +86,19 @@ pub(super) async fn script(endpoint: &Endpoint) -> Result<(), Failure> {
     outcome
 }
 
-enum Next {
-    Go,
-    Stop,
-}
-
 async fn run_line(
     line: Result<String, Failure>,
     client: &AmaquetClient,
     signals: &mut StopSignals,
     out: &mut Output,
-) -> Result<Next, Failure> {
+) -> Result<ControlFlow<()>, Failure> {
     let line = line?;
     let line = line.trim();
     if line.contains('\r') {
         note("warning: a CR without LF does not end a line; save the script with LF or CRLF");
     }
     if line.is_empty() || line.starts_with('#') {
-        return Ok(Next::Go);
+        return Ok(ControlFlow::Continue(()));
     }
     let words = words::split(line).map_err(|error| Failure::Usage(error.to_string()))?;
     let words: Vec<String> = words.into_iter().map(|word| word.text).collect();
@@ -110,10 +106,10 @@ async fn run_line(
         let help = page::help(about).map_err(Failure::Usage)?;
         out.lines(&help)?;
         out.flush()?;
-        return Ok(Next::Go);
+        return Ok(ControlFlow::Continue(()));
     }
     if matches!(words.first().map(String::as_str), Some("exit" | "quit")) {
-        return Ok(Next::Stop);
+        return Ok(ControlFlow::Break(()));
     }
     Task::of(&words)?.run(client, signals, out).await
 }
@@ -141,14 +137,14 @@ impl<'a> Task<'a> {
         client: &AmaquetClient,
         signals: &mut StopSignals,
         out: &mut Output,
-    ) -> Result<Next, Failure> {
+    ) -> Result<ControlFlow<()>, Failure> {
         match self {
             Self::Command(command) => {
                 let reply = request::run(client, command, signals).await?;
                 out.json(on_one_line(reply.text()))?;
                 out.flush()?;
                 request::check_items(&reply)?;
-                Ok(Next::Go)
+                Ok(ControlFlow::Continue(()))
             }
             Self::Subscribe(channel) => listen(client, channel, signals, out).await,
         }
@@ -161,19 +157,19 @@ async fn listen(
     asked: Channel<'_>,
     signals: &mut StopSignals,
     out: &mut Output,
-) -> Result<Next, Failure> {
+) -> Result<ControlFlow<()>, Failure> {
     let Channel { key, channel, .. } = asked;
     let buffer = asked.buffer.unwrap_or(request::BUFFER);
     let subscribed = tokio::select! {
         subscribed = client.subscribe_with(key, channel, buffer) => subscribed,
-        () = signals.arrived() => return Ok(Next::Stop),
+        () = signals.arrived() => return Ok(ControlFlow::Break(())),
     };
     let mut events = subscribed.map_err(|error| request::failure("subscribe", &error))?;
     let mut left = asked.count.map_or(u64::MAX, u64::from);
     while left > 0 {
         let event = tokio::select! {
             event = events.next() => event,
-            () = signals.arrived() => return Ok(Next::Stop),
+            () = signals.arrived() => return Ok(ControlFlow::Break(())),
         };
         let Some(event) = event else {
             break;
@@ -183,7 +179,7 @@ async fn listen(
         out.flush()?;
         left -= 1;
     }
-    Ok(Next::Go)
+    Ok(ControlFlow::Continue(()))
 }
 
 /// Payloads keep their original formatting. JSON strings never contain a raw line break, so

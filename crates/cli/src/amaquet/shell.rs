@@ -1,6 +1,7 @@
 //! The interactive shell: runs commands and prints subscription events between them.
 
 use std::io::{self, IsTerminal};
+use std::ops::ControlFlow;
 use std::pin::pin;
 
 use tanda_client::amaquet::{
@@ -12,7 +13,7 @@ use tanda_text::escape_controls;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::{arguments, editor, endpoint::Endpoint, history, page, request, words};
+use super::{arguments, connector::Connector, editor, history, page, request, words};
 use crate::{failure::Failure, note::note, output::printable, signals::StopSignals};
 use editor::{Terminal, Typed};
 
@@ -43,19 +44,13 @@ struct Shell {
     updates_tx: mpsc::Sender<Update>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-enum Next {
-    Go,
-    End,
-}
-
 /// An event that arrives while waiting for input or a result.
 enum Notification {
     Update(Update),
     ConnectionState(ConnectionState),
 }
 
-pub(super) async fn run(endpoint: Endpoint) -> Result<(), Failure> {
+pub(super) async fn run(connector: Connector) -> Result<(), Failure> {
     if !io::stdout().is_terminal() {
         let text = "standard output is not a terminal: pass a command, or pipe commands to \
              standard input";
@@ -63,7 +58,7 @@ pub(super) async fn run(endpoint: Endpoint) -> Result<(), Failure> {
     }
     let signals = StopSignals::listen()?;
     let policy = ReconnectPolicy::default().request_wait(RECONNECT_WAIT);
-    let client = endpoint.connect(policy).await?;
+    let client = connector.connect(policy).await?;
     let history = history::file().unwrap_or_else(|error| {
         note(format_args!("history will not be saved: {error}"));
         None
@@ -72,7 +67,7 @@ pub(super) async fn run(endpoint: Endpoint) -> Result<(), Failure> {
     let (updates_tx, events) = mpsc::channel(EVENTS_AHEAD);
     let mut shell = Shell {
         link: client.watch(),
-        addr: endpoint.addr,
+        addr: connector.addr,
         client,
         terminal,
         signals,
@@ -110,7 +105,7 @@ impl Shell {
                 }
                 Typed::Line(line) => {
                     wants_out = false;
-                    if self.on_line(&line).await? == Next::End {
+                    if self.on_line(&line).await?.is_break() {
                         return Ok(());
                     }
                 }
@@ -178,17 +173,17 @@ impl Shell {
     }
 
     /// Runs a line and prints any command failure. Only terminal errors are returned.
-    async fn on_line(&mut self, line: &str) -> Result<Next, Failure> {
+    async fn on_line(&mut self, line: &str) -> Result<ControlFlow<()>, Failure> {
         let words = match words::split(line) {
             Ok(words) => words.into_iter().map(|word| word.text).collect::<Vec<_>>(),
             Err(error) => {
                 self.terminal.print(&error.to_string())?;
-                return Ok(Next::Go);
+                return Ok(ControlFlow::Continue(()));
             }
         };
         let done = match words.first().map(String::as_str) {
-            None => return Ok(Next::Go),
-            Some("exit" | "quit") => return Ok(Next::End),
+            None => return Ok(ControlFlow::Continue(())),
+            Some("exit" | "quit") => return Ok(ControlFlow::Break(())),
             Some("help") => {
                 let help = page::help(words.get(1).map(String::as_str));
                 help.map(|page| page.trim_end().to_owned())
@@ -208,7 +203,7 @@ impl Shell {
             Err(failure) => escape_controls(&failure.to_string()).into_owned(),
         };
         self.terminal.print(&text)?;
-        Ok(Next::Go)
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Runs a command while continuing to print events.

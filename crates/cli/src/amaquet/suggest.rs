@@ -166,16 +166,16 @@ pub(super) fn hint(line: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    struct Keys;
+    struct FixedKeys;
 
-    impl KeyNames for Keys {
+    impl KeyNames for FixedKeys {
         fn beginning_with(&self, text: &str) -> Vec<String> {
             beginning(["alpha", "al pha", "beta"].map(String::from), text)
         }
     }
 
     fn texts(line: &str) -> Vec<String> {
-        complete(line, &Keys).texts
+        complete(line, &FixedKeys).texts
     }
 
     #[test]
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(texts("value.set a b if_absent=t"), ["if_absent=true "]);
         assert_eq!(texts("value.get key=a"), ["key=alpha "]);
         assert_eq!(texts("value.get b"), ["beta "]);
-        assert_eq!(complete("value.get  al", &Keys).start, 11);
+        assert_eq!(complete("value.get  al", &FixedKeys).start, 11);
         assert!(texts("value.get \"al").is_empty());
         assert!(texts("pubsub.publish b").is_empty());
     }

@@ -19,12 +19,12 @@ pub(super) struct Workers {
     take: Intake,
     job: Job,
     running: JoinSet<Outcome>,
-    counts: Counts,
+    counts: Outcomes,
 }
 
 /// Message counts by outcome.
 #[derive(Clone, Copy, Debug, Default)]
-struct Counts {
+struct Outcomes {
     done: u64,
     failed: u64,
     later: u64,
@@ -38,7 +38,7 @@ impl Workers {
             take,
             job,
             running: JoinSet::new(),
-            counts: Counts::default(),
+            counts: Outcomes::default(),
         }
     }
 
@@ -47,7 +47,7 @@ impl Workers {
         let rest = self.take.rest().await;
         self.counts.requeued = requeue(rest).await;
         let finished = self.finish().await;
-        let Counts {
+        let Outcomes {
             done,
             failed,
             later,

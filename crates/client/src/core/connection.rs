@@ -57,7 +57,7 @@ enum Phase {
 }
 
 #[derive(Debug)]
-enum Entry<C> {
+enum RequestState<C> {
     Awaiting { context: C, answer: Opcode },
     Subscription,
 }
@@ -72,7 +72,7 @@ pub struct Connection<C> {
     phase: Phase,
     splitter: Splitter,
     keepalive: Keepalive,
-    entries: HashMap<u32, Entry<C>>,
+    entries: HashMap<u32, RequestState<C>>,
     newest_id: u32,
     peer_frame_bytes_max: u32,
     output: Outbox,
@@ -146,7 +146,7 @@ impl<C> Connection<C> {
         }
         if let Some(answer) = opcode.answer() {
             self.entries
-                .insert(request_id, Entry::Awaiting { context, answer });
+                .insert(request_id, RequestState::Awaiting { context, answer });
         }
         Ok(request_id)
     }
@@ -181,7 +181,7 @@ impl<C> Connection<C> {
             self.write_control(request_id, &Disconnect {});
             self.phase = Phase::Closing;
             self.entries
-                .retain(|_, entry| matches!(entry, Entry::Awaiting { .. }));
+                .retain(|_, entry| matches!(entry, RequestState::Awaiting { .. }));
         }
     }
 
@@ -250,16 +250,19 @@ impl<C> Connection<C> {
     /// Consumes the connection and returns the contexts of pending requests, oldest first.
     #[must_use]
     pub fn into_unanswered(self) -> Vec<C> {
-        let by_age: BTreeMap<u32, Entry<C>> = self.entries.into_iter().collect();
+        let by_age: BTreeMap<u32, RequestState<C>> = self.entries.into_iter().collect();
         let contexts = by_age.into_values().filter_map(|entry| match entry {
-            Entry::Awaiting { context, .. } => Some(context),
-            Entry::Subscription => None,
+            RequestState::Awaiting { context, .. } => Some(context),
+            RequestState::Subscription => None,
         });
         contexts.collect()
     }
 
     fn is_subscribed(&self, request_id: u32) -> bool {
-        matches!(self.entries.get(&request_id), Some(Entry::Subscription))
+        matches!(
+            self.entries.get(&request_id),
+            Some(RequestState::Subscription)
+        )
     }
 
     /// Allocates the next unused request ID.
@@ -351,8 +354,8 @@ impl<C> Connection<C> {
     /// Ignores deliveries for cancelled or unknown subscriptions.
     fn on_delivery(&mut self, request_id: u32, body: Bytes) {
         match self.entries.get(&request_id) {
-            Some(Entry::Subscription) => {}
-            Some(Entry::Awaiting { .. }) => {
+            Some(RequestState::Subscription) => {}
+            Some(RequestState::Awaiting { .. }) => {
                 return self.on_answer(request_id, Opcode::Delivery, body);
             }
             None => return,
@@ -393,7 +396,7 @@ impl<C> Connection<C> {
             });
             return Ok(());
         }
-        if let Some(Entry::Awaiting { context, .. }) = self.entries.remove(&request_id) {
+        if let Some(RequestState::Awaiting { context, .. }) = self.entries.remove(&request_id) {
             self.events.push_back(Event::Failed { context, failure });
             return Ok(());
         }
@@ -412,7 +415,8 @@ impl<C> Connection<C> {
     /// Per `Handling Unknown Opcodes`: an unexpected opcode fails its request, so that the request
     /// never hangs. Frames for unknown requests are ignored.
     fn on_answer(&mut self, request_id: u32, opcode: Opcode, body: Bytes) {
-        let Some(Entry::Awaiting { context, answer }) = self.take_awaiting(request_id) else {
+        let Some(RequestState::Awaiting { context, answer }) = self.take_awaiting(request_id)
+        else {
             return;
         };
         if opcode != answer {
@@ -421,7 +425,7 @@ impl<C> Connection<C> {
             return;
         }
         if answer == Opcode::ConsumeOk {
-            self.entries.insert(request_id, Entry::Subscription);
+            self.entries.insert(request_id, RequestState::Subscription);
         }
         self.events.push_back(Event::Answer {
             request_id,
@@ -431,7 +435,7 @@ impl<C> Connection<C> {
     }
 
     /// Removes a pending request's entry, but not a live subscription's.
-    fn take_awaiting(&mut self, request_id: u32) -> Option<Entry<C>> {
+    fn take_awaiting(&mut self, request_id: u32) -> Option<RequestState<C>> {
         if self.is_subscribed(request_id) {
             return None;
         }

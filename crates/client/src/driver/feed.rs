@@ -12,7 +12,7 @@ use super::{Protocol, SubscriptionId};
 use crate::core::CreditWindow;
 
 /// A protocol whose subscriptions have credit.
-pub(crate) trait Consume: Protocol {
+pub(crate) trait CreditProtocol: Protocol {
     /// One or more messages.
     type Item: Debug;
     type SubscriptionError: Debug;
@@ -22,10 +22,11 @@ pub(crate) trait Consume: Protocol {
 }
 
 /// An error ends the subscription, so it is always last.
-pub(crate) type Incoming<P> = Result<<P as Consume>::Item, <P as Consume>::SubscriptionError>;
+pub(crate) type Incoming<P> =
+    Result<<P as CreditProtocol>::Item, <P as CreditProtocol>::SubscriptionError>;
 
 /// Creates both ends for a new subscription, which is unlimited without a `prefetch`.
-pub(crate) fn channel<P: Consume>(
+pub(crate) fn channel<P: CreditProtocol>(
     handle: &Arc<Handle<P>>,
     queue: Arc<str>,
     prefetch: Option<u32>,
@@ -58,7 +59,7 @@ pub(crate) fn channel<P: Consume>(
 
 /// The task's end. It holds no handle, which would keep the task alive.
 #[derive(Debug)]
-pub(crate) struct Feed<P: Consume> {
+pub(crate) struct Feed<P: CreditProtocol> {
     pub(crate) id: SubscriptionId,
     /// The application's name for the queue.
     pub(crate) queue: Arc<str>,
@@ -68,7 +69,7 @@ pub(crate) struct Feed<P: Consume> {
     sender: Option<mpsc::UnboundedSender<Incoming<P>>>,
 }
 
-impl<P: Consume> Feed<P> {
+impl<P: CreditProtocol> Feed<P> {
     /// The credit of a subscribe request, less the unsettled messages; 0 means unlimited.
     pub(crate) fn opening_credit(&self) -> u32 {
         let window = self.window.as_ref();
@@ -111,14 +112,14 @@ impl<P: Consume> Feed<P> {
 }
 
 /// The application's end.
-pub(crate) struct Reader<P: Consume> {
+pub(crate) struct Reader<P: CreditProtocol> {
     pub(crate) source: Arc<Source<P>>,
     pub(crate) receiver: mpsc::UnboundedReceiver<Incoming<P>>,
     /// The messages in all items taken from `receiver`.
     pub(crate) taken: u64,
 }
 
-impl<P: Consume> Reader<P> {
+impl<P: CreditProtocol> Reader<P> {
     /// Polls for the next item, and asks for credit if the server has none to send one.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Incoming<P>>> {
         let window = self.source.window.as_ref();
@@ -130,14 +131,14 @@ impl<P: Consume> Reader<P> {
 }
 
 /// The state that deliveries need to settle and to return credit.
-pub(crate) struct Source<P: Consume> {
+pub(crate) struct Source<P: CreditProtocol> {
     pub(crate) handle: Arc<Handle<P>>,
     pub(crate) id: SubscriptionId,
     pub(crate) queue: Arc<str>,
     window: Option<Arc<CreditWindow>>,
 }
 
-impl<P: Consume> Source<P> {
+impl<P: CreditProtocol> Source<P> {
     /// Records settled or dropped messages.
     pub(crate) fn release(&self, messages: u64) {
         if self.window.as_ref().is_some_and(|it| it.release(messages)) {

@@ -34,11 +34,11 @@ pub(crate) struct Handle<P: Protocol> {
     /// Limits the number of FireMQ's unconfirmed publishes, or of Amaquet's commands.
     window: Arc<Semaphore>,
     next_subscription: AtomicU64,
-    pub(crate) shared: P::Shared,
+    pub(crate) shared: P::ClientState,
 }
 
 impl<P: Protocol> Handle<P> {
-    pub(crate) fn new(commands: TaskSender<P>, shared: P::Shared, window: usize) -> Arc<Self> {
+    pub(crate) fn new(commands: TaskSender<P>, shared: P::ClientState, window: usize) -> Arc<Self> {
         Arc::new(Self {
             commands,
             budget: Arc::new(Semaphore::new(UNITS)),

@@ -20,7 +20,7 @@ pub(crate) trait Protocol: Sized + Send + 'static {
     /// A command that takes effect at once, with or without a connection.
     type Control: Send;
     /// The protocol's state in the handle.
-    type Shared: fmt::Debug;
+    type ClientState: fmt::Debug;
     type Error: LossError;
 
     /// Starts to restore the subscriptions on a new connection.

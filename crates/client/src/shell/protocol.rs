@@ -14,7 +14,7 @@ use super::siblings::Role;
 use super::subscriber::{DeliveryFrame, Subscriber};
 use super::subscription_errors::{resubscribe_error, subscription_error};
 use crate::core::{Event, Failure};
-use crate::driver::feed::Consume;
+use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
 use crate::driver::{
     Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, Subscriptions, TaskCommand,
@@ -42,7 +42,7 @@ pub(crate) enum Control {
 }
 
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct ClientState {
     pub(crate) overload: OverloadRetry,
     pub(crate) leases: Arc<LeaseTable>,
     pub(crate) log: Log,
@@ -67,7 +67,7 @@ pub(crate) struct Fila {
     async_error: Option<Rejection>,
 }
 
-impl Consume for Fila {
+impl CreditProtocol for Fila {
     type Item = DeliveryFrame;
     type SubscriptionError = SubscriptionError;
 
@@ -80,7 +80,7 @@ impl Protocol for Fila {
     type Connection = Connection;
     type Job = Job;
     type Control = Control;
-    type Shared = Shared;
+    type ClientState = ClientState;
     type Error = RequestError;
 
     fn on_connected(&mut self, _connection: &Connection, backlog: &mut Backlog<Job>) {

@@ -1,6 +1,6 @@
 //! The worker: a subscription that runs a handler for each delivery.
 
-mod job;
+mod processor;
 
 use std::fmt::Display;
 use std::future::{Future, pending};
@@ -16,7 +16,7 @@ use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
 use crate::error::{RequestError, SubscriptionError};
 use crate::throttle::Throttle;
-use job::Jobs;
+use processor::Processor;
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown that has timed out waits for the broker to requeue the messages.
@@ -146,7 +146,7 @@ impl Worker {
             opened = self.subscribe.prefetch(prefetch).open() => opened?,
             () = &mut shutdown => return Ok(()),
         };
-        let jobs = Arc::new(Jobs {
+        let processor = Arc::new(Processor {
             handler,
             slots: Semaphore::new(self.concurrency.into()),
             is_cancelled: watch::Sender::new(false),
@@ -158,7 +158,9 @@ impl Worker {
                 () = &mut shutdown => break Ok(()),
                 Some(_) = tasks.join_next() => {}
                 next = subscription.next() => match next {
-                    Some(Ok(delivery)) => drop(tasks.spawn(Arc::clone(&jobs).process(delivery))),
+                    Some(Ok(delivery)) => {
+                        tasks.spawn(Arc::clone(&processor).process(delivery));
+                    }
                     Some(Err(error)) => break Err(error.into()),
                     None => break Ok(()),
                 },
@@ -170,16 +172,16 @@ impl Worker {
             subscription.log().write("the worker has stopped", detail);
         }
         subscription.drain();
-        jobs.slots.close();
+        processor.slots.close();
         let drain = async {
             while let Some(Ok(delivery)) = subscription.next().await {
-                tasks.spawn(Arc::clone(&jobs).process(delivery));
+                tasks.spawn(Arc::clone(&processor).process(delivery));
             }
             while tasks.join_next().await.is_some() {}
         };
         let mut drain = pin!(drain);
         if timeout(self.shutdown_timeout, &mut drain).await.is_err() {
-            jobs.is_cancelled.send_replace(true);
+            processor.is_cancelled.send_replace(true);
             // If the broker does not answer, the leases expire.
             timeout(REQUEUE_TIMEOUT, drain).await.unwrap_or_default();
         }

@@ -102,7 +102,7 @@ impl Hello {
         nonce: &[u8; NONCE_BYTES],
         expected: Option<&[u8; 32]>,
     ) -> Result<Self, GreetingProblem> {
-        let fields = Fields::of(result);
+        let fields = ResultFields::of(result);
         let bytes = |name| {
             let text = fields.text(name)?;
             base64::decode(&text).map_err(|_invalid| GreetingProblem::Field(name))
@@ -139,7 +139,7 @@ impl Hello {
 
 impl Login {
     pub(super) fn read(result: &[u8]) -> Result<Self, GreetingProblem> {
-        let fields = Fields::of(result);
+        let fields = ResultFields::of(result);
         Ok(Self {
             key_id: fields.text("key_id").ok(),
             name: fields.text("name")?,
@@ -149,9 +149,9 @@ impl Login {
 }
 
 /// The fields of a result.
-struct Fields<'a>(Vec<(String, Json<'a>)>);
+struct ResultFields<'a>(Vec<(String, Json<'a>)>);
 
-impl<'a> Fields<'a> {
+impl<'a> ResultFields<'a> {
     fn of(result: &'a [u8]) -> Self {
         let object = Json::parse(result).ok().and_then(Json::as_object);
         let fields = object.into_iter().flatten();

@@ -7,7 +7,7 @@ use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Opcode};
 use tokio::sync::oneshot;
 
-use super::shared::Shared;
+use super::client_state::ClientState;
 use super::subscriber::{Subscriber, Topic};
 use crate::amaquet::core::ConnectionEvent;
 use crate::amaquet::error::{Rejection, RequestError, SubscriptionError};
@@ -58,14 +58,14 @@ pub(crate) enum InFlight {
 pub(crate) struct Amaquet {
     /// The wire ID is the request ID of SUBSCRIBE.
     subscriptions: Subscriptions<Subscriber, u64>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ClientState>,
 }
 
 impl Protocol for Amaquet {
     type Connection = Connection;
     type Job = Job;
     type Control = Control;
-    type Shared = Arc<Shared>;
+    type ClientState = Arc<ClientState>;
     type Error = RequestError;
 
     fn on_connected(&mut self, connection: &Connection, backlog: &mut Backlog<Job>) {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::received::Returned;
 
 #[derive(Debug)]
-struct Entry<C> {
+struct Unconfirmed<C> {
     /// `None` once rejected; a later `upto` may still cover it.
     context: Option<C>,
     returned: Option<Box<Returned>>,
@@ -15,7 +15,7 @@ struct Entry<C> {
 #[derive(Debug)]
 pub(super) struct Outstanding<C> {
     /// In sequence order, without gaps.
-    entries: VecDeque<Entry<C>>,
+    entries: VecDeque<Unconfirmed<C>>,
     /// The sequence number of the first entry, or the next one to assign if there is none.
     first_seq: u64,
 }
@@ -38,7 +38,7 @@ impl<C> Outstanding<C> {
 
     /// Records the publish with [`next_seq`](Self::next_seq).
     pub(super) fn push(&mut self, context: C) {
-        self.entries.push_back(Entry {
+        self.entries.push_back(Unconfirmed {
             context: Some(context),
             returned: None,
         });
@@ -82,7 +82,7 @@ impl<C> Outstanding<C> {
         self.entries.into_iter().filter_map(|entry| entry.context)
     }
 
-    fn entry(&mut self, seq: u64) -> Option<&mut Entry<C>> {
+    fn entry(&mut self, seq: u64) -> Option<&mut Unconfirmed<C>> {
         let at = seq.checked_sub(self.first_seq)?;
         self.entries.get_mut(usize::try_from(at).ok()?)
     }

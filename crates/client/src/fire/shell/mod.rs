@@ -1,12 +1,12 @@
 //! FireMQ's part of the connection task ([`crate::driver`]): flow control, settlement and topology
 //! recovery.
 
+mod client_state;
 mod connection;
 pub(super) mod job;
 pub(super) mod protocol;
 mod restore;
 mod restorer;
-pub(super) mod shared;
 pub(super) mod subscriber;
 pub(super) mod web_socket;
 

@@ -7,12 +7,12 @@ use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::consume::{Ack, Nack};
 use tokio::sync::oneshot;
 
+use super::client_state::ClientState;
 use super::job::{Call, CallJob, InFlight, Job, PublishJob, Replied, SettleKind, Settling};
 use super::restore::Restore;
 use super::restorer::Restorer;
-use super::shared::Shared;
 use super::subscriber::{Subscribers, grant, send_unsubscribe};
-use crate::driver::feed::Consume;
+use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
 use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId};
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
@@ -37,12 +37,12 @@ pub(crate) struct FireMq {
     subscriptions: Subscribers,
     /// Set while topology recovery is in progress.
     restore: Option<Restore>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ClientState>,
     /// The most recent error not tied to a request.
     async_error: Option<Rejection>,
 }
 
-impl Consume for FireMq {
+impl CreditProtocol for FireMq {
     /// A message, after the generation of the connection that it arrived on.
     type Item = (u64, Received);
     type SubscriptionError = SubscriptionError;
@@ -57,7 +57,7 @@ impl Protocol for FireMq {
     type Connection = Connection;
     type Job = Job;
     type Control = Control;
-    type Shared = Arc<Shared>;
+    type ClientState = Arc<ClientState>;
     type Error = RequestError;
 
     fn on_connected(&mut self, _connection: &Connection, _backlog: &mut Backlog<Job>) {

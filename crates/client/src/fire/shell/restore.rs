@@ -32,7 +32,7 @@ pub(crate) enum Step {
 
 /// The next recovery action.
 #[derive(Debug)]
-pub(super) enum Next {
+pub(super) enum Action {
     /// Send this step; the number counts earlier attempts.
     Send(Step, u32),
     /// Wait for a reply or a retry timer.
@@ -68,14 +68,14 @@ impl Restore {
         now_ms: u64,
         declared: &Declared,
         subscriptions: &Subscribers,
-    ) -> Next {
+    ) -> Action {
         self.backlog.wake_delayed(now_ms);
         loop {
             if let Some((step, tries)) = self.backlog.pop() {
-                return Next::Send(step, tries);
+                return Action::Send(step, tries);
             }
             if self.waiting > 0 || !self.backlog.is_empty() {
-                return Next::Wait;
+                return Action::Wait;
             }
             let steps: Vec<Step> = match self.stage {
                 Stage::Start => {
@@ -93,7 +93,7 @@ impl Restore {
                     self.stage = Stage::Subscriptions;
                     subscriptions.ids().map(Step::Subscription).collect()
                 }
-                Stage::Subscriptions => return Next::Done,
+                Stage::Subscriptions => return Action::Done,
             };
             for step in steps {
                 self.backlog.push((step, 0));

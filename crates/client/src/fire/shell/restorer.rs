@@ -2,10 +2,10 @@
 
 use tanda_wire::firemq::ReplyCode;
 
+use super::client_state::ClientState;
 use super::job::{Call, InFlight};
 use super::protocol::Connection;
-use super::restore::{Next, Restore, Step};
-use super::shared::Shared;
+use super::restore::{Action, Restore, Step};
 use super::subscriber::{Subscribers, grant, send_unsubscribe};
 use crate::driver::{ConnectionCore, SubscriptionId};
 use crate::fire::core::declared::Declared;
@@ -18,7 +18,7 @@ pub(super) struct Restorer<'a> {
     pub(super) connection: &'a mut Connection,
     pub(super) declared: &'a mut Declared,
     pub(super) subscriptions: &'a mut Subscribers,
-    pub(super) shared: &'a Shared,
+    pub(super) shared: &'a ClientState,
 }
 
 impl Restorer<'_> {
@@ -26,9 +26,9 @@ impl Restorer<'_> {
     pub(super) fn flush(&mut self, now_ms: u64) -> bool {
         while !self.connection.is_congested() {
             match self.restore.next(now_ms, self.declared, self.subscriptions) {
-                Next::Send(step, tries) => self.redeclare(&step, tries),
-                Next::Wait => break,
-                Next::Done => return true,
+                Action::Send(step, tries) => self.redeclare(&step, tries),
+                Action::Wait => break,
+                Action::Done => return true,
             }
         }
         false

@@ -24,7 +24,7 @@ const LEASE_MS: u64 = 3_000;
 /// Ends a handler. It is closed if the handler was cancelled; dropping it makes the handler panic.
 type Finish = oneshot::Sender<Result<(), String>>;
 
-struct Running {
+struct TestWorker {
     peer: Peer,
     subscription: u32,
     started: mpsc::UnboundedReceiver<(Arc<Delivery>, Finish)>,
@@ -32,7 +32,7 @@ struct Running {
     task: JoinHandle<Result<(), WorkerError>>,
 }
 
-impl Running {
+impl TestWorker {
     /// Starts a worker, and delivers as many messages as it asks for, which must be `credit`.
     async fn start(credit: u32, configure: impl FnOnce(Worker) -> Worker) -> Self {
         let (client, mut peer, _network) = connect().await;
@@ -124,7 +124,7 @@ async fn elapsed_ms<T>(future: impl Future<Output = T>) -> u128 {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_message_is_renewed_and_starts_when_a_handler_returns() {
-    let mut worker = Running::start(3, |it| it.concurrency(2).prefetch(3)).await;
+    let mut worker = TestWorker::start(3, |it| it.concurrency(2).prefetch(3)).await;
     let (first, _second) = (worker.handler().await, worker.handler().await);
     for _ in 0..5 {
         assert_eq!(worker.answer_renewals(ErrorCode::Ok).await, 3);
@@ -137,7 +137,7 @@ async fn a_waiting_message_is_renewed_and_starts_when_a_handler_returns() {
 
 #[tokio::test(start_paused = true)]
 async fn an_error_is_nacked_with_as_much_text_as_fits() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     let error = "é".repeat(40_000);
     worker.handler().await.send(Err(error)).unwrap();
     assert_eq!(
@@ -148,7 +148,7 @@ async fn an_error_is_nacked_with_as_much_text_as_fits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_is_nacked() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     drop(worker.handler().await);
     assert_eq!(worker.answer_nack().await.1, "the handler panicked");
     worker.peer.expect(Opcode::Credit).await;
@@ -156,7 +156,7 @@ async fn a_panic_is_nacked() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_that_the_handler_settled_is_left_alone() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     let (delivery, finish) = worker.started.recv().await.unwrap();
     let retry = delivery.retry_after(Duration::from_secs(1), "later");
     tokio::join!(retry, worker.answer_nack()).0.unwrap();
@@ -169,7 +169,7 @@ async fn a_message_that_the_handler_settled_is_left_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_renewal_cancels_the_handler_and_returns_its_credit() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     let (_kept, mut finish) = worker.started.recv().await.unwrap();
     worker.answer_renewals(ErrorCode::MessageNotFound).await;
     assert_eq!(elapsed_ms(finish.closed()).await, 0);
@@ -178,14 +178,14 @@ async fn a_refused_renewal_cancels_the_handler_and_returns_its_credit() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unanswered_renewal_cancels_the_handler_when_the_lease_ends() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     let mut finish = worker.handler().await;
     assert_eq!(elapsed_ms(finish.closed()).await, LEASE_MS.into());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_requeues_waiting_messages_and_waits_for_handlers() {
-    let mut worker = Running::start(2, |it| it.prefetch(2)).await;
+    let mut worker = TestWorker::start(2, |it| it.prefetch(2)).await;
     let finish = worker.handler().await;
     worker.stop(None).await;
     let requeued = (id(1), REQUEUE_ERROR.to_owned(), Some(0));
@@ -199,7 +199,7 @@ async fn a_shutdown_requeues_waiting_messages_and_waits_for_handlers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_requeues_a_delivery_in_flight() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     worker.handler().await.send(Ok(())).unwrap();
     answer_acks(&mut worker.peer).await;
     worker.peer.expect(Opcode::Credit).await;
@@ -211,7 +211,7 @@ async fn a_shutdown_requeues_a_delivery_in_flight() {
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_that_times_out_cancels_the_handler_and_requeues() {
     let timeout = Duration::from_millis(500);
-    let mut worker = Running::start(1, |it| it.shutdown_timeout(timeout)).await;
+    let mut worker = TestWorker::start(1, |it| it.shutdown_timeout(timeout)).await;
     let mut finish = worker.handler().await;
     worker.stop(None).await;
     assert_eq!(elapsed_ms(finish.closed()).await, 500);
@@ -221,7 +221,7 @@ async fn a_shutdown_that_times_out_cancels_the_handler_and_requeues() {
 
 #[tokio::test(start_paused = true)]
 async fn an_ended_subscription_is_returned_after_the_handlers_finish() {
-    let mut worker = Running::start(1, |it| it).await;
+    let mut worker = TestWorker::start(1, |it| it).await;
     let finish = worker.handler().await;
     let error = ErrorFrame {
         error_code: ErrorCode::QueueNotFound,

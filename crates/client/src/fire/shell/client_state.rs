@@ -16,7 +16,7 @@ struct Tags {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Shared {
+pub(crate) struct ClientState {
     tags: Mutex<Tags>,
     /// Current names of renamed queues, by original name.
     names: Mutex<HashMap<String, String>>,
@@ -28,7 +28,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Shared {
+impl ClientState {
     /// Resets the tags for a new connection.
     pub(crate) fn begin(&self, generation: u64) {
         *lock(&self.tags) = Tags {

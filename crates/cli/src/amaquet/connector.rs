@@ -19,7 +19,7 @@ const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's addre
      --amaquet, or omit --tls and the flags that imply it";
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct EndpointArgs {
+pub(crate) struct ConnectorArgs {
     /// Address of the broker's Amaquet listener [env: TANDA_AMAQUET] [default: 127.0.0.1:7272; with
     /// TLS port 7273]
     #[arg(long, value_name = "HOST:PORT")]
@@ -32,18 +32,18 @@ pub(crate) struct EndpointArgs {
     target: TargetArgs,
 }
 
-pub(super) struct Endpoint {
+pub(super) struct Connector {
     pub(super) addr: String,
     node_key: Option<String>,
     target: Target,
 }
 
-impl EndpointArgs {
-    pub(super) fn or(self, before: TargetArgs) -> Result<Endpoint, Failure> {
+impl ConnectorArgs {
+    pub(super) fn or(self, before: TargetArgs) -> Result<Connector, Failure> {
         let target = self
             .target
             .with_address(before, Protocol::Amaquet, self.amaquet);
-        Ok(Endpoint {
+        Ok(Connector {
             addr: target.address_for("Amaquet", &target.address(Protocol::Amaquet))?,
             node_key: self.node_key.or_else(|| variable(NODE_KEY_ENV)),
             target,
@@ -51,7 +51,7 @@ impl EndpointArgs {
     }
 }
 
-impl Endpoint {
+impl Connector {
     /// Connects, and reconnects later according to `policy`.
     pub(super) async fn connect(&self, policy: ReconnectPolicy) -> Result<AmaquetClient, Failure> {
         let mut builder = AmaquetClient::builder()

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::delivery::Delivery;
 
 /// What the tasks of one worker share.
-pub(super) struct Jobs<H> {
+pub(super) struct Processor<H> {
     pub(super) handler: H,
     /// One permit per running handler. Closed at shutdown, so that no further handler starts.
     pub(super) slots: Semaphore,
@@ -29,7 +29,7 @@ enum Outcome {
     Interrupted,
 }
 
-impl<H, F, E> Jobs<H>
+impl<H, F, E> Processor<H>
 where
     H: Fn(Arc<Delivery>) -> F,
     F: Future<Output = Result<(), E>>,

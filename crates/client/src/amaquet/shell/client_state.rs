@@ -9,13 +9,13 @@ use crate::amaquet::core::{FIRST_REQUEST_ID, Hello, Login};
 use crate::amaquet::watch::ConnectionState;
 
 #[derive(Debug, Default)]
-pub(crate) struct Shared {
+pub(crate) struct ClientState {
     greeting: Mutex<Option<(Hello, Option<Login>)>>,
     pub(crate) state: watch::Sender<ConnectionState>,
     requests: AtomicU64,
 }
 
-impl Shared {
+impl ClientState {
     /// The result of the latest handshake.
     pub(crate) fn greeting(&self) -> MutexGuard<'_, Option<(Hello, Option<Login>)>> {
         // A panic cannot leave the value inconsistent.
