@@ -495,19 +495,23 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, _) = HttpAddress::parse(&listener.local_addr().unwrap().to_string()).unwrap();
         let mut client = HttpClient::new(address, None, None, None);
-        client.timeout = Duration::from_secs(1);
+        client.timeout = Duration::from_mins(2);
         // Returns the stream, so that the connection stays open.
         let server = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();
-            let start = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\npart";
+            let start = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nx";
             stream.write_all(start).await.unwrap();
             stream
         };
-        let mut discard = |_: &[u8]| Ok(());
-        let (result, _stream) = tokio::join!(client.download("/", &mut discard), server);
+        // After the only byte of the body, the paused clock skips to the timeout.
+        let mut pause = |_: &[u8]| {
+            tokio::time::pause();
+            Ok(())
+        };
+        let (result, _stream) = tokio::join!(client.download("/", &mut pause), server);
         let error = result.unwrap_err().to_string();
-        assert!(error.contains("timed out: no data for 1 s"), "{error}");
+        assert!(error.contains("timed out: no data for 120 s"), "{error}");
     }
 
     #[test]

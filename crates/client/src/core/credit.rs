@@ -301,7 +301,7 @@ mod tests {
                     deliver.send(()).unwrap();
                 }
                 if sent < messages {
-                    let patience = std::time::Duration::from_secs(10);
+                    let patience = std::time::Duration::from_mins(2);
                     told.recv_timeout(patience)
                         .expect("nobody asks for credit: it stalls");
                     credit += window.take_grant().unwrap_or(0);

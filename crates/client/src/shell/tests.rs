@@ -1,17 +1,19 @@
 //! The client against a scripted peer over an in-memory pipe.
 
 use bytes::{Buf, BytesMut};
+use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::control::HandshakeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta, DeliveryWriter};
-use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueResultWriter};
+use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueItemResult, EnqueueResult};
+use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{
     FRAME_OVERHEAD_BYTES, FrameHeader, MAX_FRAME_DEFAULT, split_frame, write_body, write_frame,
 };
-use tanda_wire::fila::{Body, Capabilities, Opcode};
+use tanda_wire::fila::{Body, Capabilities, ErrorCode, Opcode};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 
 use crate::driver::pipe::Network;
-use crate::{Client, ClientBuilder};
+use crate::{Client, ClientBuilder, Message, Subscribe, Subscription};
 
 mod admin;
 mod cluster;
@@ -22,7 +24,18 @@ mod reconnect;
 mod tls;
 mod worker;
 
+const CONSUME_OK: ConsumeOk<'_> = ConsumeOk { consumer_id: "c" };
+/// The text of the peer's errors.
+const REASON: &str = "the peer's reason";
+
 impl Network {
+    /// Accepts the next connection and completes its handshake.
+    async fn accepted(&self) -> Peer {
+        let mut peer = self.peer();
+        peer.accept().await;
+        peer
+    }
+
     /// Lets the next connection of the client succeed.
     fn peer(&self) -> Peer {
         Peer::over(self.accept())
@@ -92,6 +105,38 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         self.stream.write_all(&out).await.unwrap();
     }
 
+    async fn error(&mut self, request_id: u32, error_code: ErrorCode, metadata: &[(&str, &str)]) {
+        let error = ErrorFrame {
+            error_code,
+            message: REASON,
+            metadata: metadata.to_vec(),
+        };
+        self.send(request_id, &error).await;
+    }
+
+    async fn reject(&mut self, opcode: Opcode, code: ErrorCode, metadata: &[(&str, &str)]) {
+        let request_id = self.expect(opcode).await.id();
+        self.error(request_id, code, metadata).await;
+    }
+
+    /// Answers the next request, which must be of the kind that `answer` is for, and returns it.
+    async fn answer<'a, B: Body<'a>>(&mut self, answer: &B) -> Sent {
+        let sent = self.next().await.expect("the client closed the connection");
+        assert_eq!(sent.header.opcode.answer(), Some(B::OPCODE));
+        self.send(sent.id(), answer).await;
+        sent
+    }
+
+    async fn start_subscription(&mut self) -> u32 {
+        self.answer(&CONSUME_OK).await.id()
+    }
+
+    /// Opens a subscription, and returns it with its request.
+    async fn open(&mut self, subscribe: Subscribe) -> (Subscription, Sent) {
+        let (opened, sent) = tokio::join!(subscribe.open(), self.answer(&CONSUME_OK));
+        (opened.unwrap(), sent)
+    }
+
     /// Confirms every message of an `Enqueue`, and returns their payloads.
     async fn confirm(&mut self) -> Vec<Vec<u8>> {
         let sent = self.expect(Opcode::Enqueue).await;
@@ -99,17 +144,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         let payloads: Vec<Vec<u8>> = batch
             .map(|message| message.unwrap().payload.to_vec())
             .collect();
-        let mut out = Vec::new();
-        write_frame(&mut out, Opcode::EnqueueResult, sent.id(), |out| {
-            let mut writer = EnqueueResultWriter::new(out);
-            for number in 0..payloads.len() {
-                writer.push(tanda_wire::fila::ErrorCode::Ok, &id(number), false)?;
-            }
-            writer.finish();
-            Ok(())
-        })
-        .unwrap();
-        self.stream.write_all(&out).await.unwrap();
+        let result = stored(0..payloads.len());
+        self.send(sent.id(), &result).await;
         payloads
     }
 
@@ -166,6 +202,23 @@ fn handshake_ok() -> HandshakeOk {
     }
 }
 
+fn message(payload: impl ToString) -> Message {
+    Message::to("q").payload(payload.to_string())
+}
+
+/// The result that confirms the messages with these numbers.
+fn stored(numbers: std::ops::Range<usize>) -> EnqueueResult<'static> {
+    let item = |number| EnqueueItemResult {
+        error_code: ErrorCode::Ok,
+        message_id: id(number),
+        duplicate: false,
+    };
+    EnqueueResult {
+        results: numbers.map(item).collect(),
+        route_hints: Vec::new(),
+    }
+}
+
 /// The ID of message number `number`.
 fn id(number: usize) -> [u8; 16] {
     (number as u128 + 1).to_be_bytes()
@@ -174,8 +227,8 @@ fn id(number: usize) -> [u8; 16] {
 /// A client with these settings, and its peer after the handshake.
 async fn connect_with(builder: ClientBuilder) -> (Client, Peer, Network) {
     let (network, dial) = Network::new();
-    let mut peer = network.peer();
-    let (client, ()) = tokio::join!(builder.log(|_| ()).connect_through(dial), peer.accept());
+    let connecting = builder.log(|_| ()).connect_through(dial);
+    let (client, peer) = tokio::join!(connecting, network.accepted());
     (client.unwrap(), peer, network)
 }
 

@@ -44,11 +44,15 @@ struct Peer {
 }
 
 impl Peer {
-    async fn accept(&mut self) {
+    async fn hello(&mut self) -> Sent {
         let mut preamble = [0; 4];
         self.stream.read_exact(&mut preamble).await.unwrap();
         assert_eq!(preamble, PREAMBLE);
-        self.expect(Op::Hello).await;
+        self.expect(Op::Hello).await
+    }
+
+    async fn accept(&mut self) {
+        self.hello().await;
         self.send(&Welcome {
             ver: 1,
             max_frame: 100_000,

@@ -1,6 +1,5 @@
 //! Administrative requests and their responses.
 
-use std::future::Future;
 use std::time::Duration;
 
 use tanda_wire::fila::cluster::{
@@ -30,30 +29,20 @@ use tanda_wire::fila::throttle::{
 use tanda_wire::fila::{Body, ErrorCode};
 
 use super::{Peer, connect};
-use crate::admin::{self, Admin, QueueChanges, QueueSettings};
+use crate::admin::{self, QueueChanges, QueueSettings};
 use crate::{KeyPart, PropertyKey, RequestError};
 
 /// Sends a request and responds to it; returns the sent body and the result.
-async fn exchange<'a, T, F, B>(
-    admin: &Admin,
+async fn exchange<'a, T>(
     peer: &mut Peer,
-    call: impl FnOnce(Admin) -> F,
-    answer: B,
-) -> (Vec<u8>, T)
-where
-    F: Future<Output = T>,
-    B: Body<'a>,
-{
-    let answering = async {
-        let sent = peer.next().await.unwrap();
-        assert_eq!(sent.header.opcode.answer(), Some(B::OPCODE));
-        peer.send(sent.id(), &answer).await;
-        sent.body
-    };
-    tokio::join!(answering, call(admin.clone()))
+    call: impl Future<Output = T>,
+    answer: impl Body<'a>,
+) -> (Vec<u8>, T) {
+    let (sent, result) = tokio::join!(peer.answer(&answer), call);
+    (sent.body, result)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queues_are_created() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
@@ -77,8 +66,8 @@ async fn queues_are_created() {
         error_code: ErrorCode::Ok,
         queue_id: "id-1",
     };
-    let create = async |admin: Admin| admin.create_queue(&settings).await;
-    let (body, result) = exchange(admin, &mut peer, create, answer).await;
+    let create = || admin.create_queue(&settings);
+    let (body, result) = exchange(&mut peer, create(), answer).await;
     assert_eq!(result.as_deref(), Ok("id-1"));
     let key = |kind, name| WireKey {
         parts: vec![WirePart { kind, name }],
@@ -108,14 +97,14 @@ async fn queues_are_created() {
         error_code: ErrorCode::QueueAlreadyExists,
         queue_id: "",
     };
-    let (_, result) = exchange(admin, &mut peer, create, answer).await;
+    let (_, result) = exchange(&mut peer, create(), answer).await;
     assert_eq!(
         result.unwrap_err().code(),
         Some(ErrorCode::QueueAlreadyExists)
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queues_are_changed_and_removed() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
@@ -124,11 +113,11 @@ async fn queues_are_changed_and_removed() {
         .on_failure("function on_failure() end")
         .max_attempts(0)
         .backoff(admin::Backoff::None);
-    let update = async |admin: Admin| admin.update_queue("orders", &changes).await;
+    let update = admin.update_queue("orders", &changes);
     let answer = UpdateQueueResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange(admin, &mut peer, update, answer).await;
+    let (body, result) = exchange(&mut peer, update, answer).await;
     assert_eq!(result, Ok(()));
     let expected = UpdateQueue {
         queue: "orders",
@@ -141,11 +130,11 @@ async fn queues_are_changed_and_removed() {
     };
     assert_eq!(UpdateQueue::decode(&body), Ok(expected));
 
-    let delete = async |admin: Admin| admin.delete_queue("orders").await;
+    let delete = admin.delete_queue("orders");
     let answer = DeleteQueueResult {
         error_code: ErrorCode::QueueNotFound,
     };
-    let (body, result) = exchange(admin, &mut peer, delete, answer).await;
+    let (body, result) = exchange(&mut peer, delete, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::QueueNotFound));
     assert_eq!(
         DeleteQueue::decode(&body),
@@ -153,7 +142,7 @@ async fn queues_are_changed_and_removed() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queues_are_listed() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
@@ -169,8 +158,8 @@ async fn queues_are_listed() {
         cluster_node_count: 0,
         queues: vec![info],
     };
-    let list = async |admin: Admin| admin.list_queues().await;
-    let (_, result) = exchange(admin, &mut peer, list, answer).await;
+    let list = admin.list_queues();
+    let (_, result) = exchange(&mut peer, list, answer).await;
     let [queue] = result.unwrap().try_into().unwrap();
     assert_eq!(
         (queue.name.as_str(), queue.depth, queue.in_flight),
@@ -178,7 +167,7 @@ async fn queues_are_listed() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queues_are_counted() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
@@ -209,8 +198,8 @@ async fn queues_are_counted() {
         active_throttles: vec![summary],
         ..GetStatsResult::default()
     };
-    let stats = async |admin: Admin| admin.queue_stats("orders").await;
-    let (_, result) = exchange(admin, &mut peer, stats, answer).await;
+    let stats = admin.queue_stats("orders");
+    let (_, result) = exchange(&mut peer, stats, answer).await;
     let stats = result.unwrap();
     assert_eq!(
         (
@@ -230,22 +219,18 @@ async fn queues_are_counted() {
     assert!(throttle.unthrottled_without_key);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dead_letters_are_redriven() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let redrive = async |admin: Admin| {
-        admin
-            .redrive("orders.dlq", 9, admin::Reclassify::UnclassifiedOnly)
-            .await
-    };
+    let redrive = admin.redrive("orders.dlq", 9, admin::Reclassify::UnclassifiedOnly);
     let answer = RedriveResult {
         error_code: ErrorCode::Ok,
         redriven: 7,
         left_unclassified: 1,
         rejected_by_script: 2,
     };
-    let (body, result) = exchange(admin, &mut peer, redrive, answer).await;
+    let (body, result) = exchange(&mut peer, redrive, answer).await;
     let expected = Redrive {
         dlq_queue: "orders.dlq",
         count: 9,
@@ -260,15 +245,15 @@ async fn dead_letters_are_redriven() {
     assert_eq!(result, Ok(redriven));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn configuration_is_set_and_read() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let set = async |admin: Admin| admin.set_config("k", "v").await;
+    let set = admin.set_config("k", "v");
     let answer = SetConfigResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange(admin, &mut peer, set, answer).await;
+    let (body, result) = exchange(&mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     assert_eq!(
         SetConfig::decode(&body),
@@ -278,27 +263,27 @@ async fn configuration_is_set_and_read() {
         })
     );
 
-    let read = async |admin: Admin| admin.config("k").await;
+    let read = || admin.config("k");
     let answer = GetConfigResult {
         error_code: ErrorCode::Ok,
         value: "v",
     };
-    let (_, result) = exchange(admin, &mut peer, read, answer).await;
+    let (_, result) = exchange(&mut peer, read(), answer).await;
     assert_eq!(result, Ok(Some("v".to_owned())));
     let answer = GetConfigResult {
         error_code: ErrorCode::InvalidConfigValue,
         value: "",
     };
-    let (_, result) = exchange(admin, &mut peer, read, answer).await;
+    let (_, result) = exchange(&mut peer, read(), answer).await;
     assert_eq!(result, Ok(None));
     let answer = GetConfigResult {
         error_code: ErrorCode::Forbidden,
         value: "",
     };
-    let (_, result) = exchange(admin, &mut peer, read, answer).await;
+    let (_, result) = exchange(&mut peer, read(), answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::Forbidden));
 
-    let list = async |admin: Admin| admin.list_config("p").await;
+    let list = admin.list_config("p");
     let entries = vec![ConfigEntry {
         key: "p1",
         value: "a",
@@ -307,27 +292,23 @@ async fn configuration_is_set_and_read() {
         error_code: ErrorCode::Ok,
         entries,
     };
-    let (body, result) = exchange(admin, &mut peer, list, answer).await;
+    let (body, result) = exchange(&mut peer, list, answer).await;
     assert_eq!(result, Ok(vec![("p1".to_owned(), "a".to_owned())]));
     assert_eq!(ListConfig::decode(&body), Ok(ListConfig { prefix: "p" }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn api_keys_are_created_and_granted_permissions() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let create = async |admin: Admin| {
-        admin
-            .create_api_key("ci", admin::ApiKeyExpiry::AtMs(99), false)
-            .await
-    };
+    let create = admin.create_api_key("ci", admin::ApiKeyExpiry::AtMs(99), false);
     let answer = CreateApiKeyResult {
         error_code: ErrorCode::Ok,
         key_id: "k1",
         key: "secret",
         is_superadmin: false,
     };
-    let (body, result) = exchange(admin, &mut peer, create, answer).await;
+    let (body, result) = exchange(&mut peer, create, answer).await;
     let expected = CreateApiKey {
         name: "ci",
         expires_at_ms: 99,
@@ -348,11 +329,11 @@ async fn api_keys_are_created_and_granted_permissions() {
         admin::PermissionKind::Produce,
         "orders.*",
     )];
-    let set = async |admin: Admin| admin.set_acl("k1", &permissions).await;
+    let set = admin.set_acl("k1", &permissions);
     let answer = SetAclResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange(admin, &mut peer, set, answer).await;
+    let (body, result) = exchange(&mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     let grant = Permission {
         kind: "produce",
@@ -364,7 +345,7 @@ async fn api_keys_are_created_and_granted_permissions() {
     };
     assert_eq!(SetAcl::decode(&body), Ok(expected));
 
-    let acl = async |admin: Admin| admin.acl("k1").await;
+    let acl = admin.acl("k1");
     let other = Permission {
         kind: "later",
         pattern: "*",
@@ -375,7 +356,7 @@ async fn api_keys_are_created_and_granted_permissions() {
         is_superadmin: false,
         permissions: vec![grant, other],
     };
-    let (_, result) = exchange(admin, &mut peer, acl, answer).await;
+    let (_, result) = exchange(&mut peer, acl, answer).await;
     let acl = result.unwrap();
     assert_eq!(acl.permissions[0], permissions[0]);
     assert_eq!(
@@ -384,11 +365,11 @@ async fn api_keys_are_created_and_granted_permissions() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn keys_are_listed_and_revoked() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let list = async |admin: Admin| admin.list_api_keys().await;
+    let list = admin.list_api_keys();
     let info = ApiKeyInfo {
         key_id: "k1",
         name: "ci",
@@ -400,18 +381,18 @@ async fn keys_are_listed_and_revoked() {
         error_code: ErrorCode::Ok,
         keys: vec![info],
     };
-    let (_, result) = exchange(admin, &mut peer, list, answer).await;
+    let (_, result) = exchange(&mut peer, list, answer).await;
     assert_eq!(result.unwrap()[0].expiry, admin::ApiKeyExpiry::Never);
 
-    let revoke = async |admin: Admin| admin.revoke_api_key("k1").await;
+    let revoke = admin.revoke_api_key("k1");
     let answer = RevokeApiKeyResult {
         error_code: ErrorCode::ApiKeyNotFound,
     };
-    let (_, result) = exchange(admin, &mut peer, revoke, answer).await;
+    let (_, result) = exchange(&mut peer, revoke, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::ApiKeyNotFound));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn throttle_stats_are_read() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
@@ -422,7 +403,7 @@ async fn throttle_stats_are_read() {
         waiting: 4,
         next_room_at_ms: 5,
     };
-    let stats = async |admin: Admin| admin.throttle_stats("t", 10).await;
+    let stats = admin.throttle_stats("t", 10);
     let answer = GetThrottleStatsResult {
         error_code: ErrorCode::Ok,
         queues: vec!["orders"],
@@ -430,7 +411,7 @@ async fn throttle_stats_are_read() {
         buckets: vec![bucket(0), bucket(1), bucket(9)],
         ..GetThrottleStatsResult::default()
     };
-    let (body, result) = exchange(admin, &mut peer, stats, answer).await;
+    let (body, result) = exchange(&mut peer, stats, answer).await;
     let expected = GetThrottleStats {
         name: "t",
         top_buckets: 10,
@@ -451,12 +432,12 @@ async fn throttle_stats_are_read() {
     assert_eq!(ids, expected);
 
     let id = admin::BucketId::Values(values);
-    let look = async |admin: Admin| admin.throttle_bucket("t", &id).await;
+    let look = admin.throttle_bucket("t", &id);
     let answer = GetThrottleBucketResult {
         error_code: ErrorCode::Ok,
         bucket: bucket(0),
     };
-    let (body, result) = exchange(admin, &mut peer, look, answer).await;
+    let (body, result) = exchange(&mut peer, look, answer).await;
     let expected = GetThrottleBucket {
         name: "t",
         bucket_kind: 0,
@@ -470,11 +451,11 @@ async fn throttle_stats_are_read() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cluster_status_is_read() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let routes = async |admin: Admin| admin.routes(&["orders"]).await;
+    let routes = admin.routes(&["orders"]);
     let route = QueueRoute {
         queue: "orders",
         leader_node_id: 1,
@@ -489,7 +470,7 @@ async fn cluster_status_is_read() {
         error_code: ErrorCode::Ok,
         routes: vec![route],
     };
-    let (body, result) = exchange(admin, &mut peer, routes, answer).await;
+    let (body, result) = exchange(&mut peer, routes, answer).await;
     assert_eq!(
         GetRoutes::decode(&body),
         Ok(GetRoutes {
@@ -505,7 +486,7 @@ async fn cluster_status_is_read() {
         ("a:1", 2)
     );
 
-    let status = async |admin: Admin| admin.cluster_status().await;
+    let status = admin.cluster_status();
     let node = NodeInfo {
         node_id: 1,
         addr: "a:1",
@@ -519,22 +500,22 @@ async fn cluster_status_is_read() {
         rebalancing_pause_ends_at_ms: 77,
         nodes: vec![node],
     };
-    let (_, result) = exchange(admin, &mut peer, status, answer).await;
+    let (_, result) = exchange(&mut peer, status, answer).await;
     let status = result.unwrap();
     assert_eq!(status.rebalancing, admin::Rebalancing::PausedUntilMs(77));
     assert_eq!(status.nodes[0].state, admin::NodeState::Draining);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rebalancing_is_set_and_nodes_are_drained() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
     let pause = admin::SetRebalancingTo::PausedFor(Duration::from_secs(5));
-    let set = async |admin: Admin| admin.set_rebalancing(pause).await;
+    let set = admin.set_rebalancing(pause);
     let answer = SetRebalancingResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange(admin, &mut peer, set, answer).await;
+    let (body, result) = exchange(&mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     assert_eq!(
         SetRebalancing::decode(&body),
@@ -544,11 +525,11 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
         })
     );
 
-    let drain = async |admin: Admin| admin.drain_node(4).await;
+    let drain = admin.drain_node(4);
     let answer = DrainNodeResult {
         error_code: ErrorCode::NodeNotFound,
     };
-    let (body, result) = exchange(admin, &mut peer, drain, answer).await;
+    let (body, result) = exchange(&mut peer, drain, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::NodeNotFound));
     assert_eq!(
         DrainNode::decode(&body),
@@ -557,11 +538,11 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
             drain: true
         })
     );
-    let undrain = async |admin: Admin| admin.cancel_drain(4).await;
+    let undrain = admin.cancel_drain(4);
     let answer = DrainNodeResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, _) = exchange(admin, &mut peer, undrain, answer).await;
+    let (body, _) = exchange(&mut peer, undrain, answer).await;
     assert_eq!(
         DrainNode::decode(&body),
         Ok(DrainNode {
@@ -571,15 +552,15 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leaders_are_moved() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
-    let move_leader = async |admin: Admin| admin.move_queue_leader("orders", 4).await;
+    let move_leader = admin.move_queue_leader("orders", 4);
     let answer = MoveQueueLeaderResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange(admin, &mut peer, move_leader, answer).await;
+    let (body, result) = exchange(&mut peer, move_leader, answer).await;
     assert_eq!(result, Ok(()));
     let expected = MoveQueueLeader {
         queue: "orders",
@@ -588,7 +569,7 @@ async fn leaders_are_moved() {
     assert_eq!(MoveQueueLeader::decode(&body), Ok(expected));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_undecodable_response_leaves_the_outcome_unknown() {
     let (client, mut peer, _network) = connect().await;
     let admin = client.admin();
@@ -611,7 +592,7 @@ async fn an_undecodable_response_leaves_the_outcome_unknown() {
     assert!(error.outcome_unknown());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_oversized_value_is_not_sent() {
     let (client, _peer, _network) = connect().await;
     let error = client

@@ -5,16 +5,13 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::control::Handshake;
-use tanda_wire::fila::enqueue::{EnqueueItemResult, EnqueueResult, RouteHint};
-use tanda_wire::fila::error::ErrorFrame;
-use tanda_wire::fila::{ErrorCode, Opcode};
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, duplex};
+use tanda_wire::fila::enqueue::RouteHint;
+use tokio::io::duplex;
 use tokio::join;
 
-use super::{Peer, handshake_ok, id};
-use crate::{Client, ClientBuilder, Dial, Message, ReconnectPolicy, RequestError};
+use super::*;
+use crate::{Dial, ReconnectPolicy, RequestError};
 
 const TO_B: &[(&str, &str)] = &[("leader_addr", "b")];
 const UNKNOWN: &[(&str, &str)] = &[("outcome", "unknown")];
@@ -63,45 +60,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         true
     }
 
-    async fn error(&mut self, request_id: u32, error_code: ErrorCode, metadata: &[(&str, &str)]) {
-        let error = ErrorFrame {
-            error_code,
-            message: "no",
-            metadata: metadata.to_vec(),
-        };
-        self.send(request_id, &error).await;
-    }
-
-    async fn reject(&mut self, opcode: Opcode, code: ErrorCode, metadata: &[(&str, &str)]) {
-        let request_id = self.expect(opcode).await.id();
-        self.error(request_id, code, metadata).await;
-    }
-
     async fn reject_all(&mut self, code: ErrorCode, metadata: &[(&str, &str)]) {
         while let Some(sent) = self.next().await {
             self.error(sent.id(), code, metadata).await;
         }
     }
 
-    pub(super) async fn start_subscription(&mut self) -> u32 {
-        let request_id = self.expect(Opcode::Consume).await.id();
-        self.send(request_id, &ConsumeOk { consumer_id: "c" }).await;
-        request_id
-    }
-
     async fn confirm_with_hint(&mut self, request_id: u32) {
-        let result = EnqueueResult {
-            results: vec![EnqueueItemResult {
-                error_code: ErrorCode::Ok,
-                message_id: id(0),
-                duplicate: false,
-            }],
-            route_hints: vec![RouteHint {
-                queue: "q",
-                leader_node_id: 2,
-                leader_addr: "b",
-            }],
-        };
+        let mut result = stored(0..1);
+        result.route_hints.push(RouteHint {
+            queue: "q",
+            leader_node_id: 2,
+            leader_addr: "b",
+        });
         self.send(request_id, &result).await;
     }
 }

@@ -2,26 +2,21 @@
 
 use std::time::Duration;
 
-use tanda_wire::fila::consume::{Consume, ConsumeOk, Credit};
-use tanda_wire::fila::error::ErrorFrame;
+use tanda_wire::fila::consume::{Consume, Credit};
 use tanda_wire::fila::settle::{
     AckBatch, AckResult, ExtendBatch, ExtendItemResult, ExtendLeaseResult, NackBatch, NackResult,
 };
-use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::{Peer, connect, id};
-use crate::{Client, KeyPart, Subscription, SubscriptionError, Throttle, WhenThrottleKeyMissing};
+use super::*;
+use crate::{KeyPart, SubscriptionError, Throttle, WhenThrottleKeyMissing};
 
 /// A subscription with this prefetch, and its request ID.
 async fn subscribe(client: &Client, peer: &mut Peer, prefetch: u32) -> (Subscription, u32) {
-    let consumer = client.consumer();
-    let opening =
-        tokio::spawn(async move { consumer.subscribe("q").prefetch(prefetch).open().await });
-    let sent = peer.expect(Opcode::Consume).await;
+    let subscribe = client.consumer().subscribe("q").prefetch(prefetch);
+    let (subscription, sent) = peer.open(subscribe).await;
     let request = Consume::decode(&sent.body).unwrap();
     assert_eq!((request.queue, request.credit), ("q", prefetch));
-    peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
-    (opening.await.unwrap().unwrap(), sent.id())
+    (subscription, sent.id())
 }
 
 /// Answers an `Ack` with Ok for each item, and returns their IDs.
@@ -29,17 +24,12 @@ pub(super) async fn answer_acks(peer: &mut Peer) -> Vec<[u8; 16]> {
     let sent = peer.expect(Opcode::Ack).await;
     let batch = AckBatch::decode_header(&sent.body).unwrap();
     let ids: Vec<[u8; 16]> = batch.map(|item| item.unwrap().message_id).collect();
-    peer.send(
-        sent.id(),
-        &AckResult {
-            results: vec![ErrorCode::Ok; ids.len()],
-        },
-    )
-    .await;
+    let results = vec![ErrorCode::Ok; ids.len()];
+    peer.send(sent.id(), &AckResult { results }).await;
     ids
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_delivery_is_read_as_it_was_sent() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
@@ -66,7 +56,7 @@ async fn a_delivery_is_read_as_it_was_sent() {
     assert_eq!(times, (10, 20, 600_020));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_acks_share_a_frame_and_one_credit_grant() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 4).await;
@@ -92,7 +82,7 @@ async fn concurrent_acks_share_a_frame_and_one_credit_grant() {
     assert!(frames <= 2, "{frames} frames for a prefetch of 4");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_does_not_ack_a_message_that_was_delivered_again() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10_000).await;
@@ -111,7 +101,7 @@ async fn a_batch_does_not_ack_a_message_that_was_delivered_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_is_acked_in_one_frame() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 100).await;
@@ -128,7 +118,7 @@ async fn a_batch_is_acked_in_one_frame() {
     assert_eq!(Credit::decode(&sent.body).unwrap().additional_credit, 60);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_starved_reader_triggers_a_grant_of_due_credit() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
@@ -146,7 +136,7 @@ async fn a_starved_reader_triggers_a_grant_of_due_credit() {
     assert_eq!(reading.await.unwrap().as_bytes(), &id(10));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nacks_and_extensions_carry_their_arguments() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
@@ -174,43 +164,19 @@ async fn nacks_and_extensions_carry_their_arguments() {
         error_code: ErrorCode::Ok,
         lease_expires_at_ms: 99,
     };
-    peer.send(
-        sent.id(),
-        &ExtendLeaseResult {
-            results: vec![result],
-        },
-    )
-    .await;
+    let results = vec![result];
+    peer.send(sent.id(), &ExtendLeaseResult { results }).await;
 
-    let sent = peer.expect(Opcode::Nack).await;
-    let item = NackBatch::decode_header(&sent.body)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap();
-    assert_eq!((item.error, item.retry_after_ms), ("broken", None));
-    peer.send(
-        sent.id(),
-        &NackResult {
-            results: vec![ErrorCode::Ok],
-        },
-    )
-    .await;
-
-    let sent = peer.expect(Opcode::Nack).await;
-    let item = NackBatch::decode_header(&sent.body)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap();
-    assert_eq!((item.error, item.retry_after_ms), ("busy", Some(2_000)));
-    peer.send(
-        sent.id(),
-        &NackResult {
-            results: vec![ErrorCode::MessageNotFound],
-        },
-    )
-    .await;
+    for (code, expected) in [
+        (ErrorCode::Ok, ("broken", None)),
+        (ErrorCode::MessageNotFound, ("busy", Some(2_000))),
+    ] {
+        let results = vec![code];
+        let sent = peer.answer(&NackResult { results }).await;
+        let mut batch = NackBatch::decode_header(&sent.body).unwrap();
+        let item = batch.next().unwrap().unwrap();
+        assert_eq!((item.error, item.retry_after_ms), expected);
+    }
 
     let (until, nacked, retried) = settling.await.unwrap();
     assert_eq!(until, Ok(99));
@@ -221,7 +187,7 @@ async fn nacks_and_extensions_carry_their_arguments() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn throttles_are_declared_and_refusals_reach_the_caller() {
     let (client, mut peer, _network) = connect().await;
     let throttle = Throttle::new("t")
@@ -253,19 +219,19 @@ async fn throttles_are_declared_and_refusals_reach_the_caller() {
         (declared.key.parts[0].kind, declared.key.parts[0].name),
         (0, "domain")
     );
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::ThrottleConflict,
-        message: "another key",
-        metadata: vec![("unknown", "kept")],
-    };
-    peer.send(sent.id(), &refusal).await;
+    peer.error(
+        sent.id(),
+        ErrorCode::ThrottleConflict,
+        &[("unknown", "kept")],
+    )
+    .await;
     let error = opening.await.unwrap().unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::ThrottleConflict));
     assert_eq!(error.metadata().unwrap()["unknown"], "kept");
     assert!(!error.retryable());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_invalid_throttle_is_not_sent() {
     let (client, mut peer, _network) = connect().await;
     let subscribing = client.consumer().subscribe("q");
@@ -284,7 +250,7 @@ async fn an_invalid_throttle_is_not_sent() {
     drop((opening, client));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cancelled_subscription_is_read_to_its_end() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
@@ -300,7 +266,7 @@ async fn a_cancelled_subscription_is_read_to_its_end() {
     assert!(subscription.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dropped_subscription_is_cancelled() {
     let (client, mut peer, _network) = connect().await;
     let (subscription, request_id) = subscribe(&client, &mut peer, 10).await;
@@ -309,31 +275,26 @@ async fn a_dropped_subscription_is_cancelled() {
     client.close().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_subscription_ended_by_the_server_reports_the_reason() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(request_id, 0..1).await;
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::QueueNotFound,
-        message: "gone",
-        metadata: vec![],
-    };
-    peer.send(request_id, &refusal).await;
+    peer.error(request_id, ErrorCode::QueueNotFound, &[]).await;
     assert_eq!(peer.expect(Opcode::CancelConsume).await.id(), request_id);
     let batch = subscription.next_batch(10).await.unwrap();
     assert_eq!(batch.len(), 1);
     match subscription.next().await {
         Some(Err(SubscriptionError::Rejected(rejection))) => {
             assert_eq!(rejection.code, ErrorCode::QueueNotFound);
-            assert_eq!(rejection.message, "gone");
+            assert_eq!(rejection.message, REASON);
         }
         other => panic!("{other:?}"),
     }
     assert!(subscription.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unlimited_reader_that_does_not_read_is_cut_off() {
     let (client, mut peer, _network) = connect().await;
     let subscribing = client
@@ -341,10 +302,8 @@ async fn an_unlimited_reader_that_does_not_read_is_cut_off() {
         .subscribe("q")
         .unlimited()
         .buffer_bytes_max(200);
-    let opening = tokio::spawn(subscribing.open());
-    let request_id = peer.expect(Opcode::Consume).await.id();
-    peer.send(request_id, &ConsumeOk { consumer_id: "c" }).await;
-    let mut subscription = opening.await.unwrap().unwrap();
+    let (mut subscription, sent) = peer.open(subscribing).await;
+    let request_id = sent.id();
     peer.deliver(request_id, 0..1).await;
     peer.deliver(request_id, 1..4).await;
     assert_eq!(peer.expect(Opcode::CancelConsume).await.id(), request_id);

@@ -2,24 +2,16 @@
 
 use std::time::Duration;
 
-use tanda_wire::fila::consume::ConsumeOk;
-use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::queue_admin::ListQueuesResult;
-use tanda_wire::fila::{ErrorCode, Opcode};
 use tokio::time::Instant;
 
-use super::{Peer, connect};
-use crate::{Message, OverloadRetry};
+use super::*;
+use crate::OverloadRetry;
 
 /// Answers the next request of this kind with `ChannelFull`.
 async fn refuse(peer: &mut Peer, opcode: Opcode, retry_after_ms: &str) {
-    let sent = peer.expect(opcode).await;
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::ChannelFull,
-        message: "busy",
-        metadata: vec![("retry_after_ms", retry_after_ms)],
-    };
-    peer.send(sent.id(), &refusal).await;
+    let metadata = [("retry_after_ms", retry_after_ms)];
+    peer.reject(opcode, ErrorCode::ChannelFull, &metadata).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -27,7 +19,7 @@ async fn a_rejected_message_is_retried_after_the_requested_delay() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let begun = Instant::now();
-    let sending = tokio::spawn(async move { producer.send(Message::to("q").payload("m")).await });
+    let sending = tokio::spawn(async move { producer.send(message("m")).await });
     refuse(&mut peer, Opcode::Enqueue, "700").await;
     refuse(&mut peer, Opcode::Enqueue, "1").await;
     assert_eq!(peer.confirm().await, [b"m"]);
@@ -43,15 +35,9 @@ async fn all_messages_of_a_rejected_frame_are_retried() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let careful = client.producer().overload_retry(OverloadRetry::off());
-    let first = producer
-        .submit(Message::to("q").payload("0"))
-        .await
-        .unwrap();
-    let second = careful.submit(Message::to("q").payload("1")).await.unwrap();
-    let third = producer
-        .submit(Message::to("q").payload("2"))
-        .await
-        .unwrap();
+    let first = producer.submit(message("0")).await.unwrap();
+    let second = careful.submit(message("1")).await.unwrap();
+    let third = producer.submit(message("2")).await.unwrap();
     refuse(&mut peer, Opcode::Enqueue, "10").await;
     let error = second.await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::ChannelFull));
@@ -82,13 +68,11 @@ async fn other_requests_are_retried_too() {
     let admin = client.admin();
     let listing = tokio::spawn(async move { admin.list_queues().await });
     refuse(&mut peer, Opcode::ListQueues, "10").await;
-    let sent = peer.expect(Opcode::ListQueues).await;
-    peer.send(sent.id(), &ListQueuesResult::default()).await;
+    peer.answer(&ListQueuesResult::default()).await;
     assert_eq!(listing.await.unwrap(), Ok(vec![]));
 
     let opening = tokio::spawn(client.consumer().subscribe("q").open());
     refuse(&mut peer, Opcode::Consume, "10").await;
-    let sent = peer.expect(Opcode::Consume).await;
-    peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
+    peer.answer(&CONSUME_OK).await;
     opening.await.unwrap().unwrap();
 }

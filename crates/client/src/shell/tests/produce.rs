@@ -1,14 +1,9 @@
 //! Sending and batching.
 
-use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueResultWriter};
-use tanda_wire::fila::frame::write_frame;
-use tanda_wire::fila::{ErrorCode, Opcode};
-use tokio::io::AsyncWriteExt;
+use super::*;
+use crate::{MessageId, RequestError};
 
-use super::{connect, id};
-use crate::{Message, MessageId, RequestError};
-
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_message_is_sent_with_all_its_fields() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
@@ -36,32 +31,21 @@ async fn a_message_is_sent_with_all_its_fields() {
     assert_eq!(message.idempotency_key, Some("once"));
     assert_eq!(message.payload, b"content");
 
-    let mut out = Vec::new();
-    write_frame(&mut out, Opcode::EnqueueResult, sent.id(), |out| {
-        let mut writer = EnqueueResultWriter::new(out);
-        writer.push(ErrorCode::Ok, &id(9), true)?;
-        writer.finish();
-        Ok(())
-    })
-    .unwrap();
-    peer.stream.write_all(&out).await.unwrap();
+    let mut result = stored(9..10);
+    result.results[0].duplicate = true;
+    peer.send(sent.id(), &result).await;
     let receipt = sending.await.unwrap().unwrap();
     assert_eq!(receipt.id, MessageId::from_bytes(id(9)));
     assert!(receipt.duplicate);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_that_wait_together_share_a_frame() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let mut confirms = Vec::new();
     for number in 0..5 {
-        confirms.push(
-            producer
-                .submit(Message::to("q").payload(number.to_string()))
-                .await
-                .unwrap(),
-        );
+        confirms.push(producer.submit(message(number)).await.unwrap());
     }
     // On a single-threaded runtime the connection task has not run yet.
     assert_eq!(peer.confirm().await, [b"0", b"1", b"2", b"3", b"4"]);
@@ -70,18 +54,13 @@ async fn messages_that_wait_together_share_a_frame() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_producer_that_does_not_gather_sends_each_alone() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer().batching(false);
     let mut confirms = Vec::new();
     for number in 0..3 {
-        confirms.push(
-            producer
-                .submit(Message::to("q").payload(number.to_string()))
-                .await
-                .unwrap(),
-        );
+        confirms.push(producer.submit(message(number)).await.unwrap());
     }
     for number in ["0", "1", "2"] {
         assert_eq!(peer.confirm().await, [number.as_bytes()]);
@@ -91,28 +70,16 @@ async fn a_producer_that_does_not_gather_sends_each_alone() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_has_a_result_for_each_message_in_order() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let too_long = "x".repeat(65_536);
-    let messages = vec![
-        Message::to("q").payload("0"),
-        Message::to(too_long.as_str()),
-        Message::to("q").payload("1"),
-    ];
+    let messages = vec![message("0"), Message::to(too_long.as_str()), message("1")];
     let sending = tokio::spawn(async move { producer.send_batch(messages).await });
-    let sent = peer.expect(Opcode::Enqueue).await;
-    let mut out = Vec::new();
-    write_frame(&mut out, Opcode::EnqueueResult, sent.id(), |out| {
-        let mut writer = EnqueueResultWriter::new(out);
-        writer.push(ErrorCode::Ok, &id(0), false)?;
-        writer.push(ErrorCode::QueueNotFound, &[0; 16], false)?;
-        writer.finish();
-        Ok(())
-    })
-    .unwrap();
-    peer.stream.write_all(&out).await.unwrap();
+    let mut result = stored(0..2);
+    result.results[1].error_code = ErrorCode::QueueNotFound;
+    peer.answer(&result).await;
     let results = sending.await.unwrap();
     assert_eq!(results.len(), 3);
     assert_eq!(
@@ -126,22 +93,12 @@ async fn a_batch_has_a_result_for_each_message_in_order() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_result_with_the_wrong_item_count_fails_all_items() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let sending = tokio::spawn(async move { producer.send(Message::to("q")).await });
-    let sent = peer.expect(Opcode::Enqueue).await;
-    let mut out = Vec::new();
-    write_frame(&mut out, Opcode::EnqueueResult, sent.id(), |out| {
-        let mut writer = EnqueueResultWriter::new(out);
-        writer.push(ErrorCode::Ok, &id(0), false)?;
-        writer.push(ErrorCode::Ok, &id(1), false)?;
-        writer.finish();
-        Ok(())
-    })
-    .unwrap();
-    peer.stream.write_all(&out).await.unwrap();
+    peer.answer(&stored(0..2)).await;
     let error = sending.await.unwrap().unwrap_err();
     assert!(
         matches!(error, RequestError::InvalidReply { .. }),
@@ -151,14 +108,11 @@ async fn a_result_with_the_wrong_item_count_fails_all_items() {
     assert!(!error.retryable());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_submitted_is_sent_although_the_client_is_dropped() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
-    let confirm = producer
-        .submit(Message::to("q").payload("last"))
-        .await
-        .unwrap();
+    let confirm = producer.submit(message("last")).await.unwrap();
     drop((client, producer));
     assert_eq!(peer.confirm().await, [b"last"]);
     confirm.await.unwrap();

@@ -2,22 +2,15 @@
 
 use std::time::Duration;
 
-use tanda_wire::fila::consume::{Consume, ConsumeOk, Credit};
+use tanda_wire::fila::consume::{Consume, Credit};
 use tanda_wire::fila::control::{Disconnect, Ping};
-use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::queue_admin::ListQueuesResult;
 use tanda_wire::fila::settle::AckResult;
-use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::{Network, connect, connect_with, id};
+use super::*;
 use crate::{
-    Client, ConnectError, ConnectionState, Message, MessageId, ReconnectPolicy, RequestError,
-    SubscriptionError,
+    ConnectError, ConnectionState, MessageId, ReconnectPolicy, RequestError, SubscriptionError,
 };
-
-fn message(payload: &'static str) -> Message {
-    Message::to("q").payload(payload)
-}
 
 #[tokio::test(start_paused = true)]
 async fn a_send_fails_if_its_response_is_lost_and_the_next_succeeds() {
@@ -38,8 +31,7 @@ async fn a_send_fails_if_its_response_is_lost_and_the_next_succeeds() {
 
     // Submitted while disconnected, so it waits.
     let confirm = producer.submit(message("next")).await.unwrap();
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     assert_eq!(peer.confirm().await, [b"next"]);
     confirm.await.unwrap();
 }
@@ -73,8 +65,7 @@ async fn the_listener_hears_each_change_of_state_once() {
     let (client, peer, network) = connect_with(builder).await;
     network.refuse();
     drop(peer);
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     let producer = client.producer();
     tokio::join!(producer.send(message("m")), peer.confirm())
         .0
@@ -114,8 +105,7 @@ async fn resending_requires_an_idempotency_key_and_opting_in() {
     drop(peer);
     assert!(without_key.await.unwrap_err().outcome_unknown());
     assert!(not_asked.await.unwrap_err().outcome_unknown());
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     assert_eq!(peer.confirm().await, [b"with key"]);
     with_key.await.unwrap();
 }
@@ -130,20 +120,18 @@ async fn reads_are_retried_and_changes_are_not() {
     peer.expect(Opcode::DeleteQueue).await;
     drop(peer);
     assert!(writing.await.unwrap().unwrap_err().outcome_unknown());
-    let mut peer = network.peer();
-    peer.accept().await;
-    let sent = peer.expect(Opcode::ListQueues).await;
-    peer.send(sent.id(), &ListQueuesResult::default()).await;
+    let mut peer = network.accepted().await;
+    peer.answer(&ListQueuesResult::default()).await;
     assert_eq!(reading.await.unwrap(), Ok(vec![]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_is_reopened_with_its_remaining_credit() {
     let (client, mut peer, network) = connect().await;
-    let opening = tokio::spawn(client.consumer().subscribe("q").prefetch(10).open());
-    let first_id = peer.expect(Opcode::Consume).await.id();
-    peer.send(first_id, &ConsumeOk { consumer_id: "c" }).await;
-    let mut subscription = opening.await.unwrap().unwrap();
+    let (mut subscription, sent) = peer
+        .open(client.consumer().subscribe("q").prefetch(10))
+        .await;
+    let first_id = sent.id();
     peer.deliver(first_id, 0..4).await;
     let mut held = Vec::new();
     for _ in 0..4 {
@@ -152,15 +140,14 @@ async fn a_subscription_is_reopened_with_its_remaining_credit() {
     drop(held.pop());
     drop(peer);
 
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     let sent = peer.expect(Opcode::Consume).await;
     let request = Consume::decode(&sent.body).unwrap();
     // Three are unsettled.
     assert_eq!((request.queue, request.credit), ("q", 7));
     // Credit released before the subscription reopens is granted afterwards.
     drop(held);
-    peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
+    peer.send(sent.id(), &CONSUME_OK).await;
     let credit = peer.expect(Opcode::Credit).await;
     assert_eq!(credit.id(), sent.id());
     assert_eq!(Credit::decode(&credit.body).unwrap().additional_credit, 3);
@@ -171,20 +158,11 @@ async fn a_subscription_is_reopened_with_its_remaining_credit() {
 #[tokio::test(start_paused = true)]
 async fn a_subscription_that_is_refused_after_a_reconnect_ends() {
     let (client, mut peer, network) = connect().await;
-    let opening = tokio::spawn(client.consumer().subscribe("q").open());
-    let id = peer.expect(Opcode::Consume).await.id();
-    peer.send(id, &ConsumeOk { consumer_id: "c" }).await;
-    let mut subscription = opening.await.unwrap().unwrap();
+    let (mut subscription, _) = peer.open(client.consumer().subscribe("q")).await;
     drop(peer);
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     let id = peer.expect(Opcode::Consume).await.id();
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::QueueNotFound,
-        message: "gone",
-        metadata: vec![],
-    };
-    peer.send(id, &refusal).await;
+    peer.error(id, ErrorCode::QueueNotFound, &[]).await;
     match subscription.next().await {
         Some(Err(SubscriptionError::Rejected(rejection))) => {
             assert_eq!(rejection.code, ErrorCode::QueueNotFound);
@@ -227,8 +205,7 @@ async fn requests_wait_for_a_connection_but_not_for_ever() {
     assert!(producer.send(message("refused")).await.is_err());
     assert_eq!(begun.elapsed(), Duration::ZERO);
 
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     // The client accepts requests only after it has processed the handshake response.
     peer.send(0x8000_0001, &Ping {}).await;
     peer.expect(Opcode::Pong).await;
@@ -241,10 +218,7 @@ async fn requests_wait_for_a_connection_but_not_for_ever() {
 async fn the_client_gives_up_after_the_maximum_attempts() {
     let policy = ReconnectPolicy::default().attempts_max(2);
     let (client, mut peer, network) = connect_with(Client::builder().reconnect(policy)).await;
-    let opening = tokio::spawn(client.consumer().subscribe("q").open());
-    let id = peer.expect(Opcode::Consume).await.id();
-    peer.send(id, &ConsumeOk { consumer_id: "c" }).await;
-    let mut subscription = opening.await.unwrap().unwrap();
+    let (mut subscription, _) = peer.open(client.consumer().subscribe("q")).await;
     drop(peer);
     network.refuse();
     network.refuse();
@@ -263,19 +237,14 @@ async fn a_revoked_key_closes_the_client_with_the_reason() {
     let producer = client.producer();
     let confirm = producer.submit(message("m")).await.unwrap();
     peer.expect(Opcode::Enqueue).await;
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::Unauthorized,
-        message: "revoked",
-        metadata: vec![],
-    };
-    peer.send(0, &refusal).await;
+    peer.error(0, ErrorCode::Unauthorized, &[]).await;
     drop(peer);
     let error = confirm.await.unwrap_err();
     assert!(error.outcome_unknown());
-    assert!(error.to_string().contains("revoked"), "{error}");
+    assert!(error.to_string().contains(REASON), "{error}");
     let mut peer = network.peer();
     peer.expect(Opcode::Handshake).await;
-    peer.send(0, &refusal).await;
+    peer.error(0, ErrorCode::Unauthorized, &[]).await;
     let error = producer.send(message("late")).await.unwrap_err();
     assert!(
         matches!(error, RequestError::ConnectionLost { .. }),
@@ -290,10 +259,7 @@ async fn a_revoked_key_closes_the_client_with_the_reason() {
 async fn a_client_that_never_reconnects_ends_with_its_connection() {
     let builder = Client::builder().reconnect(ReconnectPolicy::never());
     let (client, mut peer, _network) = connect_with(builder).await;
-    let opening = tokio::spawn(client.consumer().subscribe("q").open());
-    let id = peer.expect(Opcode::Consume).await.id();
-    peer.send(id, &ConsumeOk { consumer_id: "c" }).await;
-    let mut subscription = opening.await.unwrap().unwrap();
+    let (mut subscription, _) = peer.open(client.consumer().subscribe("q")).await;
     drop(peer);
     assert!(matches!(
         subscription.next().await,
@@ -327,8 +293,7 @@ async fn no_requests_are_sent_after_a_server_disconnect() {
     peer.expect(Opcode::Pong).await;
     let confirm = producer.submit(message("m")).await.unwrap();
     drop(peer);
-    let mut peer = network.peer();
-    peer.accept().await;
+    let mut peer = network.accepted().await;
     assert_eq!(peer.confirm().await, [b"m"]);
     confirm.await.unwrap();
 }
@@ -342,12 +307,7 @@ async fn closing_waits_for_in_flight_requests() {
     let sent = peer.expect(Opcode::Enqueue).await;
     peer.expect(Opcode::Disconnect).await;
     assert!(!closing.is_finished());
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::QueueNotFound,
-        message: "",
-        metadata: vec![],
-    };
-    peer.send(sent.id(), &refusal).await;
+    peer.error(sent.id(), ErrorCode::QueueNotFound, &[]).await;
     assert_eq!(
         confirm.await.unwrap_err().code(),
         Some(ErrorCode::QueueNotFound)
@@ -372,14 +332,9 @@ async fn a_failed_first_connection_reports_the_reason() {
     let mut peer = network.peer();
     let connecting = tokio::spawn(Client::builder().connect_through(dial));
     peer.expect(Opcode::Handshake).await;
-    let refusal = ErrorFrame {
-        error_code: ErrorCode::Unauthorized,
-        message: "no key",
-        metadata: vec![],
-    };
-    peer.send(0, &refusal).await;
+    peer.error(0, ErrorCode::Unauthorized, &[]).await;
     let error = connecting.await.unwrap().unwrap_err();
-    assert!(error.to_string().contains("no key"), "{error}");
+    assert!(error.to_string().contains(REASON), "{error}");
     assert!(!error.retryable());
 
     let (network, dial) = Network::new();

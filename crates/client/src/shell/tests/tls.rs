@@ -1,6 +1,7 @@
 //! TLS connections: server verification and client certificates.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio::io::AsyncReadExt;
@@ -14,7 +15,15 @@ use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
 use super::{Peer, handshake_ok};
-use crate::{Client, ConnectError, Tls, TlsError, TlsProblem};
+use crate::{Client, ClientBuilder, ConnectError, Tls, TlsError, TlsProblem};
+
+/// Real sockets need the real clock, so no time limit may be near.
+fn client_builder() -> ClientBuilder {
+    let limit = Duration::from_mins(2);
+    Client::builder()
+        .connect_timeout(limit)
+        .failover_wait(limit)
+}
 
 /// A test CA that issues PEM certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -89,7 +98,7 @@ impl Server {
 
     /// Connects a client with these settings and returns the result.
     async fn meet(&self, tls: Tls) -> Result<(), ConnectError> {
-        let builder = Client::builder().address(self.address()).tls(tls);
+        let builder = client_builder().address(self.address()).tls(tls);
         let (client, peer) = tokio::join!(builder.connect(), self.accept());
         let client = client?;
         assert!(peer.is_some(), "connected to nobody");
@@ -153,7 +162,7 @@ async fn a_server_without_tls_is_detected() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let tls = Tls::builder().ca_pem(Authority::new().pem()).build();
-    let builder = Client::builder().address(address).tls(tls.unwrap());
+    let builder = client_builder().address(address).tls(tls.unwrap());
     let answering = async {
         let (stream, _) = listener.accept().await.unwrap();
         // A Fila server's plain-text response to bytes that are not a handshake.
@@ -201,7 +210,7 @@ fn secrets_are_not_shown() {
     let builder = Tls::builder()
         .identity_pem(certificate, key)
         .ca_pem(authority.pem());
-    let client = Client::builder()
+    let client = client_builder()
         .api_key("secret-key")
         .tls(builder.clone().build().unwrap());
     let shown = format!("{builder:?} {client:?}");
@@ -218,7 +227,7 @@ async fn the_target_of_a_redirect_is_verified_too() {
     let impostor = Server::start(&Authority::new(), "127.0.0.1", None).await;
     let leader = Server::start(&authority, "127.0.0.1", None).await;
     let tls = Tls::builder().ca_pem(authority.pem()).build().unwrap();
-    let builder = Client::builder().address(follower.address()).tls(tls);
+    let builder = client_builder().address(follower.address()).tls(tls);
     let (client, peer) = tokio::join!(builder.connect(), follower.accept());
     let (client, mut peer) = (client.unwrap(), peer.unwrap());
     let subscribe = client.consumer().subscribe("q").open();

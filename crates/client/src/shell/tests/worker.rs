@@ -4,19 +4,18 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tanda_wire::fila::consume::{Consume, ConsumeOk};
+use tanda_wire::fila::REQUEUE_ERROR;
+use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Pong;
-use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::settle::{
     ExtendBatch, ExtendItemResult, ExtendLeaseResult, NackBatch, NackResult,
 };
-use tanda_wire::fila::{ErrorCode, Opcode, REQUEUE_ERROR};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::consume::answer_acks;
-use super::{Peer, Sent, connect, id};
+use super::*;
 use crate::{Delivery, Worker, WorkerError};
 
 const LEASE_MS: u64 = 3_000;
@@ -47,7 +46,7 @@ impl TestWorker {
         let task = tokio::spawn(worker.run_until(async { drop(stopped.await) }, handler));
         let sent = peer.expect(Opcode::Consume).await;
         assert_eq!(Consume::decode(&sent.body).unwrap().credit, credit);
-        peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
+        peer.send(sent.id(), &CONSUME_OK).await;
         peer.lease(sent.id(), 0..credit as usize, LEASE_MS).await;
         Self {
             peer,
@@ -223,12 +222,10 @@ async fn a_shutdown_that_times_out_cancels_the_handler_and_requeues() {
 async fn an_ended_subscription_is_returned_after_the_handlers_finish() {
     let mut worker = TestWorker::start(1, |it| it).await;
     let finish = worker.handler().await;
-    let error = ErrorFrame {
-        error_code: ErrorCode::QueueNotFound,
-        message: "deleted",
-        metadata: vec![],
-    };
-    worker.peer.send(worker.subscription, &error).await;
+    worker
+        .peer
+        .error(worker.subscription, ErrorCode::QueueNotFound, &[])
+        .await;
     worker.peer.expect(Opcode::CancelConsume).await;
     worker.answer_renewals(ErrorCode::Ok).await;
     finish.send(Ok(())).unwrap();

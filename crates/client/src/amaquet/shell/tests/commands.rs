@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn responses_are_matched_to_requests_in_any_order() {
     let (client, mut peer, _network) = connected().await;
     let get = client.values();
@@ -20,7 +20,7 @@ async fn responses_are_matched_to_requests_in_any_order() {
     assert_eq!(b.value.as_str(), Some(r#"{"n":18446744073709551615}"#));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rejections_carry_the_server_error() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.run(Command::new("counter.add")), async {
@@ -35,7 +35,7 @@ async fn rejections_carry_the_server_error() {
     assert_eq!(error.to_string(), "NEW_CODE: later (try again in 30 ms)");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dropping_the_future_cancels_the_command() {
     let (client, mut peer, _network) = connected().await;
     let lists = client.lists();
@@ -61,7 +61,7 @@ async fn dropping_the_future_cancels_the_command() {
     assert_eq!(pong, Ok(()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cancelled_command_reports_its_outcome() {
     let (client, mut peer, _network) = connected().await;
     let command = Command::new("list.pop").arg("key", "jobs");
@@ -80,7 +80,7 @@ async fn a_cancelled_command_reports_its_outcome() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_over_the_servers_limit_is_not_sent() {
     let (client, mut peer, _network) = connected().await;
     let error = client
@@ -103,7 +103,7 @@ async fn a_request_over_the_servers_limit_is_not_sent() {
     assert!(peer.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_reads_are_retried_after_a_disconnect() {
     let (client, mut peer, network) = connected_with(eager()).await;
     let (read, write, ()) = tokio::join!(
@@ -125,7 +125,7 @@ async fn only_reads_are_retried_after_a_disconnect() {
     assert!(error.outcome_unknown() && error.retryable(), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unsolicited_response_closes_the_connection() {
     let builder = AmaquetClient::builder().reconnect(ReconnectPolicy::never());
     let (client, mut peer, _network) = connected_with(builder).await;
@@ -139,7 +139,7 @@ async fn an_unsolicited_response_closes_the_connection() {
     assert!(!error.outcome_unknown(), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn results_of_the_wrong_shape_are_rejected() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.counters().add("n", 1), async {
@@ -149,7 +149,7 @@ async fn results_of_the_wrong_shape_are_rejected() {
     assert!(matches!(error, Err(RequestError::InvalidReply { .. })));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frames_may_come_byte_by_byte() {
     let (client, mut peer, _network) = connected().await;
     let (pong, ()) = tokio::join!(client.run(Command::new("server.ping")), async {

@@ -14,7 +14,7 @@ async fn fails(
     client.unwrap_err()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_greeting_identifies_the_server() {
     let (client, ..) = connected_with(AmaquetClient::builder().server_key(node_key())).await;
     let hello = client.server().unwrap();
@@ -26,7 +26,7 @@ async fn the_greeting_identifies_the_server() {
     assert_eq!(client.login(), None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wrong_key_or_signature_fails_before_the_api_key_is_sent() {
     let other = AmaquetClient::builder()
         .server_key([1; 32])
@@ -56,7 +56,7 @@ async fn a_wrong_key_or_signature_fails_before_the_api_key_is_sent() {
     assert!(matches!(error, ConnectError::NotGenuine { .. }), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_api_key_is_sent_if_configured() {
     let (network, dial) = Network::new();
     let mut peer = Peer::new(network.accept());
@@ -100,7 +100,7 @@ async fn the_api_key_is_sent_if_configured() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_with_another_protocol_is_reported() {
     let error = fails(
         AmaquetClient::builder(),

@@ -35,7 +35,7 @@ impl Peer {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn events_count_server_and_client_drops() {
     let (client, mut peer, _network) = connected().await;
     let (mut events, id) = subscribed(&client, &mut peer, 2).await;
@@ -61,7 +61,7 @@ async fn events_count_server_and_client_drops() {
     assert_eq!(left.payload, r#"{"key":"bus","channel":"a.*"}"#);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn subscribing_to_the_same_channel_replaces_the_subscription() {
     let (client, mut peer, _network) = connected().await;
     let (mut first, _) = subscribed(&client, &mut peer, 1).await;
@@ -75,7 +75,7 @@ async fn subscribing_to_the_same_channel_replaces_the_subscription() {
     peer.settle(&client).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rejected_subscription_is_not_registered() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.subscribe("bus", "a"), async {
@@ -86,7 +86,7 @@ async fn a_rejected_subscription_is_not_registered() {
     peer.settle(&client).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_server_can_end_a_subscription() {
     let (client, mut peer, _network) = connected().await;
     let (mut events, id) = subscribed(&client, &mut peer, 1).await;
@@ -106,7 +106,7 @@ async fn the_server_can_end_a_subscription() {
     assert_eq!(events.next().await, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn subscriptions_are_restored_after_a_reconnect() {
     let (client, mut peer, network) = connected_with(eager()).await;
     let (mut events, _) = subscribed(&client, &mut peer, 4).await;

@@ -261,11 +261,7 @@ async fn the_client_disconnects_from_a_silent_server() {
     let (network, dial) = Network::new();
     let mut peer = network.fire_peer();
     let answering = async {
-        let mut preamble = [0; 4];
-        tokio::io::AsyncReadExt::read_exact(&mut peer.stream, &mut preamble)
-            .await
-            .unwrap();
-        let sent = peer.expect(Op::Hello).await;
+        let sent = peer.hello().await;
         assert!(matches!(sent.header(), ToServer::Hello(hello) if hello.heartbeat == 4));
         let welcome = Welcome {
             ver: 1,

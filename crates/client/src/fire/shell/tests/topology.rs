@@ -141,11 +141,7 @@ async fn a_wrong_password_is_rejected_and_not_retried() {
     let (network, dial) = Network::new();
     let mut peer = network.fire_peer();
     let refusing = async {
-        let mut preamble = [0; 4];
-        tokio::io::AsyncReadExt::read_exact(&mut peer.stream, &mut preamble)
-            .await
-            .unwrap();
-        let sent = peer.expect(Op::Hello).await;
+        let sent = peer.hello().await;
         let ToServer::Hello(hello) = sent.header() else {
             panic!("{sent:?}")
         };
