@@ -144,8 +144,9 @@ def test_extension_prevents_redelivery(fila, broker, name):
 
 
 def test_lost_lease_is_reported(fila, broker, name):
-    fila.fill(fila.create(name, visibility_timeout_ms=300, max_attempts=1), [b"x"])
+    fila.fill(fila.create(name, max_attempts=1), [b"x"])
     delivery = fila.subscribe(name).next()
+    fila.settle("extend", delivery, by_ms=1).ok()
     broker.wait_for(f"{name}.dlq", depth=1)
     fila.settle("extend", delivery, by_ms=1000).error("server", Code.MESSAGE_NOT_FOUND)
     fila.settle("nack", delivery, error="late").error("server", Code.MESSAGE_NOT_FOUND)

@@ -71,7 +71,7 @@ def test_repeated_nack_precedes_the_new_subscription(
     first = fila.subscribe(name)
     stale = first.next()
     fila_proxy.drops_replies = True
-    nack = fila.settle("nack", stale, error="failed", retry_after_ms=1000)
+    nack = fila.settle("nack", stale, error="failed", retry_after_ms=3000)
     broker.wait_for(name, delayed=1)
     fila_proxy.take_down()
     broker.wait_for(name, delayed=0)

@@ -126,7 +126,7 @@ func TestWorkerCancelsAHandlerWhoseRenewalHasNoAnswer(t *testing.T) {
 		switch f.Op {
 		case filawire.Consume:
 			reply(f.Op.Reply(), "consumer")
-			reply(filawire.Delivery, deliveries(1, 600*time.Millisecond))
+			reply(filawire.Delivery, deliveries(1, 2*time.Second))
 		case filawire.Ack, filawire.Nack:
 			t.Error("the worker settled a lost lease")
 		}

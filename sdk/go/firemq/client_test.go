@@ -149,7 +149,7 @@ func TestPausedResendDoesNotBlockTheReconnect(t *testing.T) {
 	<-states
 	select {
 	case <-states:
-	case <-time.After(3 * time.Second):
+	case <-time.After(time.Minute):
 	}
 	if _, err := client.PurgeQueue(t.Context(), "q"); err != nil {
 		t.Fatalf("a request during the pause gave %v", err)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -27,6 +28,7 @@ func feed(t *testing.T, s *session, op firewire.Op, e event) {
 	}
 }
 
+// tryPublish needs the clock of synctest, on which only a blocked publish reaches the deadline.
 func tryPublish(s *session) (*Confirmation, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
@@ -35,39 +37,43 @@ func tryPublish(s *session) (*Confirmation, error) {
 }
 
 func TestEachPublishGetsItsOwnResult(t *testing.T) {
-	s := newSession(1<<20, 10, slog.Default())
-	var sent [4]*Confirmation
-	for i := range sent {
-		sent[i], _ = tryPublish(s)
-	}
-	feed(t, s, firewire.Return, event{Seq: 2, Code: NoRoute})
-	feed(t, s, firewire.Confirm, event{Seq: 3, Nack: true, Code: ResourceError})
-	feed(t, s, firewire.Confirm, event{Seq: 99, Nack: true})
-	feed(t, s, firewire.Confirm, event{Upto: 2})
-	s.fail(io.EOF)
-	for i, want := range [][]error{{nil}, {ErrUnroutable, NoRoute}, {ErrNacked, ResourceError}, {tanda.ErrOutcomeUnknown}} {
-		for _, target := range want {
-			if err := sent[i].Wait(t.Context()); !errors.Is(err, target) {
-				t.Errorf("publish %d gave %v, want %v", i+1, err, target)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(1<<20, 10, slog.Default())
+		var sent [4]*Confirmation
+		for i := range sent {
+			sent[i], _ = tryPublish(s)
+		}
+		feed(t, s, firewire.Return, event{Seq: 2, Code: NoRoute})
+		feed(t, s, firewire.Confirm, event{Seq: 3, Nack: true, Code: ResourceError})
+		feed(t, s, firewire.Confirm, event{Seq: 99, Nack: true})
+		feed(t, s, firewire.Confirm, event{Upto: 2})
+		s.fail(io.EOF)
+		for i, want := range [][]error{{nil}, {ErrUnroutable, NoRoute}, {ErrNacked, ResourceError}, {tanda.ErrOutcomeUnknown}} {
+			for _, target := range want {
+				if err := sent[i].Wait(t.Context()); !errors.Is(err, target) {
+					t.Errorf("publish %d gave %v, want %v", i+1, err, target)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestPublishesWaitForRoomAndDuringAPause(t *testing.T) {
-	s := newSession(1<<20, 1, slog.Default())
-	expect := func(when string, want error) {
-		if _, err := tryPublish(s); err != want {
-			t.Fatalf("%s: error %v, want %v", when, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(1<<20, 1, slog.Default())
+		expect := func(when string, want error) {
+			if _, err := tryPublish(s); err != want {
+				t.Fatalf("%s: error %v, want %v", when, err, want)
+			}
 		}
-	}
-	expect("at first", nil)
-	expect("at the limit", context.DeadlineExceeded)
-	feed(t, s, firewire.Confirm, event{Seq: 1, Nack: true})
-	feed(t, s, firewire.Flow, event{Pause: true})
-	expect("during a pause", context.DeadlineExceeded)
-	feed(t, s, firewire.Flow, event{})
-	expect("afterwards", nil)
+		expect("at first", nil)
+		expect("at the limit", context.DeadlineExceeded)
+		feed(t, s, firewire.Confirm, event{Seq: 1, Nack: true})
+		feed(t, s, firewire.Flow, event{Pause: true})
+		expect("during a pause", context.DeadlineExceeded)
+		feed(t, s, firewire.Flow, event{})
+		expect("afterwards", nil)
+	})
 }
 
 func TestDeletionsCascadeInTheTopology(t *testing.T) {

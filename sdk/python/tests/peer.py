@@ -4,10 +4,21 @@ import json
 import socket
 import struct
 import threading
+import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgpack
+
+# Only a failing test waits this long. It is below the clients' default request timeout.
+TIMEOUT = 20
+
+
+def until(condition):
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline, "the condition never held"
+        time.sleep(0.01)
 
 
 def vectors(protocol, kind):
@@ -32,7 +43,7 @@ class Connection:
     """The broker's end of a connection."""
 
     def __init__(self, sock):
-        sock.settimeout(10)
+        sock.settimeout(TIMEOUT)
         self.send = sock.sendall
         self.input = sock.makefile("rb")
 
@@ -76,7 +87,7 @@ def peer(*scripts):
                     script(connection)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(10)
+        listener.settimeout(TIMEOUT)
         thread = threading.Thread(target=serve)
         thread.start()
         try:

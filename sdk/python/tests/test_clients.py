@@ -9,7 +9,7 @@ import threading
 import time
 
 import pytest
-from peer import fila_frame, fire_frame, peer
+from peer import TIMEOUT, fila_frame, fire_frame, peer, until
 from websockets.sync.server import serve
 
 import tanda
@@ -95,7 +95,7 @@ def test_a_silent_peer_is_left():
         next(connection.fila())
         connection.input.read()
 
-    with peer(script) as address, fila.Client(address, keepalive=0.1, reconnect=False) as client:
+    with peer(script) as address, fila.Client(address, keepalive=1, reconnect=False) as client:
         with pytest.raises(tanda.ConnectionLostError, match="silent"):
             client.producer.send(JOB)
         assert client.state == tanda.State.CLOSED
@@ -138,13 +138,15 @@ def test_close_finishes_submitted_messages():
 
 
 def test_close_fails_what_the_deadline_leaves_unconfirmed():
-    with peer(ignore_fire) as address:
+    seen = []
+    with peer(lambda it: seen.extend(it.fire())) as address:
         client = firemq.Client(f"fire://{address}", max_in_flight=2)
         futures = [client.submit(firemq.Message("jobs", b"")) for _ in range(4)]
         finished = []
         futures[0].add_done_callback(finished.append)
         with pytest.raises(TimeoutError):
             futures[0].result(0.01)
+        until(lambda: len(seen) == 2)
         client.close(timeout=0.2)
     futures[1].add_done_callback(finished.append)
     assert finished == futures[:2]
@@ -174,13 +176,12 @@ def test_a_blocking_handler_keeps_its_lease():
     seen = []
 
     def handle(_):
-        while [op for op, _ in seen].count(Op.EXTEND_LEASE) < 3:
-            time.sleep(0.01)
+        until(lambda: [op for op, _ in seen].count(Op.EXTEND_LEASE) >= 3)
         started.wait()
         worker.stop()
 
     started = threading.Event()
-    with peer(broker(seen, lease_ms=600)) as address, fila.Client(address) as client:
+    with peer(broker(seen, lease_ms=3000)) as address, fila.Client(address) as client:
         worker = client.consumer.work("jobs", handle)
         started.set()
         worker.wait()
@@ -190,11 +191,11 @@ def test_a_blocking_handler_keeps_its_lease():
 def test_a_lost_lease_cancels_the_handler_without_settling():
     seen, cancelled = [], threading.Event()
     with (
-        peer(broker(seen, lease_ms=900, extension_code=2)) as address,
+        peer(broker(seen, lease_ms=3000, extension_code=2)) as address,
         fila.Client(address) as client,
     ):
-        client.consumer.work("jobs", lambda it: it.cancelled.wait(5) and cancelled.set())
-        assert cancelled.wait(5)
+        client.consumer.work("jobs", lambda it: it.cancelled.wait(TIMEOUT) and cancelled.set())
+        assert cancelled.wait(TIMEOUT)
     assert not {Op.ACK, Op.NACK} & {op for op, _ in seen}
 
 
@@ -210,7 +211,7 @@ def test_a_failing_handler_nacks(error):
 
     with peer(broker(seen)) as address, fila.Client(address) as client:
         client.consumer.work("jobs", handle)
-        assert called.wait(5)
+        assert called.wait(TIMEOUT)
     assert [op for op, _ in seen if op in (Op.ACK, Op.NACK)] == [Op.NACK]
 
 
@@ -222,7 +223,7 @@ def test_ctrl_c_lets_a_running_handler_finish():
         waiting.wait()
         time.sleep(0.05)
         signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
-        time.sleep(0.1)
+        until(lambda: Op.CANCEL_CONSUME in [op for op, _ in seen])
 
     with (
         peer(broker(seen)) as address,
@@ -250,7 +251,7 @@ def test_an_async_client_leaves_no_task():
         await client.consumer.work("jobs", handle, grace=0.01)
         unconfirmed = await client.producer.submit(JOB)
         await started.wait()
-        await client.close(timeout=0.05)
+        await client.close(timeout=1)
         assert asyncio.all_tasks() == {asyncio.current_task()}
         assert unconfirmed.exception().outcome_unknown
 
@@ -281,7 +282,7 @@ def test_firemq_restores_in_order_and_follows_a_new_name():
             queue = client.temporary_queue()
             client.declare_exchange("events")
             client.bind("events", queue)
-            delivery = client.subscribe(queue).receive(5)
+            delivery = client.subscribe(queue).receive(TIMEOUT)
         assert delivery.body == b"hi"
         with pytest.raises(tanda.StaleDeliveryError):
             delivery.ack()
@@ -306,7 +307,7 @@ def test_a_multiple_ack_settles_once_and_returns_credit():
 
     with peer(script) as address, firemq.Client(f"fire://{address}") as client:
         subscription = client.subscribe("jobs", prefetch=4)
-        first, second = subscription.receive(5), subscription.receive(5)
+        first, second = subscription.receive(TIMEOUT), subscription.receive(TIMEOUT)
         assert subscription.receive(0) is None
         second.ack(multiple=True)
         first.nack()
@@ -331,7 +332,7 @@ def test_a_websocket_login_keeps_the_password_out_of_logs(caplog):
         with pytest.raises(tanda.ServerError, match="403") as refusal:
             firemq.Client(f"ws://bob:s3cret@127.0.0.1:{server.socket.getsockname()[1]}")
     for other in set(threading.enumerate()) - {threading.current_thread()}:
-        other.join(5)
+        other.join(TIMEOUT)
     assert "s3cret" not in repr(refusal.value)
     assert not [it for it in caplog.records if "websocket" in it.name]
 

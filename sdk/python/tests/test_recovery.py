@@ -2,19 +2,35 @@
 
 import struct
 import threading
-import time
 
 import pytest
-from peer import fila_frame, fire_frame, peer
+from peer import TIMEOUT, fila_frame, fire_frame, peer
 from test_clients import broker, error_body, ignore_fire
 
 import tanda
 from tanda import fila, firemq
+from tanda._supervisor import Supervisor
 from tanda.fila._wire import ErrorCode, Op
 from tanda.firemq._wire import Op as FireOp
 
 NOTE = firemq.Message("notes", b"x")
 WAIT = 0.5
+
+
+@pytest.fixture
+def failed_waits(monkeypatch):
+    """Record each wait for a connection that has run out."""
+    errors, original = [], Supervisor.wait
+
+    async def wait(*arguments):
+        try:
+            return await original(*arguments)
+        except tanda.ConnectionLostError as error:
+            errors.append(error)
+            raise
+
+    monkeypatch.setattr(Supervisor, "wait", wait)
+    return errors
 
 
 def hang_up_fila(connection):
@@ -25,33 +41,33 @@ def hang_up_fire(connection):
     next(connection.fire())
 
 
-def test_a_fila_call_waits_once_for_a_connection():
+def test_a_fila_call_waits_once_for_a_connection(failed_waits):
     with (
         peer(hang_up_fila) as address,
-        fila.Client(address, reconnect_wait=2 * WAIT) as client,
+        fila.Client(address, reconnect_wait=WAIT) as client,
     ):
         with pytest.raises(tanda.ConnectionLostError):
             client.producer.send(fila.Message("jobs", b""))
-        start = time.monotonic()
+        failed_waits.clear()
         with pytest.raises(tanda.ConnectionLostError, match="still reconnecting"):
             client.admin.list_queues()
-        assert time.monotonic() - start < 3.8 * WAIT
+        assert len(failed_waits) == 1
 
 
 @pytest.mark.parametrize("batch", [True, False])
-def test_firemq_messages_share_one_wait_for_a_connection(batch):
+def test_firemq_messages_share_one_wait_for_a_connection(batch, failed_waits):
     with (
         peer(hang_up_fire) as address,
         firemq.Client(f"fire://{address}", reconnect_wait=WAIT) as client,
     ):
         with pytest.raises(tanda.ConnectionLostError):
             client.publish(NOTE)
-        start = time.monotonic()
+        failed_waits.clear()
         if batch:
             errors = client.publish_batch([NOTE] * 6)
         else:
             errors = [it.exception() for it in [client.submit(NOTE) for _ in range(6)]]
-        assert time.monotonic() - start < 4 * WAIT
+        assert 1 <= len(failed_waits) < 4
     assert [(it.retryable, it.outcome_unknown) for it in errors] == [(True, False)] * 6
 
 
@@ -71,15 +87,17 @@ def test_a_subscription_outlasts_redirects():
                 refusals = (refusals or 0) + 1
 
     with peer(redirect) as address, fila.Client(address, reconnect_wait=0.05) as client:
-        assert client.consumer.subscribe("jobs").receive(5)
+        assert client.consumer.subscribe("jobs").receive(TIMEOUT)
 
 
 def test_an_unanswered_renewal_cancels_the_handler_when_the_lease_ends():
     cancelled = threading.Event()
-    with peer(broker([], lease_ms=600, extension_code=None)) as address:
+    with peer(broker([], lease_ms=2000, extension_code=None)) as address:
         client = fila.Client(address)
-        client.consumer.work("jobs", lambda it: it.cancelled.wait(3) and cancelled.set(), grace=0)
-        was_cancelled = cancelled.wait(2)
+        client.consumer.work(
+            "jobs", lambda it: it.cancelled.wait(TIMEOUT) and cancelled.set(), grace=0
+        )
+        was_cancelled = cancelled.wait(TIMEOUT)
         client.close(timeout=0)
     assert was_cancelled
 
@@ -97,7 +115,7 @@ def test_acks_in_batches_above_half_the_prefetch_do_not_stall():
     with peer(script) as address, firemq.Client(f"fire://{address}") as client:
         subscription = client.subscribe("jobs", prefetch=10)
         for _ in range(3):
-            batch = [subscription.receive(2) for _ in range(8)]
+            batch = [subscription.receive(TIMEOUT) for _ in range(8)]
             assert all(batch)
             batch[-1].ack(multiple=True)
 

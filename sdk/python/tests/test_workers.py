@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from peer import peer
+from peer import TIMEOUT, peer
 from test_clients import broker, ignore_fila
 from test_recovery import hang_up_fila
 
@@ -92,7 +92,7 @@ def test_a_blocking_worker_nacks_unfinished_work(handler: Callable[[object], obj
     seen, called = [], threading.Event()
     with peer(broker(seen)) as address, fila.Client(address) as client:
         client.consumer.work("jobs", lambda it: called.set() or handler(it))
-        assert called.wait(10)
+        assert called.wait(TIMEOUT)
     assert b"Error" in nack_of(seen)
 
 

@@ -15,7 +15,7 @@ const frame = (protocol, name) => unhex(FRAMES[protocol].find((each) => each.nam
 async function openFila(keepaliveMs = 0) {
   const socket = fakeSocket();
   const connection = new FilaConnection("peer");
-  const opening = connection.open(socket.dial, { connectTimeoutMs: 1000, keepaliveMs }, signal);
+  const opening = connection.open(socket.dial, { connectTimeoutMs: 60_000, keepaliveMs }, signal);
   await turn();
   connection.receiveBytes(frame("fila", "handshake accepted"));
   await opening;
@@ -26,7 +26,7 @@ async function openFire(greeting = frame("firemq", "welcome")) {
   const socket = fakeSocket();
   const errors = [];
   const onError = (error) => errors.push(error.code);
-  const settings = { hello: {}, connectTimeoutMs: 1000, maxInFlight: 2, onFlow() {}, onError };
+  const settings = { hello: {}, connectTimeoutMs: 60_000, maxInFlight: 2, onFlow() {}, onError };
   const connection = new FireConnection("peer", settings);
   const opening = connection.open(socket.dial, signal);
   await turn();

@@ -1,11 +1,28 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
 import { checkHandler, Worker } from "../dist/esm/fila/worker.js";
 import { turn } from "./support.js";
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Stops the timers and the clock of leases. Returns a function that advances them, step by step. */
+function pauseClock(t) {
+  let now = 0;
+  t.mock.timers.enable({ apis: ["setInterval", "setTimeout"] });
+  t.mock.method(performance, "now", () => now);
+  return async (...stepsMs) => {
+    for (const ms of stepsMs) {
+      await turn();
+      now += ms;
+      t.mock.timers.tick(ms);
+    }
+    await turn();
+  };
+}
 
 /** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
 function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => {})) {
@@ -34,26 +51,26 @@ test("returning acks, throwing nacks, and the handler's own settlement stands", 
   assert.deepEqual(log.sort(), ["ack a", "nack b: broken", "nack c: later"]);
 });
 
-test("stopping requeues a message that waits for a slot", async () => {
+test("stopping requeues a message that waits for a slot", async (t) => {
+  const advance = pauseClock(t);
   const { log, worker } = start(() => sleep(20), "ab");
   await turn();
-  await worker.stop();
+  await Promise.all([worker.stop(), advance(20)]);
   assert.deepEqual(log, ["nack b: tanda:requeue", "ack a"]);
 });
 
-test("a lease that cannot be renewed aborts the handler, and is not settled", async () => {
-  const reason = await new Promise((resolve) => {
-    const { log, worker } = start(
-      async (_, signal) => {
-        await sleep(5000, undefined, { signal }).catch(() => {});
-        await worker.stop();
-        resolve([signal.reason.message, log]);
-      },
-      "a",
-      300,
-    );
-  });
-  assert.deepEqual(reason, ["the lease expired before it was renewed", []]);
+test("a lease that cannot be renewed aborts the handler, and is not settled", async (t) => {
+  const advance = pauseClock(t);
+  let reason;
+  const handler = async (_, signal) => {
+    await once(signal, "abort");
+    reason = signal.reason.message;
+  };
+  const { log, worker } = start(handler, "a", 300);
+  await advance(100, 100, 100);
+  assert.equal(reason, "the lease expired before it was renewed");
+  await worker.stop();
+  assert.deepEqual(log, []);
 });
 
 test("an ended subscription rejects done, also for a late listener", async () => {
@@ -70,24 +87,25 @@ test("a timeout beyond the range of timers does not expire at once", async () =>
   assert.deepEqual(log, ["ack a"]);
 });
 
-test("a longer extension by the handler is neither shortened nor taken for expired", async () => {
+test("a longer extension by the handler is neither shortened nor taken for expired", async (t) => {
+  const advance = pauseClock(t);
   const extensions = [];
   const handler = async (job) => {
     await job.extendLease(60_000);
-    await sleep(150);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
-    await sleep(30);
+    await sleep(580);
   };
   const { log, worker } = start(handler, "a", 300, async ({ byMs }) => {
     extensions.push(byMs);
     return { leaseExpiresAt: byMs };
   });
-  await turn();
+  // The second step is a blocked event loop, and outlasts the original lease.
+  await advance(150, 400, 30);
   await worker.stop();
   assert.deepEqual([log, extensions], [["ack a"], [60_000]]);
 });
 
-test("a renewal that the handler's own ack overtakes does not abort the handler", async () => {
+test("a renewal that the handler's own ack overtakes does not abort the handler", async (t) => {
+  const advance = pauseClock(t);
   let job;
   let aborted;
   const handler = async (delivery, signal) => {
@@ -99,7 +117,7 @@ test("a renewal that the handler's own ack overtakes does not abort the handler"
     await job.ack();
     throw new FilaError(2, "settled");
   });
-  await turn();
+  await advance(300, 100);
   await worker.stop();
   assert.equal(aborted, false);
 });

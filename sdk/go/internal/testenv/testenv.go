@@ -73,13 +73,13 @@ func Listen(t *testing.T, serve func(net.Conn)) string {
 	return listener.Addr().String()
 }
 
-// CheckGoroutines fails the test if goroutines that it has started outlast it. A goroutine gets a
-// moment to exit after it has signalled its end.
+// CheckGoroutines fails the test if goroutines that it has started outlast it. A goroutine gets
+// time to exit after it has signalled its end.
 func CheckGoroutines(t *testing.T) {
 	before := runtime.NumGoroutine()
 	t.Cleanup(func() {
 		for start := time.Now(); runtime.NumGoroutine() > before; time.Sleep(time.Millisecond) {
-			if time.Since(start) > time.Second {
+			if time.Since(start) > 20*time.Second {
 				stacks := make([]byte, 1<<16)
 				t.Fatalf("goroutines are left:\n%s", stacks[:runtime.Stack(stacks, true)])
 			}
