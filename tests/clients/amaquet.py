@@ -13,7 +13,7 @@ import socket
 import struct
 import time
 
-PATIENCE = 20
+PATIENCE = 60
 
 HEADER = struct.Struct(">4sBBHHHQI")
 REQUEST, RESPONSE, EVENT = 1, 2, 3

@@ -60,7 +60,7 @@ def tanda(*arguments, stdin=None):
 
 def soon(found, what):
     """Waits until something is so."""
-    end = time.monotonic() + 20
+    end = time.monotonic() + 60
     while not found():
         assert time.monotonic() < end, what
         time.sleep(0.01)

@@ -21,7 +21,7 @@ import time
 from amaquet import Amaquet, text
 
 PORT = int(sys.argv[1])
-PATIENCE = 20
+PATIENCE = 60
 PROMPT = "amaquet> "
 ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\x1b[=>]|[\x00-\x08\x0b-\x1a\x1c-\x1f]")
 

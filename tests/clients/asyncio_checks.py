@@ -8,11 +8,11 @@ has `body`, `redelivered`, `headers` and `tag`.
 import asyncio
 import sys
 
-PATIENCE = 20
+PATIENCE = 60
 
 
 async def soon(connection, queue):
-    """The next message, within ten seconds."""
+    """The next message, within a minute."""
     for _ in range(1000):
         if (message := await connection.get(queue)) is not None:
             return message

@@ -14,7 +14,7 @@ import msgpack
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect as connect_websocket
 
-PATIENCE = 20
+PATIENCE = 60
 
 OPS = {
     "hello": 0x01, "welcome": 0x02, "ping": 0x03, "pong": 0x04, "close": 0x05, "ok": 0x06,

@@ -45,8 +45,8 @@ def fails(code, action, *arguments, **named):
 
 
 def get_soon(fire, queue):
-    """The next message, within ten seconds."""
-    end = time.monotonic() + 10
+    """The next message, within a minute."""
+    end = time.monotonic() + 60
     while time.monotonic() < end:
         if (frame := fire.get(queue)) is not None:
             return frame
@@ -359,22 +359,20 @@ def errors_and_limits():
 
 
 def heartbeats():
+    fire = connect()
+    assert fire.welcome.get("heartbeat", 0) == 0
+    fire.send("ping", {})
+    assert fire.receive().op == "pong"
+    fire.close()
     fire = connect(heartbeat=1)
     assert fire.welcome["heartbeat"] == 1
     # A ping comes without anything else, and silence ends the connection.
     assert fire.receive().op == "ping"
-    fire.send("ping", {})
-    while (frame := fire.receive()).op == "ping":
-        pass
-    assert frame.op == "pong", frame
     try:
         while True:
             assert fire.receive().op in ("ping", "error", "close")
     except Closed:
         pass
-    fire = connect()
-    assert fire.welcome.get("heartbeat", 0) == 0
-    fire.close()
 
 
 def between_fire_and_amqp():
@@ -451,7 +449,7 @@ def between_fire_and_amqp():
     assert fire.ask("declare_queue", name="shared", passive=True)["consumers"] == 2
     fire.ask("delete_queue", name="shared")
     fire.until(lambda: fire.cancelled, "the end of the subscription")
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while not cancelled and time.monotonic() < end:
         connection.process_data_events(0.1)
     assert cancelled

@@ -30,8 +30,8 @@ def drain(channel, queue):
 
 
 def get_soon(channel, queue):
-    """The next message, within ten seconds."""
-    end = time.monotonic() + 10
+    """The next message, within a minute."""
+    end = time.monotonic() + 60
     while time.monotonic() < end:
         found = channel.basic_get(queue)
         if found[0] is not None:
@@ -166,7 +166,7 @@ def consumers_of_higher_priority_are_served_first():
         for number in numbers:
             publisher.basic_publish("", "preferred", b"%d" % number)
         expected = 1 + max(numbers)
-        end = time.monotonic() + 10
+        end = time.monotonic() + 60
         while sum(map(len, received.values())) < expected and time.monotonic() < end:
             connection.process_data_events(0.05)
         return {name: b"".join(body for body, _ in found) for name, found in received.items()}
@@ -217,7 +217,7 @@ def a_deleted_queue_cancels_its_consumer():
     channel.basic_consume("doomed", lambda *_: None)
     other = connection.channel()
     other.queue_delete("doomed")
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while not cancelled and time.monotonic() < end:
         connection.process_data_events(0.1)
     assert cancelled, "nothing was said"

@@ -400,7 +400,10 @@ mod tests {
         }
         input.extend([OWN_WORD, 2, b'-', b'-']);
         let source = source(&mut Script::new(&input), true);
-        let host = Host::new(Limits::default());
+        let host = Host::new(Limits {
+            time: CPU_MAX,
+            ..Limits::default()
+        });
         assert_eq!(host.check(HookKind::OnEnqueue, "q", &source), Ok(()));
         assert!(source.ends_with("--"), "{source}");
     }
