@@ -5,6 +5,9 @@
 
 use tanda_model::Millis;
 
+use crate::amqp_family::AmqpFamily;
+use crate::lifecycle::{CloseReason, Link, PeerTimer};
+
 /// The heartbeat action that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
@@ -14,7 +17,7 @@ pub(crate) enum Due {
     Dead,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Heartbeat {
     /// 0 disables heartbeats.
     pub(crate) interval_ms: u64,
@@ -45,11 +48,6 @@ impl Heartbeat {
         if self.last_output.1 != sent {
             self.last_output = (now, sent);
         }
-    }
-
-    /// Records received bytes.
-    pub(crate) const fn on_received(&mut self, now: Millis) {
-        self.received_at = now;
     }
 
     /// Pauses the peer's timeout while the socket is not read, and restarts it afterwards.
@@ -108,6 +106,35 @@ impl Heartbeat {
     pub(crate) const fn on_sent(&mut self, sent: u64) {
         self.sent = sent;
         self.last_output = (self.sent_at, sent);
+    }
+}
+
+impl<P: AmqpFamily> PeerTimer<P> for Heartbeat {
+    fn on_received(link: &mut Link<P>) {
+        link.timer.received_at = link.now;
+    }
+
+    fn update(link: &mut Link<P>, is_reading: bool) {
+        link.timer.on_output(link.now, link.outbound.queued());
+        link.timer.on_reading(link.now, is_reading);
+    }
+
+    fn deadline(link: &Link<P>) -> Option<Millis> {
+        link.timer.deadline()
+    }
+
+    fn on_timer(link: &mut Link<P>) -> Option<CloseReason<P>> {
+        let due = link.timer.due(link.now, link.outbound.queued());
+        if due == Due::Send {
+            link.outbound.on_idle();
+            P::write_heartbeat(link);
+            link.timer.on_sent(link.outbound.queued());
+        }
+        (due == Due::Dead).then_some(CloseReason::Unresponsive)
+    }
+
+    fn probe(link: &mut Link<P>) {
+        P::write_heartbeat(link);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Per-connection protocol state machines.
 //!
 //! This crate decides which frames a peer may send, converts them to engine requests, and encodes
-//! the engine's events. Each protocol has its own independent folder. The crate knows nothing of
-//! sockets, clocks, threads or the engine's internals.
+//! the engine's events. All protocols share one [`Lifecycle`], and each has its own folder. The
+//! crate knows nothing of sockets, clocks, threads or the engine's internals.
 //!
 //! ```text
 //!  socket bytes ──► on_bytes ─► next_request ──► engine
@@ -11,6 +11,7 @@
 
 pub mod amaquet;
 pub mod amqp;
+mod amqp_family;
 mod answers;
 pub mod audit;
 mod batch;

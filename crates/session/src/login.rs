@@ -3,6 +3,8 @@
 //! Password checks are deliberately slow, so a session only produces a [`Login`] and the driver
 //! verifies it elsewhere. The resulting [`Identity`] decides all later permission checks.
 
+use std::sync::Arc;
+
 use core::fmt;
 
 use tanda_model::Subject;
@@ -38,6 +40,9 @@ impl Login {
         }
     }
 }
+
+/// The result of verifying a [`Login`].
+pub(crate) type LoginResult = Result<Arc<dyn Identity>, LoginError>;
 
 /// A client's credentials.
 #[derive(Clone, PartialEq, Eq)]

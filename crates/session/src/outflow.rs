@@ -44,7 +44,9 @@ struct Mark<L> {
 
 /// A connection's output. `written <= queued`, both counted from the start of the stream.
 #[derive(Debug)]
-pub(crate) struct Outflow<L> {
+pub(crate) struct Outflow<L, E = ()> {
+    /// The protocol's settings. Its type selects the methods that write frames.
+    pub(crate) encoder: E,
     filling: Vec<u8>,
     parts: Parts,
     writing: BytesMut,
@@ -62,9 +64,10 @@ pub(crate) struct Outflow<L> {
     is_shut: bool,
 }
 
-impl<L> Default for Outflow<L> {
-    fn default() -> Self {
+impl<L, E> Outflow<L, E> {
+    pub(crate) fn new(encoder: E) -> Self {
         Self {
+            encoder,
             filling: Vec::new(),
             parts: Parts::default(),
             writing: BytesMut::new(),
@@ -77,9 +80,7 @@ impl<L> Default for Outflow<L> {
             is_shut: false,
         }
     }
-}
 
-impl<L> Outflow<L> {
     /// The bytes to write next. The server removes what it writes from the front.
     pub(crate) fn writing(&mut self) -> &mut BytesMut {
         if !self.parts.is_empty() && self.writing.is_empty() {

@@ -37,12 +37,7 @@ impl OwnSettlements {
     /// Acks a written no-ack delivery if the engine leased it.
     pub(crate) fn sent(&mut self, batch: &DeliveryBatch, item: &DeliveryItem) {
         if item.is_leased {
-            let held = HeldMessage {
-                id: item.id,
-                queue: batch.queue_id,
-                consumer: HeldMessage::GET,
-                holder: batch.holder(),
-            };
+            let held = HeldMessage::new(batch, item, HeldMessage::GET);
             self.items.push(held.settled(Settlement::Ack));
         }
     }

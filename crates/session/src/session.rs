@@ -62,7 +62,8 @@ pub trait Session {
     fn next_request(&mut self) -> Option<Request>;
 
     /// Handles a request that the engine's full inbox rejected. Report rejections in the order the
-    /// requests were taken.
+    /// requests were taken. The session fails the request if the peer can retry it, and otherwise
+    /// offers it again after [`Session::next_deadline`].
     fn on_refused(&mut self, request: Request);
 
     /// Handles an engine event and encodes its frames.
@@ -78,9 +79,7 @@ pub trait Session {
     /// Whether the call may take longer than the size of its argument suggests, so that it should
     /// not share a thread with other connections.
     #[must_use]
-    fn is_long(&self, _work: Work<'_>) -> bool {
-        false
-    }
+    fn is_long(&self, work: Work<'_>) -> bool;
 
     /// Runs the work that is due at `now`.
     fn on_timer(&mut self, now: Millis);
@@ -97,9 +96,7 @@ pub trait Session {
     /// Differs from [`Session::wants_read`] only while a blocked session reads ahead to detect a
     /// close.
     #[must_use]
-    fn wants_input(&self) -> bool {
-        self.wants_read()
-    }
+    fn wants_input(&self) -> bool;
 
     /// The length of the first frame in `input`, if it is known and within the limit.
     #[must_use]
@@ -138,14 +135,15 @@ pub trait Session {
     fn use_quotas(&mut self, ledger: &Arc<Ledger>);
 
     /// Reports how far the wall clock is ahead of `now`. The driver converts the times in events.
-    fn set_wall_offset(&mut self, _offset: WallOffset) {}
+    fn set_wall_offset(&mut self, offset: WallOffset);
 
-    /// Updates the API key table. Protocols without API keys ignore it.
-    fn on_keys(&mut self, _now: Millis, _keys: &Arc<ApiKeyTable>) {}
+    /// Updates the API key table. Revocations take effect before this returns, so call it before
+    /// passing later bytes and events. Protocols without API keys ignore it.
+    fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>);
 
     /// Updates the node's view of its cluster. Call it before the first input, and when the leader
     /// or the node's own state changes. A single node never calls it.
-    fn on_cluster(&mut self, _now: Millis, _view: &Arc<ClusterView>) {}
+    fn on_cluster(&mut self, now: Millis, view: &Arc<ClusterView>);
 
     /// Whether the output has messages from a queue or an exchange.
     #[must_use]
@@ -154,32 +152,25 @@ pub trait Session {
     /// Ends the subscriptions, and requeues the deliveries whose first byte is unwritten. Returns
     /// false if the protocol can only do that by closing the connection.
     #[must_use]
-    fn withdraw_deliveries(&mut self) -> bool {
-        false
-    }
+    fn withdraw_deliveries(&mut self) -> bool;
 
-    /// Takes the pending audit events, oldest first.
-    fn take_audit(&mut self) -> Vec<AuditEvent> {
-        Vec::new()
-    }
+    /// Takes the pending audit events, oldest first. Call it after every other method, because only
+    /// a few denials are kept.
+    fn take_audit(&mut self) -> Vec<AuditEvent>;
 
     /// Takes a login to verify off this task. Report the result with [`Session::on_login`]. At most
     /// one is pending.
     #[must_use]
-    fn take_login(&mut self) -> Option<Login> {
-        None
-    }
+    fn take_login(&mut self) -> Option<Login>;
 
     /// Reports the result of [`Session::take_login`].
-    fn on_login(&mut self, _now: Millis, _answer: Result<Arc<dyn Identity>, LoginError>) {}
+    fn on_login(&mut self, now: Millis, answer: Result<Arc<dyn Identity>, LoginError>);
 
     /// Replaces the identity after a permission change. Not called before [`Session::on_login`].
-    fn on_identity(&mut self, _now: Millis, _identity: Arc<dyn Identity>) {}
+    fn on_identity(&mut self, now: Millis, identity: Arc<dyn Identity>);
 
     /// Closes gracefully, sending the reason, because the user was deleted or must log in again.
-    fn on_dismissed(&mut self, now: Millis, _reason: &str) {
-        self.begin_shutdown(now);
-    }
+    fn on_dismissed(&mut self, now: Millis, reason: &str);
 
     /// Closes at an operator's request. Sends the reason, and waits at most a second for the peer,
     /// which may be stuck while it holds messages.
@@ -194,23 +185,19 @@ pub trait Session {
     fn status(&self) -> Status;
 
     /// The connection's virtual host and its name, once open.
-    fn vhost(&self) -> Option<(VhostId, &str)> {
-        None
-    }
+    fn vhost(&self) -> Option<(VhostId, &str)>;
 
     /// Raises a resource alarm that blocks publishers, or clears it with `None`. The reason is sent
     /// to the peer, so use plain words such as "memory" or "disk".
-    fn on_alarm(&mut self, _now: Millis, _reason: Option<&str>) {}
+    fn on_alarm(&mut self, now: Millis, reason: Option<&str>);
 
     /// Whether the next frame of the peer waits for an alarm to clear.
-    fn is_blocked(&self) -> bool {
-        false
-    }
+    fn is_blocked(&self) -> bool;
 
     /// Writes a frame that a live peer ignores. A closed socket answers it with a reset, which is
     /// the only sign of a disconnect while unread data holds up the peer's FIN.
-    fn probe(&mut self) {}
+    fn probe(&mut self);
 
     /// Panics if the state is inconsistent. For tests and the simulator.
-    fn assert_invariants(&self) {}
+    fn assert_invariants(&self);
 }

@@ -6,7 +6,9 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::{MessageId, QueueId, SettleItem, SettleQueue, Settlement};
+use tanda_model::{
+    DeliveryBatch, DeliveryItem, MessageId, QueueId, SettleItem, SettleQueue, Settlement,
+};
 
 /// Up to this many holes are never compacted.
 const HOLES_MIN: usize = 1024;
@@ -27,6 +29,16 @@ pub(crate) struct HeldMessage {
 impl HeldMessage {
     /// No consumer has this token.
     pub(crate) const GET: u32 = 0;
+
+    #[inline]
+    pub(crate) fn new(batch: &DeliveryBatch, item: &DeliveryItem, consumer: u32) -> Self {
+        Self {
+            id: item.id,
+            queue: batch.queue_id,
+            consumer,
+            holder: batch.holder(),
+        }
+    }
 
     /// No consumer has this token. The message may have been redelivered, so the peer's settlement
     /// is ignored, or fails its transaction.

@@ -56,7 +56,7 @@ struct Slot {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Active {
+pub(crate) struct Active {
     slots: Vec<Slot>,
     free: Vec<u16>,
     by_id: BTreeMap<u64, u32>,

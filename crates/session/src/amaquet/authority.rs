@@ -6,60 +6,19 @@
 
 use std::sync::Arc;
 
-use tanda_model::{ApiKey, ApiKeyTable, Caller, Millis, Permission, Subject, WallOffset};
+use tanda_model::{ApiKey, Caller, Permission, Subject};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Stop;
 use super::fields::Fields;
-use super::link::Link;
+use super::link::{Amaquet, Link};
 use super::outbound::Asked;
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::login::{Authentication, STALE_NODE};
 
-/// Maximum pending denial audit events; further ones are dropped.
-const DENIALS_MAX: usize = 16;
-
-/// The connection's authentication state.
-#[derive(Debug)]
-pub(super) struct Authority {
-    /// The latest API key table.
-    pub(super) keys: Arc<ApiKeyTable>,
-    /// The cluster node cannot confirm that `keys` is current.
-    pub(super) is_stale: bool,
-    /// `None` until authenticated.
-    pub(super) caller: Option<Caller>,
-    /// Pending audit events.
-    pub(super) audit: Vec<AuditEvent>,
-}
-
-impl Authority {
-    pub(super) fn new(authentication: Authentication) -> Self {
-        let caller = match authentication {
-            Authentication::Off => Some(Caller::Anyone),
-            Authentication::On => None,
-        };
-        Self {
-            keys: Arc::default(),
-            is_stale: false,
-            caller,
-            audit: Vec::new(),
-        }
-    }
-
-    /// When the key expires.
-    pub(super) fn deadline(&self, offset: WallOffset) -> Option<Millis> {
-        let key = self.caller.as_ref().and_then(Caller::key);
-        key.and_then(|key| Some(offset.to_own(key.expires_at?)))
-    }
-
-    fn note(&mut self, event: AuditEvent) {
-        if !event.is_denial() || self.audit.len() < DENIALS_MAX {
-            self.audit.push(event);
-        }
-    }
-
+impl Amaquet {
     /// The role of the published dialect that is closest to the caller's grants.
     fn role(&self) -> &'static str {
         match (
@@ -98,23 +57,14 @@ impl Link {
             self.reply_login(asked, None);
             return Ok(());
         }
-        if self.authority.is_stale {
+        if self.protocol.is_stale {
             return Err(self.overloaded(STALE_NODE));
         }
-        let (now, authority) = (self.wall_now(), &mut self.authority);
-        let found = authority.keys.authenticate(Some(secret.as_bytes()), now);
-        let key = match found {
-            Ok(key) => Arc::clone(key),
-            Err(error) => {
-                let by = error.key().and_then(|key| authority.keys.find(key));
-                let event = AuditEvent::new(by, "AUTH", "", AuditOutcome::Denied(error));
-                authority.note(event);
-                let text = error.to_string();
-                return Err(Failure::new(ErrorCode::Unauthenticated, text));
-            }
-        };
+        let found = self.find_key("AUTH", Some(&secret));
+        let key = found.map_err(|it| Failure::new(ErrorCode::Unauthenticated, it.to_string()))?;
         self.admit(Some(Subject::Key(key.id)))?;
-        self.authority.caller = Some(Caller::Key(Arc::clone(&key)));
+        self.protocol.caller = Some(Caller::Key(Arc::clone(&key)));
+        self.access.watched = Some(Arc::clone(&key));
         self.connect();
         self.reply_login(asked, Some(&key));
         self.enforce_permissions();
@@ -122,7 +72,7 @@ impl Link {
     }
 
     fn reply_login(&mut self, asked: Asked, key: Option<&ApiKey>) {
-        let role = self.is_published().then(|| self.authority.role());
+        let role = self.is_published().then(|| self.protocol.role());
         self.reply_object(asked, |out| {
             match key {
                 Some(key) => out.key("key_id").str(&key.id.to_string()),
@@ -138,31 +88,11 @@ impl Link {
         });
     }
 
-    /// Revalidates the API key and its permissions. Call this when the key table or the time
-    /// changes.
-    pub(super) fn check_key(&mut self) {
-        let Some(Caller::Key(key)) = &self.authority.caller else {
-            return;
-        };
-        let newest = self.authority.keys.find(key.id);
-        let Some(newest) = newest.filter(|newest| !newest.is_expired(self.wall_now())) else {
-            self.authority.caller = None;
-            self.stop_all(Stop::KeyLost);
-            self.end_forbidden_subscriptions();
-            return;
-        };
-        if !Arc::ptr_eq(newest, key) {
-            self.authority.caller = Some(Caller::Key(Arc::clone(newest)));
-            self.enforce_permissions();
-        }
-    }
-
     /// Ends the waits and subscriptions that the caller is no longer permitted.
-    fn enforce_permissions(&mut self) {
-        let authority = &self.authority;
+    pub(super) fn enforce_permissions(&mut self) {
         let tokens = self
-            .active
-            .waiting(|wait| !authority.may(wait.permission, &wait.name));
+            .pending
+            .waiting(|wait| !self.protocol.may(wait.permission, &wait.name));
         for token in tokens {
             self.stop(token, Stop::Forbidden);
         }
@@ -181,7 +111,7 @@ impl Link {
             command::Permission::Write => Permission::Produce,
             command::Permission::Admin => Permission::Admin,
         };
-        let Some(caller) = &self.authority.caller else {
+        let Some(caller) = &self.protocol.caller else {
             return Ok(());
         };
         if caller.is_superadmin() {
@@ -208,9 +138,9 @@ impl Link {
 
     /// Audits a denied action and returns its error.
     pub(super) fn forbid(&mut self, action: &str, permission: Permission, name: &str) -> Failure {
-        let by = self.authority.caller.as_ref().and_then(Caller::key);
+        let by = self.protocol.caller.as_ref().and_then(Caller::key);
         let event = AuditEvent::new(by, action, name, AuditOutcome::Forbidden);
-        self.authority.note(event);
+        self.audit(event);
         let permission = match permission {
             Permission::Produce => "produce",
             Permission::Consume => "consume",

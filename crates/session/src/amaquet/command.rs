@@ -159,7 +159,7 @@ impl Link {
     /// Starts a key-value command.
     fn on_keys(&mut self, admitted: Admitted, command: &Command<'_>) -> Result<(), Failure> {
         let vhost = self.vhost()?;
-        let caller = self.authority.caller.as_ref().unwrap_or(&Caller::Anyone);
+        let caller = self.protocol.caller.as_ref().unwrap_or(&Caller::Anyone);
         // Other commands were dispatched earlier.
         let Some(op) = key_op(command, caller) else {
             return Ok(());
@@ -223,7 +223,7 @@ impl Link {
         // A command that may block releases its payload reservation, unless it keeps the payload.
         let is_kept = wait.is_none() || matches!(&call, Call::Published(it) if it.is_batch());
         let claims = (permit, reserved.filter(|_| is_kept));
-        let token = self.active.insert(Entry {
+        let token = self.pending.insert(Entry {
             request_id,
             call,
             wait,
@@ -240,7 +240,7 @@ impl Link {
     pub(super) fn begin_command(&self) -> Result<Claim, Failure> {
         let limits = &self.config.limits;
         let max = limits.active_per_connection;
-        if self.active.len() >= max || !self.active.has_capacity() {
+        if self.pending.len() >= max || !self.pending.has_capacity() {
             let text = format!("{max} commands of this connection are not answered yet");
             return Err(self.overloaded(text));
         }

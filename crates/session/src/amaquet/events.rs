@@ -23,8 +23,8 @@ impl Link {
             Event::Kv { .. } | Event::Queue(_, QueueEvent::Got(_))
         );
         if is_answer && self.outbound.unwritten() > self.config.limits.reply_bytes_max {
-            self.deferred_bytes += memory_bytes(&event);
-            self.deferred.push_back(event);
+            self.protocol.deferred_bytes += memory_bytes(&event);
+            self.protocol.deferred.push_back(event);
         } else {
             self.take_event(event);
         }
@@ -33,9 +33,9 @@ impl Link {
     /// Handles deferred events while the output has capacity.
     pub(super) fn take_deferred(&mut self) {
         while self.outbound.unwritten() <= self.config.limits.reply_bytes_max
-            && let Some(event) = self.deferred.pop_front()
+            && let Some(event) = self.protocol.deferred.pop_front()
         {
-            self.deferred_bytes -= memory_bytes(&event);
+            self.protocol.deferred_bytes -= memory_bytes(&event);
             self.take_event(event);
         }
     }
@@ -54,12 +54,12 @@ impl Link {
                 QueueEvent::Got(_) | QueueEvent::Published(_) | QueueEvent::Settled(_),
             )
             | Event::Admin { token, .. } => {
-                if let Some(entry) = self.active.remove(token) {
+                if let Some(entry) = self.pending.remove(token) {
                     self.on_answer(token, entry, event);
                 }
             }
             Event::Queue(token, QueueEvent::Reasons(errors)) => {
-                self.reasons.set(token, errors);
+                self.protocol.reasons.set(token, errors);
             }
             // Amaquet never sends the requests that cause these.
             Event::Queue(
@@ -75,14 +75,14 @@ impl Link {
             )
             | Event::Blocked(_) => {}
         }
-        if self.active.is_empty() {
+        if self.pending.is_empty() {
             self.return_granted_late();
         }
     }
 
     /// Returns late grants newest first, so that list items regain their original order.
     fn return_granted_late(&mut self) {
-        while let Some(lot) = self.granted_late.pop() {
+        while let Some(lot) = self.protocol.granted_late.pop() {
             self.return_after_close(lot);
         }
     }
@@ -95,11 +95,11 @@ impl Link {
                 self.reply_keys(&entry, token, vhost, spec, result);
             }
             (Call::Push(queue), Event::Queue(_, QueueEvent::Published(results))) => {
-                let errors = self.reasons.take(token);
+                let errors = self.protocol.reasons.take(token);
                 self.reply_pushed(&entry, queue, &results, &errors);
             }
             (Call::Publish, Event::Queue(_, QueueEvent::Published(results))) => {
-                let errors = self.reasons.take(token);
+                let errors = self.protocol.reasons.take(token);
                 self.reply_published(&entry, &results, &errors);
             }
             (Call::Pop(spec), Event::Queue(_, QueueEvent::Got(result))) => {
@@ -134,7 +134,7 @@ impl Link {
 
     /// Reports that a storage failure left the command's outcome unknown.
     fn reply_storage_failed(&mut self, token: u32) {
-        if let Some(entry) = self.active.remove(token) {
+        if let Some(entry) = self.pending.remove(token) {
             let text = "the log failed: the outcome of this command is unknown";
             self.fail(
                 token,
@@ -156,8 +156,8 @@ impl Link {
     /// Reports that the cluster could not answer a request.
     fn on_unavailable(&mut self, token: u32, outcome: Outcome) {
         if token == VHOST_TOKEN {
-            self.vhost = Vhost::Unavailable;
-        } else if let Some(entry) = self.active.remove(token) {
+            self.protocol.vhost = Vhost::Unavailable;
+        } else if let Some(entry) = self.pending.remove(token) {
             let failure = match (&entry.call, outcome) {
                 // The first step of the command has taken effect.
                 (Call::Left { redriven }, _) => {
@@ -214,10 +214,10 @@ impl Link {
 
     /// Returns everything not yet written to the closed connection, newest first.
     pub(super) fn return_unwritten(&mut self) {
-        while let Some(event) = self.deferred.pop_back() {
+        while let Some(event) = self.protocol.deferred.pop_back() {
             self.on_event_after_close(event);
         }
-        self.deferred_bytes = 0;
+        self.protocol.deferred_bytes = 0;
         self.return_granted_late();
         for lot in self.outbound.unwritten_lots() {
             self.return_after_close(lot);

@@ -58,7 +58,7 @@ impl Link {
             answer: Box::new(answer),
         };
         if stopped == Some(Stop::Closing) {
-            self.granted_late.push(lot(answer));
+            self.protocol.granted_late.push(lot(answer));
             return self.outbound.failure(asked, &stop_failure(stopped));
         }
         let mut written = Ok(());

@@ -1,49 +1,42 @@
-//! State shared by all phases of a connection: identity, limits, and the request and output queues.
+//! The Amaquet part of the state that all phases of a connection use.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, Outcome, PublishItem,
-    ReplyTo, Request, Subject, VhostId, WallOffset,
+    AdminReply, AdminRequest, Caller, ConnRequest, Event, Outcome, PublishItem, Request, Subject,
+    VhostId,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Opcode};
 
-use super::active::{Active, Stop};
-use super::authority::Authority;
+use super::active::Stop;
 use super::claims::Reserved;
 use super::command::Call;
-use super::config::{AmaquetConfig, Dialect};
+use super::config::Dialect;
 use super::fields::Fields;
-use super::outbound::{Asked, Outbound};
+use super::outbound::Asked;
 use super::published;
 use super::subs::Subs;
 use super::undelivered::Lot;
 use crate::pending::CONSUMER_BIT;
-use crate::quota::{Admission, RateRefusal};
+use crate::quota::RateRefusal;
 use crate::reasons::PendingReasons;
-use crate::requests::Requests;
 
 const DEFAULT_VHOST: &str = "/";
 
 /// The token of the virtual host lookup. No command or subscription uses it.
 pub(super) const VHOST_TOKEN: u32 = CONSUMER_BIT;
 
-#[derive(Debug)]
-pub(super) struct Link {
-    pub(super) conn: ConnId,
-    pub(super) config: Arc<AmaquetConfig>,
-    /// The latest time passed to the session.
-    pub(super) now: Millis,
-    pub(super) wall_offset: WallOffset,
-    /// The active resource alarm.
-    pub(super) alarm: Option<String>,
-    pub(super) active: Active,
-    pub(super) requests: Requests,
-    pub(super) outbound: Outbound,
-    pub(super) authority: Authority,
+pub(super) type Link = crate::lifecycle::Link<Amaquet>;
+
+/// The protocol of an [`AmaquetSession`](super::AmaquetSession).
+#[derive(Debug, Default)]
+pub struct Amaquet {
+    /// `None` until authenticated.
+    pub(super) caller: Option<Caller>,
+    /// The cluster node cannot confirm that its API keys are current.
+    pub(super) is_stale: bool,
     pub(super) vhost: Vhost,
     pub(super) subs: Subs,
     pub(super) uploads: published::Uploads,
@@ -55,51 +48,26 @@ pub(super) struct Link {
     /// List items and locks that were granted after the connection began to close, oldest first.
     pub(super) granted_late: Vec<Lot>,
     pub(super) reasons: PendingReasons,
-    pub(super) quota: Admission,
     /// The error for the messages of a push that are over the publish rate.
     pub(super) rate_failure: Option<Failure>,
-    /// The connection is, or is about to be, registered with the engine.
-    pub(super) is_connected: bool,
-    /// The value of `is_connected` when the connection closed.
-    pub(super) was_connected: bool,
 }
 
 /// The state of the virtual host lookup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Vhost {
     Known(VhostId),
     /// The lookup is in flight.
     Asked,
     /// No virtual host has the configured name.
+    #[default]
     Missing,
     /// The cluster could not answer the lookup. It is repeated after the next frame.
     Unavailable,
 }
 
 impl Link {
-    /// The time for credentials and timestamps.
-    pub(super) const fn wall_now(&self) -> Millis {
-        self.wall_offset.to_wall(self.now)
-    }
-
-    /// Whether another frame may be read.
-    pub(super) fn has_capacity(&self) -> bool {
-        self.vhost != Vhost::Asked
-            && self.active.may_read()
-            && !self.subs.are_starting()
-            && self.outbound.unwritten() <= self.config.limits.reply_bytes_max
-            && !self.requests.is_held_up()
-    }
-
     pub(super) fn is_published(&self) -> bool {
         self.config.dialect == Dialect::Published
-    }
-
-    pub(super) const fn reply_to(&self, token: u32) -> ReplyTo {
-        ReplyTo {
-            conn: self.conn,
-            token,
-        }
     }
 
     /// Counts the connection against the quotas of its virtual host and API key.
@@ -121,33 +89,26 @@ impl Link {
             ..Failure::new(ErrorCode::Overloaded, it.error.to_string())
         };
         if let Some(refusal) = self.quota.limit(self.now, items).map_err(failure)? {
-            self.rate_failure = Some(failure(refusal));
+            self.protocol.rate_failure = Some(failure(refusal));
         }
         Ok(())
     }
 
     /// Registers the connection with the engine, once the peer has proved to be a client.
     pub(super) fn connect(&mut self) {
-        if core::mem::replace(&mut self.is_connected, true) {
+        if self.is_connected {
             return;
         }
-        let limits = &self.config.limits;
-        let limits = ConnLimits {
-            outbound_bytes_max: limits.outbound_bytes_max,
-            subscriptions_max: u32::MAX,
-        };
-        let conn = self.conn;
-        self.requests
-            .push(Request::Conn(conn, ConnRequest::Connect(limits)));
+        self.register();
         if self.config.vhost == DEFAULT_VHOST {
-            self.vhost = Vhost::Known(VhostId::DEFAULT);
+            self.protocol.vhost = Vhost::Known(VhostId::DEFAULT);
         } else {
             self.ask_vhost();
         }
     }
 
     pub(super) fn ask_vhost(&mut self) {
-        self.vhost = Vhost::Asked;
+        self.protocol.vhost = Vhost::Asked;
         let name = self.config.vhost.clone();
         let reply = self.reply_to(VHOST_TOKEN);
         let request = AdminRequest::OpenVhost { name };
@@ -156,7 +117,7 @@ impl Link {
 
     /// Handles the result of the virtual host lookup.
     pub(super) fn on_vhost(&mut self, reply: &AdminReply) {
-        self.vhost = if let AdminReply::Vhost(Ok(vhost)) = reply {
+        self.protocol.vhost = if let AdminReply::Vhost(Ok(vhost)) = reply {
             Vhost::Known(*vhost)
         } else {
             Vhost::Missing
@@ -168,7 +129,7 @@ impl Link {
     /// # Errors
     /// It does not exist, or the cluster could not look it up.
     pub(super) fn vhost(&self) -> Result<VhostId, Failure> {
-        match self.vhost {
+        match self.protocol.vhost {
             Vhost::Known(vhost) => Ok(vhost),
             Vhost::Unavailable => Err(self.overloaded(Outcome::NotExecuted.to_string())),
             Vhost::Asked | Vhost::Missing => {
@@ -194,7 +155,7 @@ impl Link {
             true => matches!(asked.opcode, Opcode::Command | Opcode::Subscribe),
             false => !matches!(asked.opcode, Opcode::Hello | Opcode::Auth),
         };
-        if needs_login && self.authority.caller.is_none() {
+        if needs_login && self.protocol.caller.is_none() {
             let text = "this connection is not authenticated: send AUTH with an API key";
             return Err(Failure::new(ErrorCode::Unauthenticated, text.to_owned()));
         }
@@ -223,7 +184,7 @@ impl Link {
         let request_id = asked.request_id;
         // The published dialect tells responses from events by their kind.
         let may_clash = |opcode| !self.is_published() || asked.opcode == opcode;
-        let text = if may_clash(Opcode::Command) && self.active.token_of(request_id).is_some() {
+        let text = if may_clash(Opcode::Command) && self.pending.token_of(request_id).is_some() {
             format!("a command with the request ID {request_id} is not answered yet")
         } else if may_clash(Opcode::Subscribe) && self.is_subscription(asked, payload) {
             format!("the request ID {request_id} is in use by a subscription")
@@ -236,7 +197,7 @@ impl Link {
     /// Handles CANCEL.
     fn on_cancel(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let target = Fields::read(payload)?.u64("request_id")?;
-        let token = self.active.token_of(target);
+        let token = self.pending.token_of(target);
         if let Some(token) = token {
             self.stop(token, Stop::Cancelled);
         }
@@ -251,7 +212,7 @@ impl Link {
 
     /// Cancels a command that blocks or searches. Other commands are unaffected.
     pub(super) fn stop(&mut self, token: u32, reason: Stop) {
-        let Some(entry) = self.active.entry(token) else {
+        let Some(entry) = self.pending.entry(token) else {
             return;
         };
         if let Call::Published(command) = &mut entry.call {
@@ -266,7 +227,7 @@ impl Link {
 
     /// Cancels all blocking commands.
     pub(super) fn stop_all(&mut self, reason: Stop) {
-        for token in self.active.waiting(|_| true) {
+        for token in self.pending.waiting(|_| true) {
             self.stop(token, reason);
         }
     }
@@ -274,15 +235,6 @@ impl Link {
     /// Replies with a JSON object.
     pub(super) fn reply_object(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
         self.outbound.result(asked, |out| out.object(write));
-    }
-
-    /// Reports drained bytes to the engine, immediately if they reach a quarter of the budget.
-    pub(super) fn report_drained(&mut self) {
-        if self.is_connected {
-            let bytes = self.outbound.take_drained();
-            let at_once = self.config.limits.outbound_bytes_max / 4;
-            self.requests.on_drained(self.now, bytes, at_once);
-        }
     }
 
     /// An OVERLOADED error with a retry hint.

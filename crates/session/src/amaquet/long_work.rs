@@ -6,27 +6,26 @@
 use tanda_model::Event;
 use tanda_wire::amaquet::Split;
 
-use super::AmaquetSession;
 use super::command::Call;
 use super::events::memory_bytes;
+use super::input::split;
 use super::link::Link;
 use crate::Work;
 
 /// Lower than the driver's threshold, because each level of a request is scanned separately.
 const LONG_BYTES: usize = 256 << 10;
 
-pub(super) fn is_long(session: &AmaquetSession, work: Work<'_>) -> bool {
-    let link = &session.link;
+pub(super) fn is_long(link: &Link, work: Work<'_>) -> bool {
     match work {
         Work::Bytes(input) => {
             link.is_published()
                 && input.len() > LONG_BYTES
-                && matches!(session.split(input), Ok(Split::Frame(_)))
+                && matches!(split(link, input), Ok(Split::Frame(_)))
         }
         Work::Event(event) => link.is_published() && json_bytes(link, event) > LONG_BYTES,
         Work::Written(count) => {
             let unwritten = link.outbound.unwritten().saturating_sub(count as u64);
-            let released = link.deferred.iter().map(|it| json_bytes(link, it));
+            let released = link.protocol.deferred.iter().map(|it| json_bytes(link, it));
             unwritten <= link.config.limits.reply_bytes_max && released.sum::<usize>() > LONG_BYTES
         }
     }
@@ -39,7 +38,7 @@ fn json_bytes(link: &Link, event: &Event) -> usize {
         | Event::Queue(token, _)
         | Event::Admin { token, .. }
         | Event::StorageFailed { token }
-        | Event::Unavailable { token, .. } => link.active.call(*token),
+        | Event::Unavailable { token, .. } => link.pending.call(*token),
         Event::Watch(..) | Event::Blocked(_) => None,
     };
     let Some(Call::Published(command)) = call else {

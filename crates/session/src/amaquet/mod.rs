@@ -48,7 +48,6 @@ mod authority;
 mod claims;
 mod command;
 mod config;
-mod driven;
 mod events;
 mod fields;
 mod hello;
@@ -64,6 +63,7 @@ mod on_server;
 mod outbound;
 mod payloads;
 mod popped;
+mod protocol;
 mod published;
 mod queue_replies;
 mod queue_settings;
@@ -74,111 +74,35 @@ mod undelivered;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_model::{ConnId, Millis, WallOffset};
-use tanda_wire::amaquet::envelope::Failure;
+use tanda_model::{Caller, ConnId, Millis};
 
-use active::{Active, Stop};
-use authority::Authority;
+use crate::lifecycle::{Lifecycle, Limits};
+use crate::login::Authentication;
 pub use claims::AmaquetShared;
 pub use config::{AmaquetConfig, AmaquetLimits, Dialect, NodeIdentity, ServerFacts};
-use input::Partial;
-use link::{Link, Vhost};
-use outbound::Outbound;
-
-use subs::Subs;
-
-use crate::quota::Admission;
-use crate::reasons::PendingReasons;
-use crate::requests::Requests;
+pub use link::Amaquet;
+use link::Link;
 
 /// The state of one connection. It uses no I/O, clock or threads.
-#[derive(Debug)]
-pub struct AmaquetSession {
-    link: Link,
-    state: State,
-    partial: Option<Partial>,
-    /// See [`crate::Session::pause_reading`].
-    lacks_memory: bool,
-    /// The error of a forced close. Clients stop reading at it, so it follows all replies.
-    last_frame: Option<Failure>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum State {
-    Open,
-    Closing(Closing),
-    Gone,
-}
-
-/// No new requests are read; in-flight replies are still sent.
-#[derive(Clone, Copy, Debug)]
-struct Closing {
-    /// When to close even if replies are outstanding.
-    give_up_at: Millis,
-}
+pub type AmaquetSession = Lifecycle<Amaquet>;
 
 impl AmaquetSession {
     /// Creates the session for a newly accepted connection.
     #[must_use]
     pub fn new(conn: ConnId, config: Arc<AmaquetConfig>, now: Millis) -> Self {
-        let authority = Authority::new(config.authentication);
-        let outbound = Outbound::new(config.dialect);
-        let link = Link {
-            conn,
-            config,
-            now,
-            wall_offset: WallOffset::ZERO,
-            alarm: None,
-            active: Active::default(),
-            requests: Requests::new(conn),
-            outbound,
-            uploads: published::Uploads::default(),
-            own_claims: published::OwnClaims::default(),
-            authority,
-            vhost: Vhost::Missing,
-            subs: Subs::default(),
-            deferred: VecDeque::new(),
-            deferred_bytes: 0,
-            granted_late: Vec::new(),
-            reasons: PendingReasons::default(),
-            quota: Admission::default(),
-            rate_failure: None,
-            is_connected: false,
-            was_connected: false,
+        let limits = Limits {
+            handshake_frame_max: config.limits.max_payload,
+            close_timeout_ms: config.limits.close_timeout_ms,
+            outbound_bytes_max: config.limits.outbound_bytes_max,
+            ..Limits::NONE
         };
-        Self {
-            link,
-            state: State::Open,
-            partial: None,
-            lacks_memory: false,
-            last_frame: None,
-        }
-    }
-
-    fn set_now(&mut self, now: Millis) {
-        self.link.now = self.link.now.max(now);
-        let deadline = self.link.authority.deadline(self.link.wall_offset);
-        if deadline.is_some_and(|at| at <= self.link.now) {
-            self.link.check_key();
-        }
-    }
-
-    /// Stops reading, and closes once all non-blocking commands are answered.
-    fn finish(&mut self) {
-        if matches!(self.state, State::Open) {
-            self.link.stop_all(Stop::Closing);
-            self.link.end_subscriptions();
-            self.close_after(self.link.config.limits.close_timeout_ms);
-        }
-    }
-
-    fn close_after(&mut self, timeout_ms: u64) {
-        self.link.quota.release();
-        self.partial = None;
-        let give_up_at = self.link.now.after_ms(timeout_ms);
-        self.state = State::Closing(Closing { give_up_at });
+        let amaquet = Amaquet {
+            caller: (config.authentication == Authentication::Off).then_some(Caller::Anyone),
+            ..Amaquet::default()
+        };
+        let link = Link::new(amaquet, config.dialect, conn, config, limits, now);
+        Self::start(link, None)
     }
 }

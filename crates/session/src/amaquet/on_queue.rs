@@ -38,7 +38,7 @@ impl Link {
         match command {
             Command::QueueCreate(it) => {
                 let mut spec = queue_settings::spec(self.vhost()?, it)?;
-                spec.creator = self.authority.caller.as_ref().and_then(Caller::subject);
+                spec.creator = self.protocol.caller.as_ref().and_then(Caller::subject);
                 let request = AdminRequest::CreateQueue(Box::new(spec));
                 self.ask(admitted, Call::Create(text(&it.queue.0)), request)
             }

@@ -1,7 +1,5 @@
 //! Outgoing frames.
 
-use std::ops::{Deref, DerefMut};
-
 use tanda_wire::amaquet::envelope::{Failure, write_failure, write_result};
 use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};
 use tanda_wire::amaquet::json::Writer;
@@ -12,25 +10,7 @@ use super::published::Refusal;
 use super::undelivered::Lot;
 use crate::outflow::Outflow;
 
-#[derive(Debug)]
-pub(super) struct Outbound {
-    dialect: Dialect,
-    flow: Outflow<Lot>,
-}
-
-impl Deref for Outbound {
-    type Target = Outflow<Lot>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.flow
-    }
-}
-
-impl DerefMut for Outbound {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.flow
-    }
-}
+pub(super) type Outbound = Outflow<Lot, Dialect>;
 
 /// Identifies the request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
@@ -51,14 +31,9 @@ impl Asked {
 }
 
 impl Outbound {
-    pub(super) fn new(dialect: Dialect) -> Self {
-        let flow = Outflow::default();
-        Self { dialect, flow }
-    }
-
     /// Writes a success reply, or an error if it is too large.
     pub(super) fn result(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
-        let asked = match self.dialect {
+        let asked = match self.encoder {
             Dialect::Tanda => asked,
             Dialect::Published => Asked::command(asked.request_id),
         };
@@ -71,7 +46,7 @@ impl Outbound {
 
     /// Writes an error reply.
     pub(super) fn failure(&mut self, asked: Asked, failure: &Failure) {
-        match self.dialect {
+        match self.encoder {
             Dialect::Tanda => self.raw(|out| write_failure(out, asked.header(), failure)),
             Dialect::Published => {
                 let refusal = Refusal::of(asked.opcode, failure.clone());

@@ -128,8 +128,8 @@ impl Link {
             PublishError::TooManyExchanges => {
                 return Some(self.overloaded("the exchange limit is reached"));
             }
-            PublishError::Limited(Limit::PublishRate) if self.rate_failure.is_some() => {
-                return self.rate_failure.clone();
+            PublishError::Limited(Limit::PublishRate) if self.protocol.rate_failure.is_some() => {
+                return self.protocol.rate_failure.clone();
             }
             PublishError::Limited(limit) => return Some(self.overloaded(errors.of_limit(limit))),
             PublishError::Storage => return Some(self.shortage_failure()),

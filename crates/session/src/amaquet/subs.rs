@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{
-    Millis, Outcome, Permission, Request, SubId, TopologyError, WatchRequest, WatchSpec,
-    WatchedMessage,
+    Millis, Outcome, Permission, Request, TopologyError, WatchRequest, WatchSpec, WatchedMessage,
 };
 use tanda_wire::amaquet::command::{NAME_BYTES_MAX, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
@@ -113,7 +112,7 @@ impl Subs {
 impl Link {
     /// Whether the request id belongs to a subscription that this request does not replace.
     pub(super) fn is_subscription(&self, asked: Asked, payload: &[u8]) -> bool {
-        let Some((key, channel)) = self.subs.name_of(asked.request_id) else {
+        let Some((key, channel)) = self.protocol.subs.name_of(asked.request_id) else {
             return false;
         };
         if asked.opcode != Opcode::Subscribe {
@@ -142,15 +141,15 @@ impl Link {
             check_pattern(&name.1)?;
             buffer_in(fields)?
         };
-        if !self.authority.may(Permission::Consume, &name.0) {
+        if !self.protocol.may(Permission::Consume, &name.0) {
             return Err(self.forbid("SUBSCRIBE", Permission::Consume, &name.0));
         }
         let vhost = self.vhost()?;
-        if let Some(token) = self.subs.by_name.get(&name) {
+        if let Some(token) = self.protocol.subs.by_name.get(&name) {
             self.unwatch(*token);
         }
         let max = self.config.limits.subscriptions_max;
-        if self.subs.by_token.len() >= max as usize {
+        if self.protocol.subs.by_token.len() >= max as usize {
             return Err(self.overloaded(format!("this connection has {max} subscriptions")));
         }
         let buffer = u32::try_from(buffer).unwrap_or(u32::MAX);
@@ -161,14 +160,14 @@ impl Link {
             is_literal,
             buffer,
         });
-        let token = self.subs.insert(Sub {
+        let token = self.protocol.subs.insert(Sub {
             request_id: asked.request_id,
             name,
             buffer,
             left: 0,
             lost: 0,
         });
-        self.subs.starting = Some(token);
+        self.protocol.subs.starting = Some(token);
         let sub = self.sub_id(token);
         self.requests
             .push(Request::Watch(sub, WatchRequest::Start(spec)));
@@ -177,10 +176,10 @@ impl Link {
 
     /// Handles the engine's reply to a watch request.
     pub(super) fn on_watching(&mut self, token: u32, result: Result<(), TopologyError>) {
-        if self.subs.starting == Some(token) {
-            self.subs.starting = None;
+        if self.protocol.subs.starting == Some(token) {
+            self.protocol.subs.starting = None;
         }
-        let Some(sub) = self.subs.by_token.get(&token) else {
+        let Some(sub) = self.protocol.subs.by_token.get(&token) else {
             return;
         };
         let asked = asked_by(sub);
@@ -198,7 +197,7 @@ impl Link {
                 });
             }
             Err(error) => {
-                self.subs.remove(token);
+                self.protocol.subs.remove(token);
                 let failure = self.topology_failure(error);
                 self.outbound.failure(asked, &failure);
             }
@@ -219,7 +218,7 @@ impl Link {
     /// The payload is malformed.
     pub(super) fn on_unsubscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let name = name_in(Fields::read(payload)?)?;
-        let token = self.subs.by_name.get(&name).copied();
+        let token = self.protocol.subs.by_name.get(&name).copied();
         if let Some(token) = token {
             self.unwatch(token);
         }
@@ -230,18 +229,13 @@ impl Link {
     }
 
     fn unwatch(&mut self, token: u32) -> Option<Sub> {
-        let removed = self.subs.remove(token)?;
-        if self.subs.starting == Some(token) {
-            self.subs.starting = None;
+        let removed = self.protocol.subs.remove(token)?;
+        if self.protocol.subs.starting == Some(token) {
+            self.protocol.subs.starting = None;
         }
         let sub = self.sub_id(token);
         self.requests.push(Request::Watch(sub, WatchRequest::Stop));
         Some(removed)
-    }
-
-    const fn sub_id(&self, token: u32) -> SubId {
-        let conn = self.conn;
-        SubId { conn, token }
     }
 
     /// Sends an event.
@@ -250,11 +244,11 @@ impl Link {
             true => published::write_event_value,
             false => write_event_payload,
         };
-        let Some(sub) = self.subs.by_token.get_mut(&token) else {
+        let Some(sub) = self.protocol.subs.by_token.get_mut(&token) else {
             return self.outbound.count_drained(message.budget_bytes());
         };
         let (key, lost) = (&sub.name.0, sub.lost);
-        let published_at = self.subs.time.of(message.published_at);
+        let published_at = self.protocol.subs.time.of(message.published_at);
         let mut written = Ok(());
         self.outbound
             .deliveries(message.budget_bytes(), |out, bodies| {
@@ -274,7 +268,7 @@ impl Link {
             Err(_) => sub.lost += message.dropped + 1,
         }
         let end = self.outbound.queued();
-        self.subs.in_flight.push_back((end, token));
+        self.protocol.subs.in_flight.push_back((end, token));
         if written.is_err() {
             // Nothing was queued, so count the event as written.
             self.outbound.on_written(0);
@@ -286,20 +280,25 @@ impl Link {
     pub(super) fn on_watch_ended(&mut self, token: u32) {
         let text = "the key of the subscription was deleted";
         let failure = Failure::new(ErrorCode::NotFound, text.to_owned());
-        if let Some(sub) = self.subs.remove(token).filter(|_| !self.is_published()) {
+        if let Some(sub) = self
+            .protocol
+            .subs
+            .remove(token)
+            .filter(|_| !self.is_published())
+        {
             self.outbound.failure(asked_by(&sub), &failure);
         }
     }
 
     /// Ends, with an error reply, the subscriptions that the caller is no longer permitted.
     pub(super) fn end_forbidden_subscriptions(&mut self) {
-        let may = |sub: &Sub| self.authority.may(Permission::Consume, &sub.name.0);
-        let all = self.subs.by_token.iter();
+        let may = |sub: &Sub| self.protocol.may(Permission::Consume, &sub.name.0);
+        let all = self.protocol.subs.by_token.iter();
         let forbidden: Vec<u32> = all
             .filter(|(_, sub)| !may(sub))
             .map(|(token, _)| *token)
             .collect();
-        let (code, text) = match self.authority.caller {
+        let (code, text) = match self.protocol.caller {
             Some(_) => (
                 ErrorCode::Forbidden,
                 "the consume permission for this subscription was revoked",
@@ -312,7 +311,7 @@ impl Link {
         let failure = Failure::new(code, text.to_owned());
         for token in forbidden {
             // The published dialect has no second response to a request.
-            let is_told = !self.is_published() || self.subs.starting == Some(token);
+            let is_told = !self.is_published() || self.protocol.subs.starting == Some(token);
             if let Some(sub) = self.unwatch(token).filter(|_| is_told) {
                 self.outbound.failure(asked_by(&sub), &failure);
             }
@@ -321,9 +320,9 @@ impl Link {
 
     /// Ends all subscriptions before closing.
     pub(super) fn end_subscriptions(&mut self) {
-        let all: Vec<u32> = self.subs.by_token.keys().copied().collect();
+        let all: Vec<u32> = self.protocol.subs.by_token.keys().copied().collect();
         for token in all {
-            if self.subs.starting != Some(token) {
+            if self.protocol.subs.starting != Some(token) {
                 self.unwatch(token);
             }
         }
@@ -332,11 +331,11 @@ impl Link {
     /// Counts written events, and reports them immediately at a quarter of the buffer.
     pub(super) fn count_written(&mut self) {
         let written = self.outbound.queued() - self.outbound.unwritten();
-        while let Some((end, token)) = self.subs.in_flight.front().copied()
+        while let Some((end, token)) = self.protocol.subs.in_flight.front().copied()
             && end <= written
         {
-            self.subs.in_flight.pop_front();
-            let Some(sub) = self.subs.by_token.get_mut(&token) else {
+            self.protocol.subs.in_flight.pop_front();
+            let Some(sub) = self.protocol.subs.by_token.get_mut(&token) else {
                 continue;
             };
             sub.left += 1;
@@ -344,18 +343,18 @@ impl Link {
                 self.report_written(token);
             } else {
                 let due = self.now.after_ms(REPORT_DELAY_MS);
-                self.subs.report_due.get_or_insert(due);
+                self.protocol.subs.report_due.get_or_insert(due);
             }
         }
     }
 
     /// Reports all written events once the delay has passed.
     pub(super) fn report_written_when_due(&mut self) {
-        if self.subs.report_due.is_none_or(|at| at > self.now) {
+        if self.protocol.subs.report_due.is_none_or(|at| at > self.now) {
             return;
         }
-        self.subs.report_due = None;
-        let all: Vec<u32> = self.subs.by_token.keys().copied().collect();
+        self.protocol.subs.report_due = None;
+        let all: Vec<u32> = self.protocol.subs.by_token.keys().copied().collect();
         for token in all {
             self.report_written(token);
         }
@@ -363,7 +362,7 @@ impl Link {
 
     fn report_written(&mut self, token: u32) {
         let sub = self.sub_id(token);
-        let known = self.subs.by_token.get_mut(&token);
+        let known = self.protocol.subs.by_token.get_mut(&token);
         let events = known.map_or(0, |sub| core::mem::take(&mut sub.left));
         if events > 0 {
             self.requests

@@ -1,8 +1,8 @@
 //! Returns items, locks and messages whose reply never reached the client.
 
 use tanda_model::{
-    ConnRequest, DeliveryBatch, DeliveryItem, KvInput, KvReply, Millis, QueueRequest, Request,
-    SettleBatch, SettleItem, VhostId,
+    ConnRequest, DeliveryBatch, DeliveryItem, KvInput, KvReply, Millis, Request, SettleItem,
+    VhostId,
 };
 
 use super::link::Link;
@@ -10,7 +10,7 @@ use crate::pending::NO_ANSWER;
 
 /// What a reply acquired for its client.
 #[derive(Debug)]
-pub(super) enum Lot {
+pub(crate) enum Lot {
     /// A list item, or a lock granted after a wait.
     Keys {
         token: u32,
@@ -46,13 +46,7 @@ pub(super) fn is_peek(batch: &DeliveryBatch) -> bool {
 impl Link {
     /// Requeues messages that this client will not receive.
     pub(super) fn settle_own(&mut self, items: Vec<SettleItem>) {
-        let batch = SettleBatch {
-            items,
-            ..SettleBatch::default()
-        };
-        let reply = self.reply_to(NO_ANSWER);
-        self.requests
-            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
+        self.send_settlements(NO_ANSWER, VhostId::DEFAULT, items);
     }
 
     /// Returns a reply's acquisition to the engine.

@@ -120,6 +120,7 @@ mod tests {
     use tanda_wire::amqp::{Method, Split, split_frame};
 
     use super::*;
+    use crate::amqp::outbound::Encoder;
 
     fn sent(outbound: &mut Outbound) -> Vec<(&'static str, u64, bool)> {
         let bytes = outbound.writing().split();
@@ -151,7 +152,7 @@ mod tests {
     #[test]
     fn a_batch_in_order_is_one_cumulative_ack() {
         let mut confirms = Confirms::default();
-        let mut out = Outbound::default();
+        let mut out = Outbound::new(Encoder);
         let first = give(&mut confirms, 3);
         assert_eq!(first, 1);
         confirms.answer(1, first, [true; 3].into_iter(), &mut out);
@@ -165,7 +166,7 @@ mod tests {
     #[test]
     fn a_batch_out_of_order_is_acked_one_by_one() {
         let mut confirms = Confirms::default();
-        let mut out = Outbound::default();
+        let mut out = Outbound::new(Encoder);
         let (first, second) = (give(&mut confirms, 2), give(&mut confirms, 2));
         confirms.answer(1, second, [true; 2].into_iter(), &mut out);
         assert_eq!(sent(&mut out), [("ack", 3, false), ("ack", 4, false)]);
@@ -179,7 +180,7 @@ mod tests {
     #[test]
     fn a_cumulative_ack_never_covers_a_nacked_tag() {
         let mut confirms = Confirms::default();
-        let mut out = Outbound::default();
+        let mut out = Outbound::new(Encoder);
         let first = give(&mut confirms, 6);
         let stored = [true, true, false, true, true, true];
         confirms.answer(1, first, stored.into_iter(), &mut out);

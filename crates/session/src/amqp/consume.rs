@@ -14,6 +14,7 @@ use super::link::Link;
 use super::names;
 use super::open::{Caller, Open};
 use super::pending::{Call, Waiting};
+use crate::amqp_family::topology;
 use crate::consumer_args;
 use crate::login::Permission;
 use crate::pending::consumer_token;
@@ -148,7 +149,7 @@ impl Open {
         arguments
             .validate()
             .map_err(|error| Fault::of_layout("arguments", error))?;
-        let of = format!("queue '{queue}' in vhost '{}'", link.vhost_name);
+        let of = format!("queue '{queue}' in vhost '{}'", link.access.vhost_name);
         let priority = consumer_args::priority(arguments, &of).map_err(Fault::of_argument)?;
         let timeout_ms = consumer_args::timeout_ms(arguments, &of).map_err(Fault::of_argument)?;
         let throttles = consumer_args::throttles(arguments).map_err(Fault::of_argument)?;
@@ -188,7 +189,7 @@ impl Open {
         };
         let spec = SubscribeSpec {
             needs_leader: false,
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             queue: options.queue.clone(),
             credit: Some(prefetch).filter(|_| !options.no_ack),
             pool: Some(u32::from(options.channel)).filter(|_| !options.no_ack),
@@ -245,11 +246,11 @@ impl Open {
             channel.reply_queue = Some(name.clone());
         }
         let declare = DeclareQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             exclusive: true,
             auto_delete: true,
-            creator: link.identity.subject(),
+            creator: link.access.identity.subject(),
             ..DeclareQueue::default()
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));
@@ -283,7 +284,7 @@ impl Open {
 
     pub(super) fn remove_reply_queue(&mut self, link: &mut Link, name: String) {
         link.send_admin(AdminRequest::RemoveQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             if_unused: false,
             if_empty: false,
@@ -313,18 +314,9 @@ impl Open {
         };
         consumer.stage = Stage::Ending;
         let queue = consumer.queue.to_string();
-        link.requests.push(Request::Sub(
-            link.sub_id(token),
-            SubRequest::Unsubscribe(Held::Keep),
-        ));
+        link.unsubscribe(token, Held::Keep);
         // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
-        let declare = DeclareQueue {
-            vhost: link.vhost,
-            name: queue,
-            passive: true,
-            ..DeclareQueue::default()
-        };
-        let request = AdminRequest::DeclareQueue(Box::new(declare));
+        let request = topology::find_queue(link, queue);
         let tag = tag.into();
         let to = Caller::new(number, basic::Cancel::ID, cancel.no_wait);
         self.call_for(link, to, Call::Cancel { token, tag }, request);
@@ -369,10 +361,7 @@ impl Open {
                 }
             }
             ended.insert(token);
-            link.requests.push(Request::Sub(
-                link.sub_id(token),
-                SubRequest::Unsubscribe(Held::Requeue),
-            ));
+            link.unsubscribe(token, Held::Requeue);
         }
         if !ended.is_empty() {
             // The engine requeues these consumers' messages.
@@ -404,17 +393,14 @@ impl Open {
     /// Requests the next message not known to exceed the frame size.
     pub(super) fn ask_get(&mut self, link: &mut Link, number: u16, no_ack: bool, queue: String) {
         self.occupy(number);
-        let token = link.pending.insert(Waiting::Call {
-            channel: number,
-            method: basic::Get::ID,
-            no_wait: false,
-            call: Call::Get {
-                no_ack,
-                queue: queue.clone(),
-            },
-        });
+        let to = Caller::new(number, basic::Get::ID, false);
+        let call = Call::Get {
+            no_ack,
+            queue: queue.clone(),
+        };
+        let token = link.pending.insert(Waiting::Call(to, call));
         let spec = GetSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             queue,
             frame_limit: link.frame_limit(),
             take: if no_ack {

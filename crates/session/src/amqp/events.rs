@@ -1,10 +1,11 @@
 //! Converts engine events to frames.
 
 use tanda_model::{
-    DeliveryBatch, Event, GetError, Got, QueueEvent, SettleItem, SubscribeError, SubscriptionEnd,
+    DeliveryBatch, Event, GetError, Got, QueueEvent, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::amqp::{Arguments, MethodId, ReplyCode, ShortStr, basic};
 
+use super::Amqp;
 use super::channel::ChannelState;
 use super::consume::Stage;
 use super::deliver::{self, Address, DeliverStart};
@@ -13,6 +14,7 @@ use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
 use super::tx::CommitResults;
+use crate::amqp_family::AmqpFamily;
 use crate::answers::subscribe_refusal;
 use crate::convert::{Oversized, Scratch};
 use crate::own_settlements::OwnSettlements;
@@ -81,26 +83,18 @@ impl Open {
 
     /// Unblocks the channel of a call that has ended.
     pub(super) fn unblock(&mut self, waiting: Waiting) -> Option<(u16, Answered)> {
-        match waiting {
-            Waiting::Call {
-                channel: number,
-                method,
-                no_wait,
-                call,
-            } => {
-                let channel = self.channels.find(number)?;
-                channel.is_busy = false;
-                let is_open = channel.state == ChannelState::Open;
-                let answered = Answered {
-                    method,
-                    no_wait,
-                    is_open,
-                    call,
-                };
-                Some((number, answered))
-            }
-            Waiting::Publish(_) | Waiting::Settle | Waiting::Vhost | Waiting::Closing => None,
-        }
+        let Waiting::Call(origin, call) = waiting else {
+            return None;
+        };
+        let channel = self.channels.find(origin.channel)?;
+        channel.is_busy = false;
+        let answered = Answered {
+            method: origin.method,
+            no_wait: origin.no_wait,
+            is_open: channel.state == ChannelState::Open,
+            call,
+        };
+        Some((origin.channel, answered))
     }
 
     fn on_subscribed(&mut self, link: &mut Link, token: u32) {
@@ -213,13 +207,13 @@ impl Open {
     fn on_delivery(&mut self, link: &mut Link, token: u32, batch: &DeliveryBatch) {
         let consumer = self.consumers.by_token.get(&token);
         let Some(consumer) = consumer.filter(|consumer| consumer.stage != Stage::Dropped) else {
-            return requeue_all(link, batch);
+            return link.requeue_unsent(batch);
         };
         let number = consumer.channel;
         let no_ack = consumer.no_ack;
         let mut start = DeliverStart::new(&consumer.tag);
         let Some(channel) = self.channels.find(number) else {
-            return requeue_all(link, batch);
+            return link.requeue_unsent(batch);
         };
         let (frame_max, limit) = (link.frame_max, link.frame_limit());
         let mut own = OwnSettlements::default();
@@ -239,12 +233,7 @@ impl Open {
                     if no_ack {
                         own.sent(batch, item);
                     } else {
-                        let held = HeldMessage {
-                            id: item.id,
-                            queue: batch.queue_id,
-                            consumer: token,
-                            holder: batch.holder(),
-                        };
+                        let held = HeldMessage::new(batch, item, token);
                         channel.unacked.push(tag, held);
                     }
                     let address = Address {
@@ -277,10 +266,7 @@ impl Open {
         let got = match result {
             Ok(got) => got,
             Err(error) => {
-                let fault = match error {
-                    GetError::NotFound => Fault::no_queue(&queue, &link.vhost_name),
-                    GetError::Topology(error) => Fault::of_topology(error),
-                };
+                let fault = Amqp::get_fault(link, &queue, error);
                 return self.fail(link, number, fault.by(basic::Get::ID));
             }
         };
@@ -292,7 +278,7 @@ impl Open {
             return Ok(());
         };
         if !answered.is_open {
-            requeue_all(link, batch);
+            link.requeue_unsent(batch);
             return Ok(());
         }
         if self.send_get_ok(link, number, no_ack, batch, got.remaining) == Err(Oversized) {
@@ -327,12 +313,7 @@ impl Open {
         if no_ack {
             own.sent(batch, item);
         } else {
-            let held = HeldMessage {
-                id: item.id,
-                queue: batch.queue_id,
-                consumer: HeldMessage::GET,
-                holder: batch.holder(),
-            };
+            let held = HeldMessage::new(batch, item, HeldMessage::GET);
             channel.unacked.push(tag, held);
         }
         let start = deliver::get_ok_start(tag, item.deliveries > 1);
@@ -373,20 +354,10 @@ pub(super) struct Answered {
 }
 
 fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
-    Fault::of_topology(subscribe_refusal(
+    Amqp::topology_fault(subscribe_refusal(
         error,
         queue,
-        &link.vhost_name,
+        &link.access.vhost_name,
         "consumers",
     ))
-}
-
-/// Requeues deliveries for a consumer that no longer exists.
-pub(super) fn requeue_all(link: &mut Link, batch: &DeliveryBatch) {
-    link.outbound.count_drained(batch.budget_bytes());
-    let items = batch
-        .items
-        .iter()
-        .map(|item| SettleItem::unsent(batch, item));
-    Open::settle_now(link, items.collect());
 }

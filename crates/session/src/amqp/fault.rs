@@ -1,6 +1,5 @@
 //! Channel and connection errors.
 
-use tanda_model::{TopologyCode, TopologyError};
 use tanda_wire::amqp::{MethodId, ReplyCode, Scope};
 use tanda_wire::cursor::{DecodeError, DecodeErrorKind};
 
@@ -52,23 +51,6 @@ impl Fault {
         format!("{} - {}", self.code.name(), self.text)
     }
 
-    pub(super) fn of_topology(error: TopologyError) -> Self {
-        let code = match error.code {
-            TopologyCode::AccessRefused => ReplyCode::AccessRefused,
-            TopologyCode::NotFound => ReplyCode::NotFound,
-            TopologyCode::ResourceLocked => ReplyCode::ResourceLocked,
-            TopologyCode::PreconditionFailed | TopologyCode::WrongType => {
-                ReplyCode::PreconditionFailed
-            }
-            TopologyCode::NotAllowed => ReplyCode::NotAllowed,
-            TopologyCode::NotImplemented => ReplyCode::NotImplemented,
-            TopologyCode::ResourceError | TopologyCode::Storage => ReplyCode::ResourceError,
-            TopologyCode::Internal => ReplyCode::InternalError,
-            TopologyCode::CommandInvalid => ReplyCode::CommandInvalid,
-        };
-        Self::new(code, error.text)
-    }
-
     /// A malformed table or property list. RabbitMQ reports an unknown type tag as an internal
     /// error.
     pub(super) fn of_layout(what: &str, error: DecodeError) -> Self {
@@ -85,11 +67,6 @@ impl Fault {
             ArgumentError::Layout(error) => Self::of_layout("arguments", error),
             ArgumentError::Invalid(text) => Self::precondition(text),
         }
-    }
-
-    pub(super) fn no_queue(queue: &str, vhost: &str) -> Self {
-        let text = format!("no queue '{queue}' in vhost '{vhost}'");
-        Self::new(ReplyCode::NotFound, text)
     }
 
     /// 403 ACCESS_REFUSED.

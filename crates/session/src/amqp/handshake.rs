@@ -4,10 +4,9 @@
 //! header ──► start ──► start-ok ──► (login) ──► tune ──► tune-ok ──► open ──► open-ok
 //! ```
 
-use std::sync::Arc;
-
-use tanda_model::{AdminReply, Event};
-use tanda_wire::amqp::frame::FRAME_MIN_SIZE;
+use bytes::{Buf, BytesMut};
+use tanda_model::{TopologyError, VhostId};
+use tanda_wire::amqp::frame::{FRAME_MIN_SIZE, PROTOCOL_HEADER, ProtocolHeader, protocol_header};
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, LongStr, Method, MethodId, ReplyCode, Scope, ShortStr, Table,
     TableWriter, Value, connection,
@@ -18,16 +17,20 @@ use super::fault::Fault;
 use super::link::{Capabilities, Link};
 use super::names;
 use super::open::bad_method;
-use super::pending::Waiting;
 use super::sasl;
-use crate::lifecycle::{self, HandshakeState};
-use crate::login::{Identity, LoginError, STALE_NODE};
+use crate::amqp_family::{AmqpFamily, Negotiation};
+use crate::heartbeat::Heartbeat;
+use crate::lifecycle::{self, CloseReason};
+use crate::login::{LoginError, LoginResult, STALE_NODE};
 use crate::status::client_properties;
+
+/// The AMQP 0-9 protocol header, which old clients send. Its frames are the same.
+const OLD_HEADER: &[u8; 8] = b"AMQP\x01\x01\x00\x09";
 
 /// The lowest valid `channel_max`.
 const CHANNEL_MIN: u16 = 1;
 
-type Turn = lifecycle::Turn<Amqp>;
+type Transition = lifecycle::Transition<Amqp>;
 
 /// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +53,6 @@ pub(crate) struct Handshake {
     step: Step,
     /// The claimed user name.
     account: String,
-    heartbeat_ms: u64,
 }
 
 impl Handshake {
@@ -69,55 +71,54 @@ impl Handshake {
         Self {
             step: Step::StartOk,
             account: String::new(),
-            heartbeat_ms: 0,
         }
     }
 
-    fn fail(&self, fault: Fault) -> Turn {
+    fn fail(&self, fault: Fault) -> Transition {
         if self.reports_errors() {
-            Turn::Failed(fault)
+            Transition::fail(fault)
         } else {
-            Turn::Silent
+            Transition::END
         }
     }
 
-    fn on_start_ok(&mut self, link: &mut Link, start_ok: &connection::StartOk<'_>) -> Turn {
+    fn on_start_ok(&mut self, link: &mut Link, start_ok: &connection::StartOk<'_>) -> Transition {
         if start_ok.client_properties.validate().is_err() {
-            return Turn::Silent;
+            return Transition::END;
         }
         link.protocol.capabilities = capabilities(start_ok.client_properties);
-        link.client_properties = client_properties(start_ok.client_properties);
+        link.access.client_properties = client_properties(start_ok.client_properties);
         let certificate = link.protocol.certificate.as_deref();
         let login = sasl::login(start_ok.mechanism, start_ok.response, certificate);
         match login {
             Ok(login) => {
-                link.mechanism = login.mechanism;
+                link.access.mechanism = login.mechanism;
                 self.account = login.account();
-                link.login = Some(login);
+                link.access.login = Some(login);
                 self.step = Step::Login;
-                Turn::Continue
+                Transition::Stay
             }
-            Err(sasl::SaslError::UnknownMechanism) => Turn::Silent,
+            Err(sasl::SaslError::UnknownMechanism) => Transition::END,
             Err(sasl::SaslError::BadResponse) => {
-                link.mechanism = "PLAIN";
+                link.access.mechanism = "PLAIN";
                 Self::refuse(link)
             }
         }
     }
 
-    fn refuse(link: &Link) -> Turn {
+    fn refuse(link: &Link) -> Transition {
         if !link.protocol.capabilities.authentication_failure_close {
-            return Turn::Silent;
+            return Transition::END;
         }
-        let mechanism = link.mechanism;
+        let mechanism = link.access.mechanism;
         let text = format!(
             "Login was refused using authentication mechanism {mechanism}. \
              For details see the broker logfile."
         );
-        Turn::Failed(Fault::new(ReplyCode::AccessRefused, text).fatal())
+        Transition::fail(Fault::new(ReplyCode::AccessRefused, text).fatal())
     }
 
-    fn on_tune_ok(&mut self, link: &mut Link, tune_ok: connection::TuneOk) -> Turn {
+    fn on_tune_ok(&mut self, link: &mut Link, tune_ok: connection::TuneOk) -> Transition {
         let frame_max = Negotiated {
             name: "frame_max",
             min: FRAME_MIN_SIZE,
@@ -132,7 +133,7 @@ impl Handshake {
         };
         for negotiated in [frame_max, channel_max] {
             if let Err(fault) = negotiated.check() {
-                return Turn::Failed(fault.by(connection::Tune::ID));
+                return Transition::fail(fault.by(connection::Tune::ID));
             }
         }
         link.frame_max = tanda_wire::amqp::frame::effective_frame_max(tune_ok.frame_max);
@@ -140,23 +141,45 @@ impl Handshake {
             0 => u16::MAX,
             max => max,
         };
-        self.heartbeat_ms = u64::from(tune_ok.heartbeat) * 1_000;
+        link.timer = Heartbeat::new(link.now, u64::from(tune_ok.heartbeat) * 1_000);
         self.step = Step::Open;
-        Turn::Tuned(self.heartbeat_ms)
+        Transition::Stay
     }
 
-    fn on_open(&mut self, link: &mut Link, open: connection::Open<'_>) -> Turn {
-        link.vhost_name = match names::text(open.virtual_host) {
+    fn on_open(&mut self, link: &mut Link, open: connection::Open<'_>) -> Transition {
+        link.access.vhost_name = match names::text(open.virtual_host) {
             Ok(name) => name.to_owned(),
-            Err(fault) => return Turn::Failed(fault),
+            Err(fault) => return Transition::fail(fault),
         };
-        link.connect(Waiting::Vhost);
+        link.connect();
         self.step = Step::Vhost;
-        Turn::Continue
+        Transition::Stay
     }
 }
 
-impl HandshakeState<Amqp> for Handshake {
+impl Negotiation<Amqp> for Handshake {
+    /// Reads the eight-byte protocol header.
+    fn take_preamble(
+        link: &mut Link,
+        input: &mut BytesMut,
+    ) -> Result<Option<Self>, CloseReason<Amqp>> {
+        let is_old = input.starts_with(OLD_HEADER);
+        match protocol_header(input) {
+            ProtocolHeader::Incomplete => Ok(None),
+            ProtocolHeader::Refused if OLD_HEADER.starts_with(input) && !is_old => Ok(None),
+            ProtocolHeader::Refused if !is_old => {
+                // Reply to an unsupported protocol with the supported header.
+                link.outbound
+                    .raw(|out| out.extend_from_slice(&PROTOCOL_HEADER));
+                Err(CloseReason::Ended)
+            }
+            ProtocolHeader::Accepted | ProtocolHeader::Refused => {
+                input.advance(PROTOCOL_HEADER.len().min(input.len()));
+                Ok(Some(Self::begin(link)))
+            }
+        }
+    }
+
     fn takes_frames(&self) -> bool {
         match self.step {
             Step::StartOk | Step::TuneOk | Step::Open => true,
@@ -172,9 +195,9 @@ impl HandshakeState<Amqp> for Handshake {
         }
     }
 
-    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
+    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Transition {
         if frame.frame_type == FrameType::Heartbeat && frame.channel == 0 {
-            return Turn::Continue;
+            return Transition::Stay;
         }
         if frame.frame_type != FrameType::Method || frame.channel != 0 {
             return self.fail(Fault::new(
@@ -190,7 +213,7 @@ impl HandshakeState<Amqp> for Handshake {
             return self.fail(unexpected(method.id()));
         };
         match (self.step, method) {
-            (_, connection::Method::Close(_)) => Turn::ClosedByPeer,
+            (_, connection::Method::Close(_)) => Transition::Close(CloseReason::ByPeer),
             (Step::StartOk, connection::Method::StartOk(it)) => self.on_start_ok(link, &it),
             (Step::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
             (Step::Open, connection::Method::Open(it)) => self.on_open(link, it),
@@ -198,15 +221,15 @@ impl HandshakeState<Amqp> for Handshake {
         }
     }
 
-    fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
+    fn on_login(&mut self, link: &mut Link, answer: LoginResult) -> Transition {
         if self.step != Step::Login {
-            return Turn::Continue;
+            return Transition::Stay;
         }
         match answer {
-            Ok(identity) => link.identity = identity,
+            Ok(identity) => link.access.identity = identity,
             // Clients retry after this code, but not after a refused password.
             Err(LoginError::Stale) => {
-                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, STALE_NODE));
+                return Transition::fail(Fault::new(ReplyCode::ConnectionForced, STALE_NODE));
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);
@@ -220,32 +243,16 @@ impl HandshakeState<Amqp> for Handshake {
         };
         link.outbound.method(0, tune);
         self.step = Step::TuneOk;
-        Turn::Continue
+        Transition::Stay
     }
 
-    fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
-        let (token, vhost) = match event {
-            Event::Admin { token, reply } => {
-                let AdminReply::Vhost(vhost) = *reply else {
-                    return Turn::Continue;
-                };
-                (token, vhost)
-            }
-            Event::Unavailable { outcome, .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, outcome.to_string()));
-            }
-            Event::StorageFailed { .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
-            }
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
-                return Turn::Continue;
-            }
-        };
-        if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
-            return Turn::Continue;
-        }
+    fn on_vhost(
+        &self,
+        link: &mut Link,
+        vhost: Result<VhostId, TopologyError>,
+    ) -> Result<(), Fault> {
         let result = vhost.map_err(|error| {
-            let fault = Fault::of_topology(error);
+            let fault = Amqp::topology_fault(error);
             match fault.code.scope() {
                 // No channel exists yet, so channel errors become connection errors.
                 Scope::Channel | Scope::None => Fault::new(ReplyCode::NotAllowed, fault.text),
@@ -254,13 +261,11 @@ impl HandshakeState<Amqp> for Handshake {
         });
         let not_allowed = |text| Fault::new(ReplyCode::NotAllowed, text);
         let entered = result.and_then(|vhost| link.enter(vhost).map_err(not_allowed));
-        match entered.and_then(|()| link.admit()) {
-            Ok(()) => {
-                link.outbound.method(0, connection::OpenOk {});
-                Turn::Opened(self.heartbeat_ms)
-            }
-            Err(fault) => Turn::Failed(fault.fatal().by(connection::Open::ID)),
-        }
+        let admitted = entered.and_then(|()| link.admit());
+        admitted.map_err(|fault| fault.fatal().by(connection::Open::ID))?;
+        link.outbound.method(0, connection::OpenOk {});
+        link.timer = Heartbeat::new(link.now, link.timer.interval_ms);
+        Ok(())
     }
 }
 

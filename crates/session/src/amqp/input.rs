@@ -7,19 +7,20 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::{self, Next, Open};
 use super::{Amqp, alarm};
-use crate::lifecycle::{Protocol, Stall, Stop};
+use crate::amqp_family::AmqpFamily;
+use crate::lifecycle::{CloseReason, Stall, Transition};
 
 pub(super) fn read_frames(
     open: &mut Open,
     link: &mut Link,
     input: &[u8],
     at: &mut usize,
-) -> Result<Stop<Amqp>, Fault> {
+) -> Result<Transition<Amqp>, Fault> {
     let mut method = None;
     loop {
         let rest = input.get(*at..).unwrap_or_default();
         if !link.has_capacity() {
-            return Ok(Stop::Stalled(Stall::Capacity));
+            return Ok(Transition::Stall(Stall::Capacity));
         }
         let repeated = open.take_repeats(link, rest);
         if repeated > 0 {
@@ -27,18 +28,18 @@ pub(super) fn read_frames(
             continue;
         }
         let Some((frame, consumed)) = Amqp::split(rest, link.frame_max)? else {
-            return Ok(Stop::Stalled(Stall::None));
+            return Ok(Transition::Stall(Stall::None));
         };
         if open.must_wait(link, &frame) {
             if open.is_busy(frame.channel) {
-                return Ok(Stop::Stalled(Stall::Engine(frame.channel)));
+                return Ok(Transition::Stall(Stall::Engine(frame.channel)));
             }
             open.note_publisher(link);
             if alarm::contains_close(rest, link.frame_max) {
                 *at = input.len();
                 return Ok(on_close(open, link));
             }
-            return Ok(Stop::Stalled(Stall::Alarm));
+            return Ok(Transition::Stall(Stall::Alarm));
         }
         if link.quota.is_paced()
             && open::is_publish(&frame)
@@ -66,15 +67,15 @@ pub(super) fn read_frames(
 }
 
 /// Handles `connection.close`, whose reply follows the errors of earlier publishes and methods.
-fn on_close(open: &mut Open, link: &mut Link) -> Stop<Amqp> {
+fn on_close(open: &mut Open, link: &mut Link) -> Transition<Amqp> {
     open.flush(link);
     let is_idle = |it: &Channel| !it.is_blocked() && !it.barrier.has_unanswered();
     if open.channels.iter().all(is_idle) {
-        return Stop::Closed;
+        return Transition::Close(CloseReason::ByPeer);
     }
     // The client discards deliveries from now on.
     for number in open.channels.numbers() {
         open.end_consumers(link, number);
     }
-    Stop::Draining
+    Transition::Drain
 }

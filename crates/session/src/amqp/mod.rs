@@ -56,6 +56,7 @@ use std::sync::Arc;
 use tanda_model::{ConnId, Millis};
 use tanda_wire::amqp::frame::FRAME_MIN_SIZE;
 
+use crate::amqp_family::Opening;
 use crate::lifecycle::{Lifecycle, Limits};
 pub use config::AmqpConfig;
 pub use link::Amqp;
@@ -93,6 +94,7 @@ impl AmqpSession {
             certificate: certificate.filter(|_| config.external),
             ..Amqp::default()
         };
-        Self::start(Link::new(protocol, conn, config, limits, now), None)
+        let link = Link::new(protocol, outbound::Encoder, conn, config, limits, now);
+        Self::start(link, Some(Opening(None)))
     }
 }

@@ -1,6 +1,6 @@
 //! Frame validation and dispatch for an open connection.
 
-use tanda_model::{AdminRequest, QueueRequest, Request, SettleBatch, SettleItem};
+use tanda_model::{AdminRequest, SettleItem};
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, Method, MethodError, MethodId, ReplyCode, basic, channel,
     connection, tx,
@@ -15,7 +15,6 @@ use super::pending::{Call, Waiting};
 use super::publish::{NO_BODY, NO_HEADER, unexpected};
 use super::repeat::Repeat;
 use super::sasl;
-use crate::pending::NO_ANSWER;
 use crate::reasons::PendingReasons;
 
 /// A frame's effect on the connection.
@@ -28,10 +27,10 @@ pub(super) enum Next {
 
 /// The method that an engine request was sent for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Caller {
-    channel: u16,
-    method: MethodId,
-    no_wait: bool,
+pub(crate) struct Caller {
+    pub(super) channel: u16,
+    pub(super) method: MethodId,
+    pub(super) no_wait: bool,
 }
 
 impl Caller {
@@ -284,18 +283,7 @@ impl Open {
     /// before its original is acked.
     pub(super) fn flush(&mut self, link: &mut Link) {
         self.send_batch(link);
-        if !self.settled.is_empty() {
-            let items = core::mem::take(&mut self.settled);
-            let token = link.pending.insert(Waiting::Settle);
-            let reply = link.reply_to(token);
-            let batch = SettleBatch {
-                vhost: link.vhost,
-                items,
-                ..SettleBatch::default()
-            };
-            link.requests
-                .push(Request::Queue(reply, QueueRequest::Settle(batch)));
-        }
+        link.flush_settlements(&mut self.settled);
         self.grant(link);
     }
 
@@ -309,13 +297,7 @@ impl Open {
     ) {
         self.flush(link);
         self.occupy(caller.channel);
-        let waiting = Waiting::Call {
-            channel: caller.channel,
-            method: caller.method,
-            no_wait: caller.no_wait,
-            call,
-        };
-        link.ask(waiting, request);
+        link.ask(Waiting::Call(caller, call), request);
     }
 
     /// Blocks a channel's frames.
@@ -323,21 +305,6 @@ impl Open {
         if let Some(channel) = self.channels.find(number) {
             channel.is_busy = true;
         }
-    }
-
-    /// Sends settlements that the session itself originates.
-    pub(super) fn settle_now(link: &mut Link, items: Vec<SettleItem>) {
-        if items.is_empty() {
-            return;
-        }
-        let reply = link.reply_to(NO_ANSWER);
-        let batch = SettleBatch {
-            vhost: link.vhost,
-            items,
-            ..SettleBatch::default()
-        };
-        link.requests
-            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 
     /// Whether the frame must wait: its channel is blocked, or it is a publish during an alarm.
@@ -396,7 +363,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault>
                 let fault = Fault::new(ReplyCode::CommandInvalid, text);
                 return Err(fault.by(connection::UpdateSecret::ID));
             }
-            link.login = Some(sasl::renewal(link.identity.name(), it.new_secret));
+            link.access.login = Some(sasl::renewal(link.access.identity.name(), it.new_secret));
             Ok(Next::Stay)
         }
         Method::Connection(_)

@@ -1,29 +1,13 @@
 //! Outgoing frames.
 
-use std::ops::{Deref, DerefMut};
-
 use tanda_wire::amqp::{Method, encode};
 
 use crate::outflow::Outflow;
 
-#[derive(Debug, Default)]
-pub(crate) struct Outbound {
-    flow: Outflow<()>,
-}
+#[derive(Debug)]
+pub(crate) struct Encoder;
 
-impl Deref for Outbound {
-    type Target = Outflow<()>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.flow
-    }
-}
-
-impl DerefMut for Outbound {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.flow
-    }
-}
+pub(super) type Outbound = Outflow<(), Encoder>;
 
 impl Outbound {
     pub(super) fn method<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {

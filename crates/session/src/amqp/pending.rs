@@ -1,30 +1,11 @@
 //! Engine requests that await a reply.
 
 use tanda_model::Settlement;
-use tanda_wire::amqp::MethodId;
 
 use super::channel::Published;
-use crate::pending::Awaited;
 use crate::unacked::HeldMessage;
 
-/// The request that a reply belongs to.
-#[derive(Debug)]
-pub(crate) enum Waiting {
-    Publish(Published),
-    /// Settlements, which the peer gets no reply to.
-    Settle,
-    /// A method whose channel is blocked until the reply.
-    Call {
-        channel: u16,
-        method: MethodId,
-        no_wait: bool,
-        call: Call,
-    },
-    /// `connection.open`.
-    Vhost,
-    /// Cleanup that must finish before `connection.close-ok`.
-    Closing,
-}
+pub(super) type Waiting = crate::amqp_family::Waiting<super::Amqp>;
 
 /// How to handle the engine's reply to a method.
 #[derive(Debug)]
@@ -63,27 +44,4 @@ pub(crate) enum Call {
         /// The settlements, to restore if the commit fails.
         settled: Vec<(u64, HeldMessage, Settlement)>,
     },
-}
-
-impl Awaited for Waiting {
-    fn published_bytes(&self) -> usize {
-        match self {
-            Self::Publish(published) => published.data.len(),
-            Self::Settle | Self::Call { .. } | Self::Vhost | Self::Closing => 0,
-        }
-    }
-
-    fn is_large_read(&self) -> bool {
-        matches!(
-            self,
-            Self::Call {
-                call: Call::Get { .. },
-                ..
-            }
-        )
-    }
-
-    fn delays_close(&self) -> bool {
-        matches!(self, Self::Closing)
-    }
 }

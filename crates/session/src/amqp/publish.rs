@@ -109,7 +109,7 @@ impl Open {
         }
         check_size(link, header.body_size)?;
         let publisher = Publisher {
-            identity: &*link.identity,
+            identity: &*link.access.identity,
             reply_queue: channel.reply_queue.as_deref(),
         };
         let found = checks::check(header.properties, &publisher)?;
@@ -268,7 +268,7 @@ impl Open {
         }
         let batch = core::mem::take(&mut self.batch);
         self.repeat.expect(&batch);
-        let (published, batch) = batch.into_request(link.vhost, Some(link.conn));
+        let (published, batch) = batch.into_request(link.access.vhost, Some(link.conn));
         barrier::on_sent(&mut self.channels, &published);
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
@@ -318,7 +318,7 @@ impl Open {
         if must_find {
             let name = String::from_utf8_lossy(&exchange).into_owned();
             let spec = ExchangeSpec {
-                vhost: link.vhost,
+                vhost: link.access.vhost,
                 name,
                 passive: true,
                 ..ExchangeSpec::default()

@@ -141,7 +141,7 @@ fn silent_fault(
 /// The channel error for a rejected message; `None` if only a nack reports it.
 fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> Option<Fault> {
     let exchange = String::from_utf8_lossy(envelope.exchange);
-    let vhost = &link.vhost_name;
+    let vhost = &link.access.vhost_name;
     match error {
         PublishError::ExchangeNotFound => Some(Fault::new(
             ReplyCode::NotFound,

@@ -3,6 +3,7 @@
 use tanda_model::{AdminReply, DeclaredQueue, TopologyCode, TopologyError};
 use tanda_wire::amqp::{ShortStr, basic, exchange, queue};
 
+use super::Amqp;
 use super::channel::Mode;
 use super::events::Answered;
 use super::fault::Fault;
@@ -10,6 +11,7 @@ use super::link::Link;
 use super::open::Open;
 use super::pending::Call;
 use super::topology::send_reply_queue_ok;
+use crate::amqp_family::AmqpFamily;
 use crate::answers::Answer;
 
 impl Open {
@@ -55,7 +57,7 @@ impl Open {
                 {
                     channel.reply_queue = None;
                 }
-                return self.fail(link, number, Fault::of_topology(error).by(method));
+                return self.fail(link, number, Amqp::topology_fault(error).by(method));
             }
         };
         if let Call::CreateReplyQueue { tag } = call {

@@ -151,7 +151,7 @@ impl Open {
         if own.items.is_empty() {
             return;
         }
-        Self::settle_now(link, own.items);
+        link.settle_own(own.items);
         if let Some(consumer) = consumer
             && own.oversized > 0
         {
@@ -219,7 +219,7 @@ impl Open {
             .iter()
             .filter(|message| message.consumer != HeldMessage::LOST)
             .map(|message| message.settled(Settlement::Requeue));
-        Self::settle_now(link, items.collect());
+        link.settle_own(items.collect());
         if ended.shared_prefetch.is_some() {
             link.requests.push(Request::Conn(
                 link.conn,

@@ -4,12 +4,14 @@ use bytes::Bytes;
 use tanda_model::{AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec};
 use tanda_wire::amqp::{Arguments, ReplyCode, ShortStr, Table, exchange, queue};
 
+use super::Amqp;
 use super::checks::REPLY_TO;
 use super::fault::Fault;
 use super::link::Link;
 use super::names;
 use super::open::{Caller, Open};
 use super::pending::Call;
+use crate::amqp_family::{AmqpFamily, topology};
 use crate::login::Permission;
 
 impl Open {
@@ -22,12 +24,8 @@ impl Open {
         let name = names::name(declare.exchange)?;
         let kind = names::text(declare.exchange_type)?.to_owned();
         let args = names::arguments(declare.arguments)?;
-        if !declare.passive {
-            let authorized = link.permits().authorize_exchange(&name, declare.arguments);
-            authorized.map_err(Fault::refused)?;
-        }
         let spec = ExchangeSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             kind,
             durable: declare.durable,
@@ -37,7 +35,7 @@ impl Open {
             args,
         };
         let to = Caller::new(number, exchange::Declare::ID, declare.no_wait);
-        let request = AdminRequest::DeclareExchange(Box::new(spec));
+        let request = topology::declare_exchange(link, spec)?;
         self.call_for(link, to, Call::DeclareExchange, request);
         Ok(())
     }
@@ -51,7 +49,7 @@ impl Open {
         let name = names::name(delete.exchange)?;
         link.authorize(Permission::Configure, "exchange", &name)?;
         let request = AdminRequest::DeleteExchange {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             if_unused: delete.if_unused,
         };
@@ -105,26 +103,21 @@ impl Open {
             return self.find_reply_queue(link, number, declare, name);
         }
         if declare.passive && name.is_empty() {
-            return Err(Fault::no_queue("", &link.vhost_name));
+            return Err(Amqp::no_queue("", &link.access.vhost_name));
         }
         let args = names::arguments(declare.arguments)?;
-        if !declare.passive {
-            let authorized = link.permits().authorize_queue(&name, declare.arguments);
-            authorized.map_err(Fault::refused)?;
-        }
         let spec = DeclareQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             durable: declare.durable,
             exclusive: declare.exclusive,
             auto_delete: declare.auto_delete,
             passive: declare.passive,
             args,
-            creator: link.identity.subject(),
+            creator: link.access.identity.subject(),
         };
-        link.has_exclusive_queues |= declare.exclusive && !declare.passive;
         let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
-        let request = AdminRequest::DeclareQueue(Box::new(spec));
+        let request = topology::declare_queue(link, spec)?;
         self.call_for(link, to, Call::DeclareQueue, request);
         Ok(())
     }
@@ -141,14 +134,8 @@ impl Open {
             send_reply_queue_ok(link, number, declare.no_wait, &name);
             return Ok(());
         }
-        let spec = DeclareQueue {
-            vhost: link.vhost,
-            name: name.clone(),
-            passive: true,
-            ..DeclareQueue::default()
-        };
         let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
-        let request = AdminRequest::DeclareQueue(Box::new(spec));
+        let request = topology::find_queue(link, name.clone());
         self.call_for(link, to, Call::FindReplyQueue { name }, request);
         Ok(())
     }
@@ -187,7 +174,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = self.queue_name(number, purge.queue)?;
         link.authorize(Permission::Read, "queue", &name)?;
-        let vhost = link.vhost;
+        let vhost = link.access.vhost;
         let to = Caller::new(number, queue::Purge::ID, purge.no_wait);
         let request = AdminRequest::Purge { vhost, name };
         self.call_for(link, to, Call::Purge, request);
@@ -203,7 +190,7 @@ impl Open {
         let name = self.queue_name(number, delete.queue)?;
         link.authorize(Permission::Configure, "queue", &name)?;
         let request = AdminRequest::RemoveQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             if_unused: delete.if_unused,
             if_empty: delete.if_empty,
@@ -269,7 +256,7 @@ impl Ends {
     fn check(self, link: &Link, arguments: Table<'_>) -> Result<Box<BindingSpec>, Fault> {
         let args: Bytes = names::arguments(arguments)?;
         let spec = BindingSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             source: self.source,
             destination: self.destination,
             key: self.key,

@@ -9,7 +9,7 @@ use tanda_wire::amqp::{Arguments, tx};
 use super::channel::{Batch, Channel, Mode, Published, Tx};
 use super::fault::Fault;
 use super::link::Link;
-use super::open::Open;
+use super::open::{Caller, Open};
 use super::pending::{Call, Waiting};
 use crate::unacked::HeldMessage;
 
@@ -82,20 +82,17 @@ impl Open {
             confirm: true,
             ..batch
         };
-        let (published, publish) = batch.into_request(link.vhost, Some(link.conn));
+        let (published, publish) = batch.into_request(link.access.vhost, Some(link.conn));
         let items = settled.iter().map(|(_, message, it)| message.settled(*it));
         let settle = SettleBatch {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             items: items.collect(),
             ..SettleBatch::default()
         };
         channel.is_busy = true;
-        let token = link.pending.insert(Waiting::Call {
-            channel: number,
-            method: tx::Commit::ID,
-            no_wait: false,
-            call: Call::Commit { published, settled },
-        });
+        let to = Caller::new(number, tx::Commit::ID, false);
+        let call = Call::Commit { published, settled };
+        let token = link.pending.insert(Waiting::Call(to, call));
         let reply = link.reply_to(token);
         link.requests.push(Request::Queue(
             reply,

@@ -1,6 +1,6 @@
 //! Requests that the cluster could not answer. At most their channel closes.
 
-use tanda_model::{Held, Outcome, Request, SubRequest};
+use tanda_model::{Held, Outcome};
 use tanda_wire::amqp::{Arguments, basic};
 
 use super::barrier;
@@ -15,9 +15,7 @@ impl Open {
         // 406 is the only channel error that says nothing about a queue or a permission.
         let fault = Fault::precondition(outcome.to_string());
         if self.consumers.by_token.contains_key(&token) {
-            let unsubscribe = SubRequest::Unsubscribe(Held::Requeue);
-            link.requests
-                .push(Request::Sub(link.sub_id(token), unsubscribe));
+            link.unsubscribe(token, Held::Requeue);
             if let Some((number, _)) = self.forget_starting(token) {
                 self.fail_channel(link, number, &fault.by(basic::Consume::ID));
             }

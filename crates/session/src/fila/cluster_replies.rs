@@ -45,9 +45,9 @@ pub(super) fn routes(
             names.filter_map(Result::ok).filter_map(home).collect()
         }
     };
-    homes.retain(|(name, _)| link.authority.caller.may_touch(name));
+    homes.retain(|(name, _)| link.protocol.caller.may_touch(name));
     let route = |(queue, group): (_, Option<GroupId>)| {
-        let (leader_node_id, leader_addr) = match &link.cluster {
+        let (leader_node_id, leader_addr) = match &link.protocol.cluster {
             // Without data groups, the queue can only be in the meta group.
             Some(it) if group.is_none() && !it.view.groups.is_empty() => (0, ""),
             Some(it) => it.leader(group.unwrap_or(GroupId::META)),
@@ -76,7 +76,7 @@ pub(super) fn status(link: &mut Link, id: u32, status: Option<&ClusterStatus>) {
         Rebalancing::Disabled => RebalancingMode::Disabled,
     };
     let queues = status.map_or(&[][..], |it| &it.queues);
-    let nodes = match &link.cluster {
+    let nodes = match &link.protocol.cluster {
         Some(cluster) => {
             let nodes = cluster.view.nodes.iter();
             nodes.map(|node| member(cluster, node, queues)).collect()
@@ -119,7 +119,7 @@ pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) {
     let error_code = if queue.is_none() {
         ErrorCode::QueueNotFound
     } else if let (Kind::MoveLeader(target), Some(_), Some(name)) =
-        (&entry.kind, &link.cluster, queue)
+        (&entry.kind, &link.protocol.cluster, queue)
     {
         let request = GroupRequest::Move {
             vhost: link.config.vhost,

@@ -56,15 +56,6 @@ pub struct SessionConfig {
 impl SessionConfig {
     /// The smallest frame size that avoids excessive splitting of deliveries and errors.
     pub const MAX_FRAME_SIZE_MIN: u32 = 1024;
-
-    /// The effective frame size, in bytes.
-    pub(super) const fn frame_bytes_max(&self) -> usize {
-        if self.max_frame_size < Self::MAX_FRAME_SIZE_MIN {
-            Self::MAX_FRAME_SIZE_MIN as usize
-        } else {
-            self.max_frame_size as usize
-        }
-    }
 }
 
 impl Default for SessionConfig {

@@ -45,12 +45,16 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
             subscription_ended(link, token, reason)
         }
         Event::Admin { token, reply } => {
-            if let Some(entry) = link.slots.remove(token) {
+            if let Some(entry) = link.pending.remove(token) {
                 replies::on_reply(link, &entry, &reply);
             }
         }
-        Event::Queue(token, QueueEvent::Reasons(reasons)) => link.reasons.set(token, reasons),
-        Event::Queue(token, QueueEvent::Placed(queues)) => link.slots.set_forwarded(token, queues),
+        Event::Queue(token, QueueEvent::Reasons(reasons)) => {
+            link.protocol.reasons.set(token, reasons)
+        }
+        Event::Queue(token, QueueEvent::Placed(queues)) => {
+            link.pending.set_forwarded(token, queues)
+        }
         Event::StorageFailed { token } => storage_failed(link, token),
         Event::Unavailable { token, outcome } => unavailable(link, token, outcome),
         // Fila never sends the requests that cause these.
@@ -68,7 +72,7 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
 }
 
 fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
-    let Some(entry) = link.slots.remove(token) else {
+    let Some(entry) = link.pending.remove(token) else {
         return;
     };
     if !results.is_empty()
@@ -79,7 +83,7 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
         // The engine rejected the whole batch.
         return link.channel_full(entry.request_id);
     }
-    let reasons = link.reasons.take(token);
+    let reasons = link.protocol.reasons.take(token);
     if let Some(limit) = results.first().and_then(configured_limit)
         && results.iter().all(|it| configured_limit(it).is_some())
     {
@@ -87,6 +91,7 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
         return link.retry_later(entry.request_id, reasons.of_limit(limit), None);
     }
     let hints = link
+        .protocol
         .cluster
         .as_ref()
         .map(|it| route_hints(it, &entry.forwarded));
@@ -138,7 +143,7 @@ const fn configured_limit(result: &PublishResult) -> Option<Limit> {
 }
 
 fn settled(link: &mut Link, token: u32, results: &[SettleResult]) {
-    let Some(entry) = link.slots.remove(token) else {
+    let Some(entry) = link.pending.remove(token) else {
         return;
     };
     let opcode = match entry.kind {
@@ -184,15 +189,15 @@ fn extended(link: &mut Link, request_id: u32, results: &[SettleResult]) {
 }
 
 fn subscribed(link: &mut Link, token: u32, consumer: u64) {
-    if let Some(entry) = link.slots.entry(token)
+    if let Some(entry) = link.pending.entry(token)
         && let Kind::Denied(code) = entry.kind
     {
         let request_id = entry.request_id;
-        link.slots.remove(token);
+        link.pending.remove(token);
         let text = "this key may no longer consume from this queue";
         return link.outbound.error(request_id, code, text, &[]);
     }
-    if let Some(request_id) = link.slots.on_subscribed(token) {
+    if let Some(request_id) = link.pending.on_subscribed(token) {
         let consumer_id = format!("c{consumer}");
         link.outbound.body(
             request_id,
@@ -205,8 +210,8 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
 }
 
 fn subscribe_failed(link: &mut Link, token: u32, error: &SubscribeError) {
-    if let Some(entry) = link.slots.remove(token) {
-        if let (SubscribeError::NotLeader(id), Some(cluster)) = (error, &link.cluster) {
+    if let Some(entry) = link.pending.remove(token) {
+        if let (SubscribeError::NotLeader(id), Some(cluster)) = (error, &link.protocol.cluster) {
             return cluster
                 .not_leader(*id)
                 .send(&mut link.outbound, entry.request_id);
@@ -217,11 +222,11 @@ fn subscribe_failed(link: &mut Link, token: u32, error: &SubscribeError) {
 }
 
 fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
-    if let Some(entry) = link.slots.remove(token) {
+    if let Some(entry) = link.pending.remove(token) {
         let (code, text) = match reason {
             SubscriptionEnd::QueueDeleted => (ErrorCode::QueueNotFound, "the queue was deleted"),
             SubscriptionEnd::NotLeader(id) => {
-                let refusal = link.cluster.as_ref().map(|it| it.not_leader(id));
+                let refusal = link.protocol.cluster.as_ref().map(|it| it.not_leader(id));
                 let refusal = refusal.unwrap_or(Refusal::Unavailable(Outcome::NotExecuted));
                 return refusal.send(&mut link.outbound, entry.request_id);
             }
@@ -237,7 +242,7 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
 
 /// Reports that a storage failure left the request's outcome unknown.
 fn storage_failed(link: &mut Link, token: u32) {
-    if let Some(entry) = link.slots.remove(token) {
+    if let Some(entry) = link.pending.remove(token) {
         let text = "the log failed: the outcome of this request is unknown";
         link.outbound
             .error(entry.request_id, ErrorCode::StorageError, text, &[]);
@@ -246,16 +251,16 @@ fn storage_failed(link: &mut Link, token: u32) {
 
 /// Reports that the cluster could not answer, unless the node's own view is an answer.
 fn unavailable(link: &mut Link, token: u32, mut outcome: Outcome) {
-    let Some(entry) = link.slots.entry(token) else {
+    let Some(entry) = link.pending.entry(token) else {
         return;
     };
     let id = entry.request_id;
-    if link.slots.subscription(id) == Some(token) {
+    if link.pending.subscription(id) == Some(token) {
         // Once it is cancelled, the subscription has no effect either way.
         link.cancel(id);
         outcome = Outcome::NotExecuted;
     }
-    match link.slots.remove(token).map(|entry| entry.kind) {
+    match link.pending.remove(token).map(|entry| entry.kind) {
         Some(Kind::Routes(body)) => cluster_replies::routes(link, id, &body, None),
         Some(Kind::ClusterStatus) => cluster_replies::status(link, id, None),
         Some(_) | None => Refusal::Unavailable(outcome).send(&mut link.outbound, id),
@@ -263,7 +268,7 @@ fn unavailable(link: &mut Link, token: u32, mut outcome: Outcome) {
 }
 
 fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
-    let entry = link.slots.entry(token);
+    let entry = link.pending.entry(token);
     let Some(request_id) = entry
         .filter(|entry| matches!(entry.kind, Kind::Subscribed))
         .map(|entry| entry.request_id)
@@ -291,14 +296,14 @@ fn shared_delivery(link: &mut Link, request_id: u32, batch: &DeliveryBatch, item
     let shared = batch.shared(item, rest).unwrap_or_default();
     link.outbound
         .shared_delivery(request_id, &start, shared, item.budget_bytes());
-    if link.authority.caller.key().is_some() {
+    if link.protocol.caller.key().is_some() {
         link.outbound
             .note_lot(Lot::of(batch, core::slice::from_ref(item)));
     }
 }
 
 fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, all: &[Item]) {
-    let may_lose_key = link.authority.caller.key().is_some();
+    let may_lose_key = link.protocol.caller.key().is_some();
     let body_bytes_max = DELIVERY_BYTES_MAX.min(link.outbound.frame_bytes_max() - HEADER_BYTES);
     let mut rest = all;
     let is_foreign = all.iter().any(|item| item.form != Form::Fila);
@@ -313,7 +318,9 @@ fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, al
             };
             (wire_item(batch, item, content), item.budget_bytes())
         });
-        let taken = link.outbound.deliveries(request_id, items, body_bytes_max);
+        let taken = link
+            .outbound
+            .delivery_frame(request_id, items, body_bytes_max);
         if may_lose_key && let Some(items) = rest.get(..taken) {
             link.outbound.note_lot(Lot::of(batch, items));
         }

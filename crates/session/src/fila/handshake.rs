@@ -1,33 +1,40 @@
 //! The Fila handshake.
 
-use tanda_model::{ConnLimits, ConnRequest, Millis, Request};
+use bytes::BytesMut;
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::META_MAX_VERSION;
 use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Capabilities, ErrorCode, Opcode, PROTOCOL_VERSION};
 
-use super::link::{Call, Link};
-use super::open::Open;
+use super::input::take_frame;
+use super::link::{Call, Fila, Link};
+use crate::lifecycle::{HandshakeState, Protocol, Transition};
 
 const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
 
 /// A connection that accepts only a handshake.
 #[derive(Debug)]
-pub(super) struct AwaitHandshake {
-    /// When the handshake times out.
-    pub(super) deadline: Millis,
+pub(crate) struct AwaitHandshake;
+
+impl HandshakeState<Fila> for AwaitHandshake {
+    const IS_PAUSABLE: bool = true;
+
+    fn read_frame(&mut self, link: &mut Link, input: &mut BytesMut) -> Option<Transition<Fila>> {
+        if !Fila::has_capacity(link) {
+            return None;
+        }
+        let Ok((header, body)) = take_frame(link, input, Self::accepts).transpose()? else {
+            return Some(Transition::END);
+        };
+        let accepted = Self::on_handshake(link, &Call::new(header, body));
+        Some(accepted.map_or(Transition::END, |()| Transition::Open))
+    }
 }
 
 impl AwaitHandshake {
-    pub(super) fn new(link: &Link) -> Self {
-        Self {
-            deadline: link.now.after_ms(link.config.handshake_timeout_ms),
-        }
-    }
-
     /// Checks the first header without waiting for its body. Returns false after sending an error
     /// if it is not a valid handshake.
-    pub(super) fn accepts(link: &mut Link, header: FrameHeader) -> bool {
+    fn accepts(link: &mut Link, header: FrameHeader) -> bool {
         let problem = if header.opcode != Opcode::Handshake {
             format!(
                 "{}: the first frame of a connection must be a Handshake",
@@ -48,7 +55,7 @@ impl AwaitHandshake {
     }
 
     /// Handles the handshake. Returns `None` after sending an error; the caller must close.
-    pub(super) fn on_handshake(link: &mut Link, call: &Call) -> Option<Open> {
+    fn on_handshake(link: &mut Link, call: &Call) -> Option<()> {
         let handshake: Handshake<'_> = link.decode(call)?;
         let Some(negotiated_version) = negotiate(handshake.protocol_version) else {
             refuse_version(link, handshake.protocol_version);
@@ -57,30 +64,24 @@ impl AwaitHandshake {
         if !link.authenticate(handshake.api_key) {
             return None;
         }
-        let subject = link.authority.caller.subject();
+        let subject = link.protocol.caller.subject();
         if let Err(error) = link.quota.admit(&link.config.vhost_name, subject) {
             link.retry_later(0, &error.to_string(), None);
             return None;
         }
         let active = handshake.client_capabilities & SERVER_CAPABILITIES;
-        let config = &link.config;
-        let limits = ConnLimits {
-            outbound_bytes_max: config.outbound_bytes_max,
-            subscriptions_max: config.subscriptions_max,
-        };
-        let node_id = link.cluster.as_ref().and_then(|it| it.view.own_id);
+        link.frame_max = link.outbound.encoder.max_frame_size;
+        let node_id = link.protocol.cluster.as_ref().and_then(|it| it.view.own_id);
         let answer = HandshakeOk {
             negotiated_version,
             node_id: node_id.map_or(0, |id| id.0),
-            max_frame_size: u32::try_from(link.outbound.frame_bytes_max()).unwrap_or(u32::MAX),
+            max_frame_size: link.frame_max,
             server_capabilities: SERVER_CAPABILITIES,
         };
         link.outbound.body(0, &answer);
-        link.requests
-            .push(Request::Conn(link.conn, ConnRequest::Connect(limits)));
-        link.is_connected = true;
-        let has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
-        Some(Open::new(link, has_credit))
+        link.register();
+        link.protocol.has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
+        Some(())
     }
 }
 

@@ -1,24 +1,16 @@
-//! State shared by all phases of a connection: identity, limits, and the request and output queues.
-
-use std::sync::Arc;
+//! The Fila part of the state that all phases of a connection use.
 
 use bytes::Bytes;
-use tanda_model::{
-    AdminRequest, ConnId, Held, Millis, ReplyTo, Request, SubId, SubRequest, WallOffset,
-};
+use tanda_model::{AdminRequest, Caller, GroupId, Held, Request};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
+use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Body, ErrorCode, Opcode};
 
-use super::SessionConfig;
-use super::authority::Authority;
+use super::authority::Lost;
 use super::cluster::{Cluster, Refusal};
-use super::outbound::Outbound;
-use super::requests::Requests;
-use super::slots::{Kind, Slots};
-use crate::quota::Admission;
+use super::slots::Kind;
 use crate::reasons::PendingReasons;
-use tanda_model::GroupId;
 
 /// A complete, undecoded request.
 #[derive(Debug)]
@@ -28,38 +20,35 @@ pub(super) struct Call {
     pub(super) body: Bytes,
 }
 
+impl Call {
+    pub(super) const fn new(header: FrameHeader, body: Bytes) -> Self {
+        Self {
+            opcode: header.opcode,
+            request_id: header.request_id,
+            body,
+        }
+    }
+}
+
+pub(super) type Link = crate::lifecycle::Link<Fila>;
+
+/// The protocol of a [`FilaSession`](super::FilaSession).
 #[derive(Debug)]
-pub(super) struct Link {
-    pub(super) conn: ConnId,
-    pub(super) config: Arc<SessionConfig>,
-    /// The latest time passed to the session.
-    pub(super) now: Millis,
-    pub(super) wall_offset: WallOffset,
-    pub(super) slots: Slots,
-    pub(super) requests: Requests,
-    pub(super) outbound: Outbound,
-    pub(super) authority: Authority,
+pub struct Fila {
+    /// The name of the connection's listener.
+    pub(super) listener: &'static str,
+    /// `Anyone` before the handshake, when no request is accepted yet.
+    pub(super) caller: Caller,
+    /// Set once the key is revoked or expired.
+    pub(super) lost: Option<Lost>,
     /// `None` on a single node.
     pub(super) cluster: Option<Cluster>,
-    pub(super) quota: Admission,
     pub(super) reasons: PendingReasons,
-    /// The handshake is done, so the connection is or will be registered with the engine.
-    pub(super) is_connected: bool,
+    /// Both sides support `CREDIT_FLOW_CONTROL`.
+    pub(super) has_credit: bool,
 }
 
 impl Link {
-    /// The time for credentials and timestamps.
-    pub(super) const fn wall_now(&self) -> Millis {
-        self.wall_offset.to_wall(self.now)
-    }
-
-    /// Whether another frame may be decoded.
-    pub(super) fn has_capacity(&self) -> bool {
-        self.slots.waiting() < self.config.requests_in_flight_max
-            && self.slots.admin_waiting() < self.config.admin_in_flight_max
-            && self.outbound.unwritten_replies() <= self.config.reply_bytes_max
-    }
-
     /// Answers `Error` with `InvalidFrame`.
     pub(super) fn invalid_frame(&mut self, request_id: u32, problem: &str) {
         self.outbound
@@ -86,7 +75,7 @@ impl Link {
         request_id: u32,
         check: fn(&Cluster) -> Option<Refusal>,
     ) -> bool {
-        let refusal = self.cluster.as_ref().and_then(check);
+        let refusal = self.protocol.cluster.as_ref().and_then(check);
         refusal
             .map(|it| it.send(&mut self.outbound, request_id))
             .is_some()
@@ -94,26 +83,38 @@ impl Link {
 
     /// The ID of the node that leads a group; 0 on a single node, or if unknown.
     pub(super) fn leader_id(&self, group: GroupId) -> u64 {
-        self.cluster.as_ref().map_or(0, |it| it.leader(group).0)
+        self.protocol
+            .cluster
+            .as_ref()
+            .map_or(0, |it| it.leader(group).0)
     }
 
     /// The number of nodes; 0 on a single node.
     pub(super) fn node_count(&self) -> u32 {
-        let count = self.cluster.as_ref().map_or(0, |it| it.view.nodes.len());
+        let count = self
+            .protocol
+            .cluster
+            .as_ref()
+            .map_or(0, |it| it.view.nodes.len());
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     /// Ends the live subscriptions if this node no longer leads. Their leases continue.
     pub(super) fn check_leadership(&mut self) {
-        if let Some(refusal) = self.cluster.as_ref().and_then(Cluster::subscription_end) {
+        if let Some(refusal) = self
+            .protocol
+            .cluster
+            .as_ref()
+            .and_then(Cluster::subscription_end)
+        {
             self.refuse_subscriptions(&refusal);
         }
     }
 
     pub(super) fn refuse_subscriptions(&mut self, refusal: &Refusal) {
-        for request_id in self.slots.subscribed_ids() {
+        for request_id in self.pending.subscribed_ids() {
             // A pending subscription is checked when the engine answers it.
-            if self.slots.is_live(request_id) {
+            if self.pending.is_live(request_id) {
                 self.cancel(request_id);
                 refusal.send(&mut self.outbound, request_id);
             }
@@ -139,25 +140,11 @@ impl Link {
 
     /// Allocates a slot for a call, or replies `ChannelFull`.
     pub(super) fn slot(&mut self, request_id: u32, kind: Kind) -> Option<u32> {
-        let token = self.slots.insert(request_id, kind);
+        let token = self.pending.insert(request_id, kind);
         if token.is_none() {
             self.channel_full(request_id);
         }
         token
-    }
-
-    pub(super) const fn reply_to(&self, token: u32) -> ReplyTo {
-        ReplyTo {
-            conn: self.conn,
-            token,
-        }
-    }
-
-    pub(super) const fn sub_id(&self, token: u32) -> SubId {
-        SubId {
-            conn: self.conn,
-            token,
-        }
     }
 
     /// Sends an admin request to the engine.
@@ -170,17 +157,15 @@ impl Link {
 
     /// Ends all subscriptions.
     pub(super) fn cancel_all(&mut self) {
-        for request_id in self.slots.subscribed_ids() {
+        for request_id in self.pending.subscribed_ids() {
             self.cancel(request_id);
         }
     }
 
     /// Ends the subscription of a request ID; unknown ones are ignored.
     pub(super) fn cancel(&mut self, request_id: u32) {
-        if let Some(token) = self.slots.cancel(request_id) {
-            let sub = self.sub_id(token);
-            self.requests
-                .push(Request::Sub(sub, SubRequest::Unsubscribe(Held::Requeue)));
+        if let Some(token) = self.pending.cancel(request_id) {
+            self.unsubscribe(token, Held::Requeue);
         }
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
     };
     match queue_settings::spec(&frame, link.config.vhost) {
         Ok(mut spec) => {
-            spec.creator = link.authority.caller.subject();
+            spec.creator = link.protocol.caller.subject();
             let request = AdminRequest::CreateQueue(Box::new(spec));
             link.ask(call.request_id, Kind::Admin, request);
         }

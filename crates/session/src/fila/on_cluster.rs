@@ -75,7 +75,7 @@ pub(super) fn on_drain_node(link: &mut Link, call: &Call) {
     let Some(frame) = link.decode::<DrainNode>(call) else {
         return;
     };
-    if link.cluster.is_none() {
+    if link.protocol.cluster.is_none() {
         // A single node has no ID.
         let error_code = ErrorCode::NodeNotFound;
         return link
@@ -149,5 +149,8 @@ pub(super) fn on_cluster_status(link: &mut Link, call: &Call) {
 }
 
 fn lacks_leader(link: &Link) -> bool {
-    link.cluster.as_ref().is_some_and(|it| !it.reaches_leader())
+    link.protocol
+        .cluster
+        .as_ref()
+        .is_some_and(|it| !it.reaches_leader())
 }

@@ -34,13 +34,14 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     let Some(token) = link.slot(call.request_id, Kind::Publish) else {
         return;
     };
-    link.slots.note_published(token, call.body.len());
+    link.pending.note_published(token, call.body.len());
     if link
+        .protocol
         .cluster
         .as_ref()
         .is_some_and(|it| it.view.groups.is_empty() && !it.view.is_leader())
     {
-        link.slots
+        link.pending
             .set_forwarded(token, queues_of(&items, &call.body));
     }
     let reply = link.reply_to(token);

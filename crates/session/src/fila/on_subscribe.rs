@@ -38,8 +38,8 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
     let Some(token) = link.slot(call.request_id, Kind::Subscribing) else {
         return;
     };
-    if link.authority.caller.key().is_some() {
-        link.slots.set_queue(token, &spec.queue);
+    if link.protocol.caller.key().is_some() {
+        link.pending.set_queue(token, &spec.queue);
     }
     let sub = link.sub_id(token);
     link.requests
@@ -51,7 +51,7 @@ pub(super) fn on_credit(link: &mut Link, call: &Call) {
     let Some(credit) = link.decode::<Credit>(call) else {
         return;
     };
-    let Some(token) = link.slots.subscription(call.request_id) else {
+    let Some(token) = link.pending.subscription(call.request_id) else {
         return;
     };
     if credit.additional_credit > 0 {

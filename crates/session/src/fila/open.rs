@@ -1,18 +1,23 @@
 //! Frame validation and dispatch for an open connection.
 
-use bytes::Bytes;
+use std::convert::Infallible;
+
+use bytes::{Bytes, BytesMut};
+use tanda_model::Event;
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
-use tanda_wire::fila::control::{Disconnect, Ping, Pong};
+use tanda_wire::fila::control::{Ping, Pong};
 use tanda_wire::fila::frame::{FrameHeader, RequestIdClass, request_id_class};
 use tanda_wire::fila::{Direction, Opcode};
 
 use super::authority::Lost;
 use super::cluster::Cluster;
-use super::keepalive::Keepalive;
-use super::link::{Call, Link};
+use super::input::{InvalidStream, take_frame};
+use super::link::{Call, Fila, Link};
 use super::{
-    on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions, throttles,
+    events, on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions,
+    throttles,
 };
+use crate::lifecycle::{OpenState, Protocol, Transition};
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,33 +29,49 @@ pub(super) enum Next {
 
 /// A connection after its handshake.
 #[derive(Debug)]
-pub(super) struct Open {
-    pub(super) keepalive: Keepalive,
+pub(crate) struct Open {
     reassembler: Reassembler,
-    /// Both sides support `CREDIT_FLOW_CONTROL`.
-    has_credit: bool,
+}
+
+impl OpenState<Fila> for Open {
+    fn new(link: &Link) -> Self {
+        let reassembler = Reassembler::new(ReassemblyLimits {
+            total_bytes_max: link.config.max_body_bytes,
+            unfinished_max: link.config.unfinished_max,
+        });
+        Self { reassembler }
+    }
+
+    fn read_frames(&mut self, link: &mut Link, input: &mut BytesMut) -> Transition<Fila> {
+        while !input.is_empty() && Fila::has_capacity(link) {
+            let next = match take_frame(link, input, |_, _| true) {
+                Ok(Some((header, part))) => self.on_frame(link, header, part),
+                Ok(None) => break,
+                Err(InvalidStream) => Next::Close,
+            };
+            if next == Next::Close {
+                return Transition::END;
+            }
+        }
+        Transition::Stay
+    }
+
+    #[inline]
+    fn on_engine_event(&mut self, link: &mut Link, event: Event) -> Result<(), Infallible> {
+        events::on_event(link, event);
+        Ok(())
+    }
 }
 
 impl Open {
-    pub(super) fn new(link: &Link, has_credit: bool) -> Self {
-        Self {
-            keepalive: Keepalive::new(link.now),
-            reassembler: Reassembler::new(ReassemblyLimits {
-                total_bytes_max: link.config.max_body_bytes,
-                unfinished_max: link.config.unfinished_max,
-            }),
-            has_credit,
-        }
-    }
-
     /// Bytes under reassembly.
     pub(super) const fn held_bytes(&self) -> usize {
         self.reassembler.held_bytes()
     }
 
     /// Handles a frame; `part` is what follows its header.
-    pub(super) fn on_frame(&mut self, link: &mut Link, header: FrameHeader, part: Bytes) -> Next {
-        if let Some(lost) = link.authority.lost {
+    fn on_frame(&mut self, link: &mut Link, header: FrameHeader, part: Bytes) -> Next {
+        if let Some(lost) = link.protocol.lost {
             return on_lost_key(link, header, lost);
         }
         if let Some(problem) = problem_of(link, header) {
@@ -76,26 +97,16 @@ impl Open {
         } else {
             part
         };
-        let FrameHeader {
-            opcode, request_id, ..
-        } = header;
-        self.on_call(
-            link,
-            Call {
-                opcode,
-                request_id,
-                body,
-            },
-        )
+        Self::on_call(link, Call::new(header, body))
     }
 
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "on_admin_call handles the rest"
     )]
-    fn on_call(&mut self, link: &mut Link, call: Call) -> Next {
-        if link.cluster.is_some()
-            && link.authority.caller.key().is_some()
+    fn on_call(link: &mut Link, call: Call) -> Next {
+        if link.protocol.cluster.is_some()
+            && link.protocol.caller.key().is_some()
             && needs_current_keys(call.opcode)
             && link.refuses(call.request_id, Cluster::key_refusal)
         {
@@ -107,11 +118,11 @@ impl Open {
                     link.outbound.body(call.request_id, &Pong {});
                 }
             }
-            Opcode::Pong => self.keepalive.on_pong(call.request_id),
+            Opcode::Pong => link.timer.on_pong(call.request_id),
             Opcode::Disconnect => return Next::Close,
             Opcode::Enqueue => on_publish::on_enqueue(link, call),
             Opcode::Consume if permissions::refuses(link, &call) => {}
-            Opcode::Consume => on_subscribe::on_consume(link, &call, self.has_credit),
+            Opcode::Consume => on_subscribe::on_consume(link, &call, link.protocol.has_credit),
             Opcode::Credit => on_subscribe::on_credit(link, &call),
             Opcode::CancelConsume => on_subscribe::on_cancel(link, &call),
             Opcode::Ack => on_settle::on_ack(link, call),
@@ -120,12 +131,6 @@ impl Open {
             _ => on_admin_call(link, call),
         }
         Next::Stay
-    }
-
-    /// Sends `Disconnect`.
-    pub(super) fn on_shutdown(&mut self, link: &mut Link) {
-        let id = self.keepalive.next_id();
-        link.outbound.body(id, &Disconnect {});
     }
 }
 
@@ -203,7 +208,7 @@ fn problem_of(link: &Link, header: FrameHeader) -> Option<String> {
         RequestIdClass::Server | RequestIdClass::Invalid => Some(format!(
             "{opcode}: request ID 0x{request_id:08X} has bit 31 set, which only servers set"
         )),
-        RequestIdClass::Client if link.slots.subscription(request_id).is_some() => Some(format!(
+        RequestIdClass::Client if link.pending.subscription(request_id).is_some() => Some(format!(
             "{opcode}: request ID {request_id} is in use by a live subscription"
         )),
         RequestIdClass::Client => None,

@@ -1,7 +1,5 @@
 //! Outgoing frames.
 
-use std::ops::{Deref, DerefMut};
-
 use bytes::Bytes;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryWriter};
 use tanda_wire::fila::error::ErrorFrame;
@@ -14,42 +12,23 @@ use super::unsent::Lot;
 use crate::outflow::{self, Encoding, Outflow};
 
 #[derive(Debug)]
-pub(super) struct Outbound {
-    flow: Outflow<Lot>,
-    max_frame_size: u32,
+pub(crate) struct Encoder {
+    pub(super) max_frame_size: u32,
 }
 
-impl Deref for Outbound {
-    type Target = Outflow<Lot>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.flow
-    }
-}
-
-impl DerefMut for Outbound {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.flow
-    }
-}
+pub(super) type Outbound = Outflow<Lot, Encoder>;
 
 impl Outbound {
-    pub(super) fn new(max_frame_size: usize) -> Self {
-        Self {
-            flow: Outflow::default(),
-            max_frame_size: u32::try_from(max_frame_size).unwrap_or(u32::MAX),
-        }
-    }
-
     /// The maximum frame size, as the protocol's length field counts it.
     pub(super) const fn frame_bytes_max(&self) -> usize {
-        self.max_frame_size as usize
+        self.encoder.max_frame_size as usize
     }
 
     /// Appends the frame, or frames, of a body.
     pub(super) fn body<'a, B: Body<'a>>(&mut self, request_id: u32, body: &B) {
-        let before = self.flow.filling().len();
-        let done = write_body(self.flow.filling(), request_id, self.max_frame_size, body);
+        let before = self.filling().len();
+        let max = self.encoder.max_frame_size;
+        let done = write_body(self.filling(), request_id, max, body);
         self.finish(before, request_id, done);
     }
 
@@ -60,9 +39,10 @@ impl Outbound {
         request_id: u32,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), EncodeError>,
     ) {
-        let before = self.flow.filling().len();
+        let before = self.filling().len();
         let header = FrameHeader::new(opcode, request_id);
-        let done = write_frame_split(self.flow.filling(), header, self.max_frame_size, write);
+        let max = self.encoder.max_frame_size;
+        let done = write_frame_split(self.filling(), header, max, write);
         self.finish(before, request_id, done);
     }
 
@@ -86,15 +66,15 @@ impl Outbound {
 
     /// Writes a delivery frame with as many of `items` as fit `body_bytes_max`. A larger item is
     /// sent alone, in continuation frames. Returns the number written.
-    pub(super) fn deliveries<'a>(
+    pub(super) fn delivery_frame<'a>(
         &mut self,
         request_id: u32,
         items: impl Iterator<Item = (DeliveryItem<'a>, u64)>,
         body_bytes_max: usize,
     ) -> usize {
-        let before = self.flow.filling().len();
-        let start = begin_frame(self.flow.filling(), Opcode::Delivery, request_id);
-        let mut writer = DeliveryWriter::new(self.flow.filling());
+        let before = self.filling().len();
+        let start = begin_frame(self.filling(), Opcode::Delivery, request_id);
+        let mut writer = DeliveryWriter::new(self.filling());
         let (mut taken, mut budget_bytes) = (0, 0);
         for (item, item_budget) in items {
             let size = writer.body_bytes() + item.encoded_size();
@@ -107,14 +87,15 @@ impl Outbound {
             taken += 1;
             budget_bytes += item_budget;
         }
-        if writer.finish() == 0 || self.flow.is_shut() {
-            start.cancel(self.flow.filling());
-            self.flow.count_drained(budget_bytes);
+        if writer.finish() == 0 || self.is_shut() {
+            start.cancel(self.filling());
+            self.count_drained(budget_bytes);
             return taken;
         }
-        let done = end_frame_split(self.flow.filling(), start, self.max_frame_size);
+        let max = self.encoder.max_frame_size;
+        let done = end_frame_split(self.filling(), start, max);
         debug_assert!(done.is_ok(), "{done:?}");
-        self.flow.count_deliveries(before, budget_bytes);
+        self.count_deliveries(before, budget_bytes);
         taken
     }
 
@@ -141,7 +122,7 @@ impl Outbound {
             header: FrameHeader::new(Opcode::Delivery, request_id),
             part_max: self.frame_bytes_max() - HEADER_BYTES,
         };
-        self.flow.deliveries(budget_bytes, |out, bodies| {
+        self.deliveries(budget_bytes, |out, bodies| {
             let body = outflow::Body::between([before, shared, after], encoding);
             bodies.insert(out.len(), body);
         });
@@ -150,21 +131,22 @@ impl Outbound {
     /// Accounts for the appended bytes. A body that cannot be encoded (a list or string too long
     /// for its prefix) becomes an error frame, because every request needs a reply.
     fn finish(&mut self, before: usize, request_id: u32, done: Result<(), EncodeError>) {
-        if self.flow.is_shut() {
-            self.flow.filling().truncate(before);
+        if self.is_shut() {
+            self.filling().truncate(before);
             return;
         }
         if let Err(error) = done {
-            self.flow.filling().truncate(before);
+            self.filling().truncate(before);
             let text = format!("the answer cannot be encoded: {error}");
             let frame = ErrorFrame {
                 error_code: ErrorCode::InternalError,
                 message: &text,
                 metadata: Vec::new(),
             };
-            let fits = write_body(self.flow.filling(), request_id, self.max_frame_size, &frame);
+            let max = self.encoder.max_frame_size;
+            let fits = write_body(self.filling(), request_id, max, &frame);
             debug_assert!(fits.is_ok(), "{fits:?}");
         }
-        self.flow.count(before);
+        self.count(before);
     }
 }

@@ -32,12 +32,14 @@ enum Need {
 
 /// Returns true, after replying and auditing, if the request is forbidden.
 pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
-    let caller = &link.authority.caller;
+    let caller = &link.protocol.caller;
     let queue = first_string(&call.body).unwrap_or_default();
     let (is_allowed, object) = match need_of(call.opcode) {
         Need::Nothing => (true, ""),
         // All queues share one leader, so moving it affects every tenant.
-        Need::Queue(_) if call.opcode == Opcode::MoveQueueLeader && link.cluster.is_some() => {
+        Need::Queue(_)
+            if call.opcode == Opcode::MoveQueueLeader && link.protocol.cluster.is_some() =>
+        {
             (caller.may_administer_all(), queue)
         }
         Need::Queue(permission) => (caller.may(permission, queue), queue),

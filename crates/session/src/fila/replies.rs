@@ -161,6 +161,7 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
         quantum: stats.quantum,
         leader_node_id: link.leader_id(stats.group),
         replication_count: link
+            .protocol
             .cluster
             .as_ref()
             .map_or(0, |it| u32::try_from(it.replicas(stats.group)).unwrap_or(0)),
@@ -172,7 +173,7 @@ fn stats(link: &mut Link, id: u32, result: &Result<QueueStats, QueueNotFound>) {
 
 fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
     let cluster_node_count = link.node_count();
-    let caller = &link.authority.caller;
+    let caller = &link.protocol.caller;
     let queues = queues
         .iter()
         .filter(|queue| caller.may_touch(&queue.name))

@@ -81,7 +81,7 @@ struct Slot {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Slots {
+pub(crate) struct Slots {
     slots: Vec<Slot>,
     free: Vec<u16>,
     /// Tokens of live and pending subscriptions, by request ID.

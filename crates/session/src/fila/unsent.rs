@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tanda_model::{
-    DeliveryBatch, DeliveryItem, MessageId, Millis, QueueId, QueueRequest, Request, SettleBatch,
-    SettleItem, SettleQueue, Settlement,
+    DeliveryBatch, DeliveryItem, MessageId, Millis, QueueId, SettleItem, SettleQueue, Settlement,
+    VhostId,
 };
 
 use super::link::Link;
@@ -15,7 +15,7 @@ const REQUEUE_MARGIN_MS: u64 = 1_000;
 
 /// Messages that were leased together.
 #[derive(Debug)]
-pub(super) struct Lot {
+pub(crate) struct Lot {
     pub(super) queue: Arc<str>,
     queue_id: QueueId,
     consumer: u64,
@@ -48,6 +48,13 @@ impl Lot {
 }
 
 impl Link {
+    /// Requeues all deliveries whose first byte is unwritten.
+    pub(super) fn requeue_unwritten(&mut self) {
+        for lot in &self.outbound.withdraw(|_| false) {
+            self.requeue_lot(lot);
+        }
+    }
+
     /// Requeues messages whose subscription or permission has ended.
     pub(super) fn requeue_lot(&mut self, lot: &Lot) {
         if self.wall_now().after_ms(REQUEUE_MARGIN_MS) >= lot.lease_expires_at {
@@ -62,14 +69,6 @@ impl Link {
                 redrives: item.redrives,
             },
         });
-        let items = items.collect();
-        let reply = self.reply_to(Slots::NO_ANSWER);
-        self.requests.push(Request::Queue(
-            reply,
-            QueueRequest::Settle(SettleBatch {
-                items,
-                ..SettleBatch::default()
-            }),
-        ));
+        self.send_settlements(Slots::NO_ANSWER, VhostId::DEFAULT, items.collect());
     }
 }

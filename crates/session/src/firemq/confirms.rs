@@ -132,6 +132,7 @@ mod tests {
     use tanda_wire::firemq::frame::{Split, split_frame};
 
     use super::*;
+    use crate::firemq::outbound::Encoder;
 
     fn sent(outbound: &mut Outbound) -> Vec<(&'static str, u64)> {
         let bytes = outbound.writing().split();
@@ -172,7 +173,7 @@ mod tests {
 
     #[test]
     fn one_confirm_covers_all_accepted_publishes() {
-        let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
+        let (mut confirms, mut out) = (Confirms::default(), Outbound::new(Encoder));
         let first = give(&mut confirms, 3);
         let second = give(&mut confirms, 1);
         assert_eq!((first, second), (1, 4));
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn an_early_result_waits_for_earlier_publishes() {
-        let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
+        let (mut confirms, mut out) = (Confirms::default(), Outbound::new(Encoder));
         let (first, second) = (give(&mut confirms, 2), give(&mut confirms, 2));
         answer(&mut confirms, second, &[true, false], &mut out);
         assert_eq!(sent(&mut out), [("nack", 4)]);
@@ -197,7 +198,7 @@ mod tests {
 
     #[test]
     fn no_cumulative_confirm_is_sent_when_all_are_rejected() {
-        let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
+        let (mut confirms, mut out) = (Confirms::default(), Outbound::new(Encoder));
         let first = give(&mut confirms, 2);
         answer(&mut confirms, first, &[false; 2], &mut out);
         assert_eq!(sent(&mut out), [("nack", 1), ("nack", 2)]);

@@ -4,7 +4,7 @@
 //! protocols are converted first.
 
 use bytes::Bytes;
-use tanda_model::{DeliveryBatch, DeliveryItem, Request, SettleItem, SubRequest};
+use tanda_model::{DeliveryBatch, DeliveryItem, Request, SubRequest};
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::consume::{Cancelled, Deliver, GetOk};
 use tanda_wire::firemq::frame::{Framing, write_head};
@@ -31,8 +31,8 @@ struct To {
 impl Open {
     pub(super) fn on_delivery(&mut self, link: &mut Link, token: u32, batch: &DeliveryBatch) {
         let Some(sub) = self.subs.by_token.get(&token) else {
-            self.requeue_unsent(link, batch, &batch.items);
-            return link.outbound.count_drained(batch.budget_bytes());
+            self.pool_freed += i64::try_from(batch.items.len()).unwrap_or(0);
+            return link.requeue_unsent(batch);
         };
         let (id, no_ack) = (sub.id, sub.no_ack);
         let (frame_max, limit) = (link.frame_max, link.frame_limit());
@@ -61,13 +61,13 @@ impl Open {
                     if no_ack {
                         own.sent(batch, item);
                     } else {
-                        let held = held(batch, item, token);
+                        let held = HeldMessage::new(batch, item, token);
                         self.unacked.push(to.tag, held);
                     }
                 }
             });
         let oversized = own.oversized;
-        Self::settle_now(link, own.items);
+        link.settle_own(own.items);
         if oversized > 0 {
             // Refund the credit of the oversized deliveries.
             self.pool_freed += i64::from(oversized) * i64::from(!no_ack);
@@ -136,26 +136,14 @@ impl Open {
                 if no_ack {
                     own.sent(batch, item);
                 } else {
-                    let held = held(batch, item, HeldMessage::GET);
+                    let held = HeldMessage::new(batch, item, HeldMessage::GET);
                     self.unacked.push(to.tag, held);
                 }
             }
             Err(Oversized) => own.oversized(batch, item, link.frame_limit()),
         }
-        Self::settle_now(link, own.items);
+        link.settle_own(own.items);
         written
-    }
-
-    /// Requeues deliveries that the peer will not receive.
-    pub(super) fn requeue_unsent(
-        &mut self,
-        link: &mut Link,
-        batch: &DeliveryBatch,
-        items: &[DeliveryItem],
-    ) {
-        self.pool_freed += i64::try_from(items.len()).unwrap_or(0);
-        let items = items.iter().map(|item| SettleItem::unsent(batch, item));
-        Self::settle_now(link, items.collect());
     }
 }
 
@@ -165,15 +153,6 @@ fn frame_max_of(item: &DeliveryItem, frame_max: u32, no_ack: bool) -> u32 {
         u32::MAX
     } else {
         frame_max
-    }
-}
-
-fn held(batch: &DeliveryBatch, item: &DeliveryItem, consumer: u32) -> HeldMessage {
-    HeldMessage {
-        id: item.id,
-        queue: batch.queue_id,
-        consumer,
-        holder: batch.holder(),
     }
 }
 

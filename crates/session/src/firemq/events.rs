@@ -6,10 +6,12 @@ use tanda_model::{
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::reply::OkReply;
 
+use super::Fire;
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
+use crate::amqp_family::AmqpFamily;
 use crate::answers::subscribe_refusal;
 use crate::convert::Oversized;
 
@@ -60,10 +62,7 @@ impl Open {
     fn on_subscribed(&mut self, link: &mut Link, token: u32) {
         let sub = self.subs.by_token.get_mut(&token);
         if let Some(rid) = sub.and_then(|sub| sub.starting.take()) {
-            link.outbound.frame(&OkReply {
-                rid,
-                ..OkReply::default()
-            });
+            link.outbound.ok(rid);
         }
     }
 
@@ -99,20 +98,14 @@ impl Open {
     }
 
     fn on_got(&mut self, link: &mut Link, token: u32, result: Result<Got, GetError>) {
-        let Some(Waiting::Call {
-            rid,
-            call: Call::Get { no_ack, queue },
-        }) = link.pending.remove(token)
+        let Some(Waiting::Call(rid, Call::Get { no_ack, queue })) = link.pending.remove(token)
         else {
             return;
         };
         let got = match result {
             Ok(got) => got,
             Err(error) => {
-                let fault = match error {
-                    GetError::NotFound => Fault::no_queue(&queue, &link.vhost_name),
-                    GetError::Topology(error) => Fault::of_topology(error),
-                };
+                let fault = Fire::get_fault(link, &queue, error);
                 return link.outbound.error(&fault.of(rid));
             }
         };
@@ -134,7 +127,7 @@ impl Open {
     /// Fails the connection, because a storage failure left a request's outcome unknown.
     fn on_storage_failed(&mut self, link: &mut Link, token: u32) -> Result<(), Fault> {
         let rid = match (link.pending.remove(token), self.subs.by_token.get(&token)) {
-            (Some(Waiting::Call { rid, .. }), _) => rid,
+            (Some(Waiting::Call(rid, _)), _) => rid,
             (Some(_), _) => 0,
             (None, Some(sub)) => sub.starting.unwrap_or(0),
             (None, None) => return Ok(()),
@@ -145,10 +138,10 @@ impl Open {
 }
 
 fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
-    let mut refusal = subscribe_refusal(error, queue, &link.vhost_name, "subscriptions");
+    let mut refusal = subscribe_refusal(error, queue, &link.access.vhost_name, "subscriptions");
     // Unlike AMQP, FireMQ has no separate code for an exclusive consumer.
     if refusal.code == TopologyCode::AccessRefused {
         refusal.code = TopologyCode::ResourceLocked;
     }
-    Fault::of_topology(refusal)
+    Fire::topology_fault(refusal)
 }

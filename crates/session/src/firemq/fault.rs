@@ -1,6 +1,5 @@
 //! Errors sent to the peer.
 
-use tanda_model::{TopologyCode, TopologyError};
 use tanda_wire::firemq::{ReplyCode, SyntaxError};
 
 use crate::consumer_args::ArgumentError;
@@ -54,32 +53,10 @@ impl Fault {
         Self::new(ReplyCode::PreconditionFailed, text)
     }
 
-    pub(super) fn no_queue(queue: &str, vhost: &str) -> Self {
-        let text = format!("no queue '{queue}' in vhost '{vhost}'");
-        Self::new(ReplyCode::NotFound, text)
-    }
-
     pub(super) fn of_argument(error: ArgumentError) -> Self {
         match error {
             ArgumentError::Layout(error) => Self::precondition(format!("arguments: {error}")),
             ArgumentError::Invalid(text) => Self::precondition(text),
         }
-    }
-
-    pub(super) fn of_topology(error: TopologyError) -> Self {
-        let code = match error.code {
-            TopologyCode::AccessRefused => ReplyCode::AccessRefused,
-            TopologyCode::NotFound => ReplyCode::NotFound,
-            TopologyCode::ResourceLocked => ReplyCode::ResourceLocked,
-            TopologyCode::PreconditionFailed | TopologyCode::WrongType => {
-                ReplyCode::PreconditionFailed
-            }
-            TopologyCode::NotAllowed => ReplyCode::NotAllowed,
-            TopologyCode::NotImplemented => ReplyCode::NotImplemented,
-            TopologyCode::ResourceError | TopologyCode::Storage => ReplyCode::ResourceError,
-            TopologyCode::Internal => ReplyCode::InternalError,
-            TopologyCode::CommandInvalid => ReplyCode::CommandInvalid,
-        };
-        Self::new(code, error.text)
     }
 }

@@ -8,19 +8,22 @@
 
 use std::sync::Arc;
 
-use tanda_model::{AdminReply, Event};
+use bytes::{Buf, BytesMut};
+use tanda_model::{TopologyError, VhostId};
 use tanda_wire::amqp::Table;
-use tanda_wire::firemq::frame::Frame;
+use tanda_wire::firemq::frame::{Frame, PREAMBLE, check_preamble};
 use tanda_wire::firemq::session::{Auth, Hello, MECHANISM_PLAIN, ServerInfo, Welcome};
 use tanda_wire::firemq::{Op, PROTOCOL_VERSION, ReplyCode, capability};
 
 use super::Fire;
 use super::fault::Fault;
 use super::link::Link;
-use super::pending::Waiting;
+use super::protocol::frame_fault;
 use super::topology::arguments;
-use crate::lifecycle::{self, HandshakeState};
-use crate::login::{Identity, Login, LoginError, Password, Proof, STALE_NODE};
+use crate::amqp_family::Negotiation;
+use crate::heartbeat::Heartbeat;
+use crate::lifecycle::{self, CloseReason};
+use crate::login::{Login, LoginError, LoginResult, Password, Proof, STALE_NODE};
 use crate::status::client_properties;
 
 const USER_BYTES_MAX: usize = 255;
@@ -31,7 +34,7 @@ const MECHANISM_EXTERNAL: &str = "external";
 /// The virtual host for an empty name.
 const VHOST_DEFAULT: &str = "/";
 
-type Turn = lifecycle::Turn<Fire>;
+type Transition = lifecycle::Transition<Fire>;
 
 /// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,16 +73,17 @@ impl Handshake {
             );
             return Err(Fault::new(ReplyCode::NotImplemented, text));
         }
-        link.vhost_name = vhost(hello.vhost, link.protocol.vhost.as_deref())?.to_owned();
+        link.access.vhost_name = vhost(hello.vhost, link.protocol.vhost.as_deref())?.to_owned();
         let Some(login) = login(&hello.auth, link.protocol.certificate.as_deref()) else {
             link.audit_denial("plain", "no user and password");
             return Err(denied());
         };
         self.account = login.account();
-        link.mechanism = login.mechanism;
+        link.access.mechanism = login.mechanism;
         let properties = arguments(hello.client).unwrap_or_default();
-        link.client_properties = client_properties(Table::new(&properties).unwrap_or_default());
-        link.login = Some(login);
+        link.access.client_properties =
+            client_properties(Table::new(&properties).unwrap_or_default());
+        link.access.login = Some(login);
         self.heartbeat_s = heartbeat_s(hello.heartbeat, link.config.heartbeat_s.into());
         self.step = Step::Login;
         Ok(())
@@ -103,79 +107,77 @@ impl Handshake {
     }
 }
 
-impl HandshakeState<Fire> for Handshake {
+impl Negotiation<Fire> for Handshake {
+    /// Reads the four-byte preamble.
+    fn take_preamble(
+        _link: &mut Link,
+        input: &mut BytesMut,
+    ) -> Result<Option<Self>, CloseReason<Fire>> {
+        match check_preamble(input) {
+            Ok(false) => Ok(None),
+            Ok(true) => {
+                input.advance(PREAMBLE.len());
+                Ok(Some(Self::new()))
+            }
+            Err(error) => Err(CloseReason::Aborted(frame_fault(&error))),
+        }
+    }
+
     fn takes_frames(&self) -> bool {
         self.step == Step::Hello
     }
 
     /// Handles a frame. Requests before `hello` fail with 503.
-    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
+    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Transition {
         if frame.op == Op::Close {
-            return Turn::ClosedByPeer;
+            return Transition::Close(CloseReason::ByPeer);
         }
         if frame.op != Op::Hello {
             let text = format!("{} before hello", frame.op.name());
             let rid = tanda_wire::firemq::peek_uint(frame.header, "rid").unwrap_or(0);
-            return Turn::Failed(Fault::new(ReplyCode::CommandInvalid, text).of(rid));
+            return Transition::fail(Fault::new(ReplyCode::CommandInvalid, text).of(rid));
         }
         let done = match Hello::decode(frame.header) {
             Ok(hello) => self.on_hello(link, &hello),
             Err(error) => Err(Fault::of_header(&error)),
         };
-        done.map_or_else(Turn::Failed, |()| Turn::Continue)
+        done.map_or_else(Transition::fail, |()| Transition::Stay)
     }
 
-    fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
+    fn on_login(&mut self, link: &mut Link, answer: LoginResult) -> Transition {
         if self.step != Step::Login {
-            return Turn::Continue;
+            return Transition::Stay;
         }
         match answer {
             Ok(identity) => {
-                link.identity = identity;
-                link.connect(Waiting::Vhost);
+                link.access.identity = identity;
+                link.connect();
                 self.step = Step::Vhost;
-                Turn::Continue
+                Transition::Stay
             }
             // Clients retry after this code, but not after a refused password.
             Err(LoginError::Stale) => {
-                Turn::Failed(Fault::new(ReplyCode::ConnectionForced, STALE_NODE))
+                Transition::fail(Fault::new(ReplyCode::ConnectionForced, STALE_NODE))
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);
-                Turn::Failed(denied())
+                Transition::fail(denied())
             }
         }
     }
 
-    fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
-        let (token, reply) = match event {
-            Event::Admin { token, reply } => (token, reply),
-            Event::Unavailable { outcome, .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::ConnectionForced, outcome.to_string()));
-            }
-            Event::StorageFailed { .. } => {
-                return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
-            }
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
-                return Turn::Continue;
-            }
-        };
-        let AdminReply::Vhost(vhost) = *reply else {
-            return Turn::Continue;
-        };
-        if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
-            return Turn::Continue;
-        }
+    fn on_vhost(
+        &self,
+        link: &mut Link,
+        vhost: Result<VhostId, TopologyError>,
+    ) -> Result<(), Fault> {
         // Every failure to open a virtual host is reported as NOT_ALLOWED.
         let vhost = vhost.map_err(|error| Fault::new(ReplyCode::NotAllowed, error.text));
-        let entered = vhost.and_then(|vhost| link.enter(vhost).map_err(Fault::refused));
-        match entered.and_then(|()| link.admit()) {
-            Ok(()) => {
-                self.welcome(link);
-                Turn::Opened(self.heartbeat_s.saturating_mul(1_000))
-            }
-            Err(fault) => Turn::Failed(fault),
-        }
+        link.enter(vhost?).map_err(Fault::refused)?;
+        link.admit()?;
+        self.welcome(link);
+        link.timer = Heartbeat::new(link.now, self.heartbeat_s.saturating_mul(1_000));
+        Ok(())
     }
 }
 

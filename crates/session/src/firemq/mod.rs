@@ -62,6 +62,7 @@ use std::sync::Arc;
 use tanda_model::{ConnId, Millis};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 
+use crate::amqp_family::Opening;
 use crate::lifecycle::{Lifecycle, Limits};
 pub use config::FireConfig;
 use handshake::Handshake;
@@ -97,8 +98,8 @@ impl FireSession {
             vhost: None,
             name: conn.0.to_string(),
         };
-        let link = Link::new(protocol, conn, config, limits, now);
-        Self::start(link, (!preamble).then(Handshake::new))
+        let link = Link::new(protocol, outbound::Encoder, conn, config, limits, now);
+        Self::start(link, Some(Opening((!preamble).then(Handshake::new))))
     }
 
     /// Sets the connection's name in the management API, which `welcome` reports.

@@ -1,9 +1,7 @@
 //! Outgoing length-prefixed frames.
 
-use std::ops::{Deref, DerefMut};
-
 use tanda_wire::firemq::frame::{Framing, write_frame};
-use tanda_wire::firemq::reply::ErrorReply;
+use tanda_wire::firemq::reply::{ErrorReply, OkReply};
 use tanda_wire::firemq::session::{Close, Ping};
 use tanda_wire::firemq::{Header, ReplyCode};
 
@@ -13,24 +11,10 @@ use crate::outflow::Outflow;
 /// Maximum length of an error text, which may quote the peer's input.
 const TEXT_BYTES_MAX: usize = 2_048;
 
-#[derive(Debug, Default)]
-pub(crate) struct Outbound {
-    flow: Outflow<()>,
-}
+#[derive(Debug)]
+pub(crate) struct Encoder;
 
-impl Deref for Outbound {
-    type Target = Outflow<()>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.flow
-    }
-}
-
-impl DerefMut for Outbound {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.flow
-    }
-}
+pub(super) type Outbound = Outflow<(), Encoder>;
 
 impl Outbound {
     /// Appends a frame without a payload. Its strings must be short.
@@ -38,6 +22,14 @@ impl Outbound {
         self.raw(|out| {
             let written = write_frame(out, Framing::Stream, header, u32::MAX);
             debug_assert!(written.is_ok(), "{written:?}");
+        });
+    }
+
+    /// Appends an `ok` without a result.
+    pub(super) fn ok(&mut self, rid: u64) {
+        self.frame(&OkReply {
+            rid,
+            ..OkReply::default()
         });
     }
 

@@ -2,9 +2,7 @@
 
 use bytes::{Buf, BytesMut};
 use tanda_model::Event;
-use tanda_wire::firemq::frame::{
-    Frame, FrameError, LENGTH_BYTES, PREAMBLE, Split, check_preamble, split_frame,
-};
+use tanda_wire::firemq::frame::{Frame, FrameError, LENGTH_BYTES, Split, split_frame};
 use tanda_wire::firemq::session::Flow;
 use tanda_wire::firemq::{Op, ReplyCode};
 
@@ -12,10 +10,15 @@ use super::fault::Fault;
 use super::handshake::Handshake;
 use super::link::Link;
 use super::open::{Next, Open};
-use super::outbound::Outbound;
-use super::pending::Waiting;
+use super::outbound::Encoder;
+use super::pending::{Call, Confirmed, Waiting};
 use super::{Fire, FireConfig};
-use crate::lifecycle::{OpenState, Protocol, Stall, Stop, Turn};
+use crate::Buffers;
+use crate::amqp_family::{AmqpFamily, CloseHandshake, Opening};
+use crate::heartbeat::Heartbeat;
+use crate::lifecycle::{CloseReason, OpenState, Protocol, Stall, Transition, UserAccess};
+use crate::pending::Pending;
+use crate::status::Status;
 
 /// What a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,33 +31,67 @@ pub(crate) enum Blocker {
 
 impl Protocol for Fire {
     type Config = FireConfig;
-    type Waiting = Waiting;
-    type Outbound = Outbound;
-    type Frame<'a> = Frame<'a>;
+    type Access = UserAccess;
+    type Pending = Pending<Waiting>;
+    type Undelivered = ();
+    type Encoder = Encoder;
     type Fault = Fault;
-    type Handshake = Handshake;
+    type Timer = Heartbeat;
+    type Handshake = Opening<Handshake>;
     type Open = Open;
+    type Closing = CloseHandshake;
     type Blocker = Blocker;
 
-    const CLOSING: Waiting = Waiting::Closing;
+    const STALLS: bool = true;
+
+    #[inline]
+    fn has_capacity(link: &Link) -> bool {
+        link.has_capacity()
+    }
+
+    fn announced_bytes(link: &Link, input: &[u8]) -> Option<usize> {
+        let (len, _) = input.split_first_chunk::<LENGTH_BYTES>()?;
+        split_frame(input, link.frame_max).ok()?;
+        Some(LENGTH_BYTES + u32::from_be_bytes(*len) as usize)
+    }
+
+    fn held_bytes(_link: &Link, open: Option<&Open>) -> usize {
+        let Some(open) = open else { return 0 };
+        open.batch.data.len() + open.unacked.held_bytes() + open.confirms.held_bytes()
+    }
+
+    #[inline]
+    fn buffers(link: &Link, open: Option<&Open>) -> Buffers {
+        Buffers {
+            unanswered_bytes: open.map_or(0, |_| link.pending.published_bytes()),
+            ..Buffers::default()
+        }
+    }
+
+    fn status(link: &Link, _open: Option<&Open>) -> Status {
+        link.status()
+    }
+
+    fn assert_invariants(_link: &Link, open: Option<&Open>) {
+        let Some(open) = open else { return };
+        open.unacked.assert_invariants();
+        open.subs.assert_invariants();
+        open.confirms.assert_invariants();
+        let segments = open.batch.segments.iter().map(|segment| segment.count);
+        assert_eq!(segments.sum::<usize>(), open.batch.items.len(), "messages");
+    }
+}
+
+impl AmqpFamily for Fire {
+    type Frame<'a> = Frame<'a>;
+    type SegmentKind = Confirmed;
+    type Origin = u64;
+    type Call = Call;
+
+    const AWAITS_UNCONFIRMED: bool = true;
     const SHUTDOWN_REASON: &'static str = "the server shuts down";
     const CONFIRMS_FAULTS: bool = false;
     const STOPS_WAITING_AT_EOF: bool = true;
-
-    /// Reads the four-byte preamble.
-    fn take_preamble(_link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
-        match check_preamble(input) {
-            Ok(false) => Turn::Continue,
-            Ok(true) => {
-                input.advance(PREAMBLE.len());
-                Turn::Started(Handshake::new())
-            }
-            Err(error) => {
-                input.clear();
-                Turn::Failed(frame_fault(&error))
-            }
-        }
-    }
 
     #[inline]
     fn split(input: &[u8], frame_max: u32) -> Result<Option<(Frame<'_>, usize)>, Fault> {
@@ -65,26 +102,16 @@ impl Protocol for Fire {
         }
     }
 
-    fn announced_bytes(input: &[u8], frame_max: u32) -> Option<usize> {
-        let (len, _) = input.split_first_chunk::<LENGTH_BYTES>()?;
-        split_frame(input, frame_max).ok()?;
-        Some(LENGTH_BYTES + u32::from_be_bytes(*len) as usize)
-    }
-
     fn on_closing_frame(_link: &mut Link, frame: Frame<'_>) -> bool {
         frame.op == Op::Close
     }
 
-    fn access_refused(text: String) -> Fault {
-        Fault::refused(text)
+    fn fault(code: tanda_wire::amqp::ReplyCode, text: String) -> Fault {
+        Fault::new(ReplyCode::from_wire(code.to_wire()), text)
     }
 
-    fn not_allowed(text: String) -> Fault {
-        Fault::new(ReplyCode::NotAllowed, text)
-    }
-
-    fn resource_error(text: &str) -> Fault {
-        Fault::new(ReplyCode::ResourceError, text)
+    fn is_get(call: &Call) -> bool {
+        matches!(call, Call::Get { .. })
     }
 
     fn write_heartbeat(link: &mut Link) {
@@ -105,48 +132,21 @@ impl Protocol for Fire {
 }
 
 impl OpenState<Fire> for Open {
-    fn read_frames(&mut self, link: &mut Link, input: &[u8], at: &mut usize) -> Stop<Fire> {
-        loop {
-            let rest = input.get(*at..).unwrap_or_default();
-            if !link.has_capacity() {
-                return Stop::Stalled(Stall::Capacity);
-            }
-            let (frame, consumed) = match Fire::split(rest, link.frame_max) {
-                Ok(Some(found)) => found,
-                Ok(None) if self.must_pause_early(rest) => return Stop::Stalled(Stall::Alarm),
-                Ok(None) => return Stop::Stalled(Stall::None),
-                Err(fault) => return Stop::Aborted(fault),
-            };
-            if frame.op == Op::Publish && self.must_pause(rest, link.frame_max) {
-                return Stop::Stalled(Stall::Alarm);
-            }
-            if link.quota.is_paced()
-                && frame.op == Op::Publish
-                && let Some(stop) = link.pace()
-            {
-                return stop;
-            }
-            if is_request(frame.op) {
-                Self::send_batch(self, link);
-                if link.pending.delays_requests() {
-                    return Stop::Stalled(Stall::Engine(Blocker::Publishes));
-                }
-            }
-            match self.on_frame(link, &frame) {
-                Ok(Next::Stay) => {}
-                Ok(Next::Wait) => return Stop::Stalled(Stall::Engine(Blocker::Unsubscribe)),
-                Ok(Next::Closed) => {
-                    *at += consumed;
-                    return Stop::Draining;
-                }
-                Err(fault) if fault.fatal => return Stop::Aborted(fault),
-                Err(fault) => link.outbound.error(&fault),
-            }
-            *at += consumed;
-        }
+    fn new(_link: &Link) -> Self {
+        Self::default()
     }
 
-    fn send_batch(&mut self, link: &mut Link) {
+    /// Bodies are copied once, into the request.
+    fn read_frames(&mut self, link: &mut Link, input: &mut BytesMut) -> Transition<Fire> {
+        let mut at = 0;
+        link.quota.refresh();
+        let transition = read_frames(self, link, input, &mut at);
+        input.advance(at);
+        self.flush(link);
+        transition
+    }
+
+    fn send_rest(&mut self, link: &mut Link) {
         self.flush(link);
     }
 
@@ -174,20 +174,50 @@ impl OpenState<Fire> for Open {
         }
     }
 
-    fn has_unanswered(&self) -> bool {
-        self.subs.are_starting()
+    fn has_unanswered(&self, link: &Link) -> bool {
+        link.pending.len() > 0 || self.subs.are_starting()
     }
+}
 
-    fn held_bytes(&self) -> usize {
-        self.batch.data.len() + self.unacked.held_bytes() + self.confirms.held_bytes()
-    }
-
-    fn assert_invariants(&self) {
-        self.unacked.assert_invariants();
-        self.subs.assert_invariants();
-        self.confirms.assert_invariants();
-        let segments = self.batch.segments.iter().map(|segment| segment.count);
-        assert_eq!(segments.sum::<usize>(), self.batch.items.len(), "messages");
+/// Advances `at` past the frames that it consumes.
+fn read_frames(open: &mut Open, link: &mut Link, input: &[u8], at: &mut usize) -> Transition<Fire> {
+    loop {
+        let rest = input.get(*at..).unwrap_or_default();
+        if !link.has_capacity() {
+            return Transition::Stall(Stall::Capacity);
+        }
+        let (frame, consumed) = match Fire::split(rest, link.frame_max) {
+            Ok(Some(found)) => found,
+            Ok(None) if open.must_pause_early(rest) => return Transition::Stall(Stall::Alarm),
+            Ok(None) => return Transition::Stall(Stall::None),
+            Err(fault) => return Transition::Close(CloseReason::Aborted(fault)),
+        };
+        if frame.op == Op::Publish && open.must_pause(rest, link.frame_max) {
+            return Transition::Stall(Stall::Alarm);
+        }
+        if link.quota.is_paced()
+            && frame.op == Op::Publish
+            && let Some(stop) = link.pace()
+        {
+            return stop;
+        }
+        if is_request(frame.op) {
+            open.send_batch(link);
+            if link.pending.delays_requests() {
+                return Transition::Stall(Stall::Engine(Blocker::Publishes));
+            }
+        }
+        match open.on_frame(link, &frame) {
+            Ok(Next::Stay) => {}
+            Ok(Next::Wait) => return Transition::Stall(Stall::Engine(Blocker::Unsubscribe)),
+            Ok(Next::Closed) => {
+                *at += consumed;
+                return Transition::Drain;
+            }
+            Err(fault) if fault.fatal => return Transition::Close(CloseReason::Aborted(fault)),
+            Err(fault) => link.outbound.error(&fault),
+        }
+        *at += consumed;
     }
 }
 
@@ -199,6 +229,6 @@ const fn is_request(op: Op) -> bool {
     )
 }
 
-fn frame_fault(error: &FrameError) -> Fault {
+pub(super) fn frame_fault(error: &FrameError) -> Fault {
     Fault::new(FrameError::CODE, error.to_string()).fatal()
 }

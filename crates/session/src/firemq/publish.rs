@@ -90,7 +90,7 @@ impl Open {
             return Ok(Checked::default());
         }
         let props = publish.props.fields();
-        check_user(&props, &*link.identity)?;
+        check_user(&props, &*link.access.identity)?;
         Ok(Checked {
             priority: props.priority,
             ttl_ms: (props.expiration_ms != 0).then_some(props.expiration_ms),
@@ -201,7 +201,7 @@ impl Open {
             return;
         }
         let batch = core::mem::take(&mut self.batch);
-        let (published, batch) = batch.into_request(link.vhost, Some(link.conn));
+        let (published, batch) = batch.into_request(link.access.vhost, Some(link.conn));
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
         link.requests

@@ -5,11 +5,13 @@ use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::frame::{Framing, write_head};
 use tanda_wire::firemq::publish::Returned;
 
+use super::Fire;
 use super::confirms::Rejection;
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::{Published, Segment, Waiting};
+use crate::amqp_family::AmqpFamily;
 use crate::batch::ROUTE_TOO_COSTLY;
 use crate::convert::fire_form;
 use crate::envelope::Envelope;
@@ -151,7 +153,7 @@ fn refusal(
     };
     let exchange = String::from_utf8_lossy(envelope.exchange);
     let key = String::from_utf8_lossy(envelope.routing_key);
-    let vhost = &link.vhost_name;
+    let vhost = &link.access.vhost_name;
     let (code, text) = match error {
         PublishError::ExchangeNotFound => (
             ReplyCode::NotFound,
@@ -165,7 +167,7 @@ fn refusal(
             ReplyCode::AccessRefused,
             format!("cannot publish to internal exchange '{exchange}' in vhost '{vhost}'"),
         ),
-        PublishError::QueueNotFound => return Some(Fault::no_queue(&key, vhost)),
+        PublishError::QueueNotFound => return Some(Fire::no_queue(&key, vhost)),
         PublishError::ReservedQueueName => (
             ReplyCode::AccessRefused,
             "dead-letter queues take no messages from outside".to_owned(),

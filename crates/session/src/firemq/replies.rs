@@ -4,23 +4,21 @@ use tanda_model::{AdminReply, TopologyCode, TopologyError};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::reply::OkReply;
 
-use super::fault::Fault;
+use super::Fire;
 use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
+use crate::amqp_family::AmqpFamily;
 use crate::answers::Answer;
 
 impl Open {
     pub(super) fn on_reply(&mut self, link: &mut Link, token: u32, reply: AdminReply) {
-        let Some(Waiting::Call { rid, call }) = link.pending.remove(token) else {
+        let Some(Waiting::Call(rid, call)) = link.pending.remove(token) else {
             return;
         };
         if let Call::Unsubscribe { token } = call {
             self.subs.remove(token);
-            return link.outbound.frame(&OkReply {
-                rid,
-                ..OkReply::default()
-            });
+            return link.outbound.ok(rid);
         }
         match Answer::of(reply).unwrap_or(Ok(Answer::Done)) {
             Ok(answer) => send_ok(link, rid, &answer),
@@ -50,13 +48,10 @@ fn send_ok(link: &mut Link, rid: u64, answer: &Answer) {
 fn send_failure(link: &mut Link, rid: u64, call: &Call, error: TopologyError) {
     let is_missing = error.code == TopologyCode::NotFound;
     let is_built_in = error.code == TopologyCode::AccessRefused;
-    let mut fault = Fault::of_topology(error).of(rid);
+    let mut fault = Fire::topology_fault(error).of(rid);
     match call {
         Call::DeleteExchange | Call::DeleteQueue | Call::Unbind if is_missing => {
-            return link.outbound.frame(&OkReply {
-                rid,
-                ..OkReply::default()
-            });
+            return link.outbound.ok(rid);
         }
         Call::DeleteExchange if is_built_in => fault.code = ReplyCode::NotAllowed,
         Call::Create

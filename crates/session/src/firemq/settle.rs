@@ -1,16 +1,12 @@
 //! `ack` and `nack`.
 
-use tanda_model::{
-    ConnRequest, PoolChange, QueueRequest, Request, SettleBatch, SettleItem, Settlement,
-};
+use tanda_model::{ConnRequest, PoolChange, Request, Settlement};
 use tanda_wire::firemq::consume::{Ack, Nack};
 
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
-use super::pending::Waiting;
 use super::subscribe::POOL;
-use crate::pending::NO_ANSWER;
 use crate::unacked::HeldMessage;
 
 /// Maximum settlements per request.
@@ -66,18 +62,7 @@ impl Open {
         self.send_batch(link);
         // After an immediate rejection, no engine reply may follow to trigger the confirm.
         self.confirms.say(&mut link.outbound);
-        if !self.settled.is_empty() {
-            let items = core::mem::take(&mut self.settled);
-            let token = link.pending.insert(Waiting::Settle);
-            let reply = link.reply_to(token);
-            let batch = SettleBatch {
-                vhost: link.vhost,
-                items,
-                ..SettleBatch::default()
-            };
-            link.requests
-                .push(Request::Queue(reply, QueueRequest::Settle(batch)));
-        }
+        link.flush_settlements(&mut self.settled);
         self.report_freed(link);
     }
 
@@ -90,21 +75,6 @@ impl Open {
                 ConnRequest::Pool(POOL, PoolChange::Add(freed)),
             ));
         }
-    }
-
-    /// Sends settlements that the session itself originates.
-    pub(super) fn settle_now(link: &mut Link, items: Vec<SettleItem>) {
-        if items.is_empty() {
-            return;
-        }
-        let reply = link.reply_to(NO_ANSWER);
-        let batch = SettleBatch {
-            vhost: link.vhost,
-            items,
-            ..SettleBatch::default()
-        };
-        link.requests
-            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 }
 

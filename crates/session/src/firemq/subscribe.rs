@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    AdminRequest, ConnRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, QueueRequest,
-    Request, SubRequest, SubscribeSpec, Take,
+    ConnRequest, GetSpec, Held, LeaseMode, PoolChange, QueueRequest, Request, SubRequest,
+    SubscribeSpec, Take,
 };
 use tanda_wire::amqp::Table;
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::consume::{Credit, Get, Subscribe, Unsubscribe};
-use tanda_wire::firemq::reply::OkReply;
 
 use super::fault::Fault;
 use super::link::Link;
 use super::open::{Next, Open};
 use super::pending::{Call, Waiting};
 use super::topology::{NAME_BYTES_MAX, arguments, name};
+use crate::amqp_family::topology;
 use crate::consumer_args;
 use crate::login::Permission;
 use crate::pending::consumer_token;
@@ -139,13 +139,13 @@ impl Open {
         link.authorize(Permission::Read, "queue", &queue)?;
         let args = arguments(subscribe.args)?;
         let args = Table::new(&args).unwrap_or_default();
-        let of = format!("queue '{queue}' in vhost '{}'", link.vhost_name);
+        let of = format!("queue '{queue}' in vhost '{}'", link.access.vhost_name);
         let priority = consumer_args::priority(args, &of).map_err(Fault::of_argument)?;
         let timeout_ms = consumer_args::timeout_ms(args, &of).map_err(Fault::of_argument)?;
         let throttles = consumer_args::throttles(args).map_err(Fault::of_argument)?;
         let no_ack = subscribe.no_ack;
         let spec = SubscribeSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             queue: queue.clone(),
             credit: Some(credit(subscribe.credit)),
             pool: Some(POOL).filter(|_| !no_ack),
@@ -193,10 +193,7 @@ impl Open {
     pub(super) fn on_unsubscribe(&mut self, link: &mut Link, it: Unsubscribe) -> Next {
         let Unsubscribe { rid, sub } = it;
         let Some((token, sub)) = self.subs.find(sub) else {
-            link.outbound.frame(&OkReply {
-                rid,
-                ..OkReply::default()
-            });
+            link.outbound.ok(rid);
             return Next::Stay;
         };
         if sub.is_ending {
@@ -205,20 +202,11 @@ impl Open {
         let queue = sub.queue.to_string();
         self.subs.end(token);
         self.flush(link);
-        link.requests.push(Request::Sub(
-            link.sub_id(token),
-            SubRequest::Unsubscribe(Held::Keep),
-        ));
+        link.unsubscribe(token, Held::Keep);
         // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
-        let declare = DeclareQueue {
-            vhost: link.vhost,
-            name: queue,
-            passive: true,
-            ..DeclareQueue::default()
-        };
         let call = Call::Unsubscribe { token };
-        let request = AdminRequest::DeclareQueue(Box::new(declare));
-        link.ask(Waiting::Call { rid, call }, request);
+        let request = topology::find_queue(link, queue);
+        link.ask(Waiting::Call(rid, call), request);
         Next::Stay
     }
 
@@ -250,7 +238,7 @@ impl Open {
     /// Requests the next message not known to exceed the frame size.
     pub(super) fn ask_get(link: &mut Link, rid: u64, no_ack: bool, queue: String) {
         let spec = GetSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             queue: queue.clone(),
             frame_limit: link.frame_limit(),
             take: if no_ack {
@@ -261,10 +249,9 @@ impl Open {
                 }
             },
         };
-        let token = link.pending.insert(Waiting::Call {
-            rid,
-            call: Call::Get { no_ack, queue },
-        });
+        let token = link
+            .pending
+            .insert(Waiting::Call(rid, Call::Get { no_ack, queue }));
         let reply = link.reply_to(token);
         link.requests
             .push(Request::Queue(reply, QueueRequest::Get(spec)));

@@ -4,17 +4,18 @@ use bytes::Bytes;
 use tanda_model::{
     AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeKind, ExchangeSpec,
 };
-use tanda_wire::amqp::Table;
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::topology::{
     Bind, DeclareExchange, DeclareQueue as Declare, DeleteExchange, DeleteQueue, PurgeQueue, Unbind,
 };
 use tanda_wire::mapping::write_amqp_table;
 
+use super::Fire;
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
+use crate::amqp_family::{AmqpFamily, topology};
 use crate::login::Permission;
 
 /// AMQP's limit for exchange and queue names, routing keys and consumer tags, in bytes.
@@ -31,17 +32,12 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = name(declare.name)?;
         let args = arguments(declare.args)?;
-        if !declare.passive {
-            let table = Table::new(&args).unwrap_or_default();
-            let authorized = link.permits().authorize_exchange(&name, table);
-            authorized.map_err(Fault::refused)?;
-        }
         let kind = match declare.kind {
             "" => ExchangeKind::Direct.name(),
             kind => kind,
         };
         let spec = ExchangeSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             kind: kind.to_owned(),
             durable: declare.durable,
@@ -50,7 +46,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        let request = AdminRequest::DeclareExchange(Box::new(spec));
+        let request = topology::declare_exchange(link, spec)?;
         self.call(link, declare.rid, Call::Create, request);
         Ok(())
     }
@@ -63,7 +59,7 @@ impl Open {
         let name = name(delete.name)?;
         link.authorize(Permission::Configure, "exchange", &name)?;
         let request = AdminRequest::DeleteExchange {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             if_unused: delete.if_unused,
         };
@@ -79,25 +75,19 @@ impl Open {
         let name = name(declare.name)?;
         let args = arguments(declare.args)?;
         if declare.passive && name.is_empty() {
-            return Err(Fault::no_queue("", &link.vhost_name));
-        }
-        if !declare.passive {
-            let table = Table::new(&args).unwrap_or_default();
-            let authorized = link.permits().authorize_queue(&name, table);
-            authorized.map_err(Fault::refused)?;
+            return Err(Fire::no_queue("", &link.access.vhost_name));
         }
         let spec = DeclareQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             durable: declare.durable,
             exclusive: declare.exclusive,
             auto_delete: declare.auto_delete,
             passive: declare.passive,
             args,
-            creator: link.identity.subject(),
+            creator: link.access.identity.subject(),
         };
-        link.has_exclusive_queues |= declare.exclusive && !declare.passive;
-        let request = AdminRequest::DeclareQueue(Box::new(spec));
+        let request = topology::declare_queue(link, spec)?;
         self.call(link, declare.rid, Call::DeclareQueue, request);
         Ok(())
     }
@@ -110,7 +100,7 @@ impl Open {
         let name = name(delete.name)?;
         link.authorize(Permission::Configure, "queue", &name)?;
         let request = AdminRequest::RemoveQueue {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             name,
             if_unused: delete.if_unused,
             if_empty: delete.if_empty,
@@ -126,7 +116,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = name(purge.name)?;
         link.authorize(Permission::Read, "queue", &name)?;
-        let vhost = link.vhost;
+        let vhost = link.access.vhost;
         self.call(
             link,
             purge.rid,
@@ -163,7 +153,7 @@ impl Open {
     /// Sends a request's admin call after flushing earlier publishes and settlements.
     fn call(&mut self, link: &mut Link, rid: u64, call: Call, request: AdminRequest) {
         self.flush(link);
-        link.ask(Waiting::Call { rid, call }, request);
+        link.ask(Waiting::Call(rid, call), request);
     }
 }
 
@@ -189,7 +179,7 @@ impl Ends<'_> {
             return Err(too_long("key", self.key));
         }
         let spec = BindingSpec {
-            vhost: link.vhost,
+            vhost: link.access.vhost,
             source: name(self.exchange)?,
             destination,
             key: self.key.to_owned(),

@@ -1,8 +1,7 @@
 //! Requests that the cluster could not answer. Each fails alone, and the connection stays open.
 
-use tanda_model::{Held, Outcome, Request, SubRequest};
+use tanda_model::{Held, Outcome};
 use tanda_wire::firemq::ReplyCode;
-use tanda_wire::firemq::reply::OkReply;
 
 use super::confirms::Rejection;
 use super::fault::Fault;
@@ -18,25 +17,17 @@ impl Open {
         };
         let fault = Fault::new(code, outcome.to_string());
         if let Some(sub) = self.subs.remove(token) {
-            let unsubscribe = SubRequest::Unsubscribe(Held::Requeue);
-            link.requests
-                .push(Request::Sub(link.sub_id(token), unsubscribe));
+            link.unsubscribe(token, Held::Requeue);
             return link.outbound.error(&fault.of(sub.starting.unwrap_or(0)));
         }
         match link.pending.remove(token) {
             Some(Waiting::Publish(published)) => self.reject_all(link, &published, &fault),
             // The subscription has ended; the request only waited for its last deliveries.
-            Some(Waiting::Call {
-                rid,
-                call: Call::Unsubscribe { token },
-            }) => {
+            Some(Waiting::Call(rid, Call::Unsubscribe { token })) => {
                 self.subs.remove(token);
-                link.outbound.frame(&OkReply {
-                    rid,
-                    ..OkReply::default()
-                });
+                link.outbound.ok(rid);
             }
-            Some(Waiting::Call { rid, .. }) => link.outbound.error(&fault.of(rid)),
+            Some(Waiting::Call(rid, _)) => link.outbound.error(&fault.of(rid)),
             Some(Waiting::Settle | Waiting::Vhost | Waiting::Closing) | None => {}
         }
     }

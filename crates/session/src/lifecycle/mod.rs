@@ -1,18 +1,18 @@
-//! The lifecycle of an AMQP or FireMQ connection: states, timeouts, backpressure and closing.
+//! The lifecycle of every connection: states, timeouts, backpressure, revocation and closing.
 //!
 //! ```text
-//!  Preamble ──► Handshake ──► Open ──► Closing ──► Gone
+//!  Handshake ──► Open ──► Closing ──► Gone
 //! ```
 //!
-//! Any state may skip to `Closing` or `Gone`. Frame formats and their meaning belong to the
-//! [`Protocol`].
+//! A connection may start as `Open`, and any state may skip to `Closing` or `Gone`. Frame formats
+//! and their meaning belong to the [`Protocol`].
 
 #![expect(
     private_bounds,
-    reason = "other crates use only the two aliases and `Session`"
+    reason = "other crates use only the protocols' aliases and `Session`"
 )]
 
-mod closing;
+mod access;
 mod link;
 mod protocol;
 mod reading;
@@ -20,22 +20,21 @@ mod state;
 
 use std::sync::Arc;
 
-use bytes::{Buf, BytesMut};
-use tanda_model::{Event, Millis, Request, VhostId};
+use bytes::BytesMut;
+use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
 use crate::audit::AuditEvent;
-use crate::login::{Identity, Login, LoginError};
+use crate::login::{Identity, Login, LoginResult};
 use crate::quota::Ledger;
-use crate::session::FORCED_CLOSE_MS;
 use crate::status::{Status, Summary};
-use crate::{Buffers, Session, earlier};
-use closing::Closing;
+use crate::{Buffers, Session, Work, earlier};
+pub(crate) use access::{Access, KeyAccess, UserAccess};
 pub(crate) use link::{Limits, Link};
-pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
+pub(crate) use protocol::{PeerTimer, Protocol};
 use reading::Reading;
+pub(crate) use reading::Stall;
 use state::State;
-
-const OVERLOAD: &str = "connections hold too much memory, and this one holds most";
+pub(crate) use state::{CloseReason, ClosingState, HandshakeState, OpenState, Transition};
 
 /// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
@@ -43,18 +42,15 @@ pub struct Lifecycle<P: Protocol> {
     pub(crate) link: Link<P>,
     state: State<P>,
     reading: Reading<P>,
+    /// The deadline of the handshake.
+    open_by: Millis,
 }
 
 impl<P: Protocol> Session for Lifecycle<P> {
-    /// See [`crate::Session::on_bytes`]. Bodies are copied once, into the request.
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.tell(now);
+        self.set_now(now);
         if input.len() > self.reading.seen_bytes && self.state.is_open() {
-            self.reading.heartbeat.on_received(self.link.now);
-        }
-        if matches!(self.state, State::Preamble) {
-            let turn = P::take_preamble(&mut self.link, input);
-            self.on_turn(turn);
+            P::Timer::on_received(&mut self.link);
         }
         self.take_frames(input);
         self.reading.seen_bytes = input.len();
@@ -65,60 +61,87 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.link.requests.pop(self.link.now)
     }
 
-    /// Keeps the request; `next_request` returns it again after [`Session::next_deadline`].
     fn on_refused(&mut self, request: Request) {
-        self.link.requests.keep(self.link.now, request);
+        P::on_refused(&mut self.link, request);
         self.after_input();
     }
 
     fn on_event(&mut self, now: Millis, event: Event) {
-        self.tell(now);
-        if let Event::Blocked(reason) = event {
+        self.set_now(now);
+        if P::STALLS
+            && let Event::Blocked(reason) = event
+        {
             self.link.blocked = reason;
             return self.on_pause_changed();
         }
         match &mut self.state {
-            State::Preamble | State::Gone => {}
             State::Handshake(handshake) => {
-                let turn = handshake.on_event(&mut self.link, event);
-                self.on_turn(turn);
+                let transition = handshake.on_event(&mut self.link, event);
+                self.apply(transition);
             }
             State::Open(open) => {
                 if let Err(fault) = open.on_engine_event(&mut self.link, event) {
-                    self.fail(&fault);
+                    self.begin_closing(CloseReason::Failed(fault));
                 }
             }
-            State::Closing(closing) => closing.on_last_event(&mut self.link, &event),
+            State::Closing(closing) => closing.on_event(&mut self.link, event),
+            State::Gone if self.link.was_connected => {
+                P::on_event_after_close(&mut self.link, event)
+            }
+            State::Gone => {}
         }
-        self.link.report_drained();
-        self.after_input();
+        self.after_output();
     }
 
     fn output(&mut self) -> &mut BytesMut {
+        if self.is_closing()
+            && let State::Closing(closing) = &mut self.state
+        {
+            closing.write_last_frame(&mut self.link);
+        }
         self.link.outbound.writing()
     }
 
     fn on_written(&mut self, bytes: usize) {
         self.link.outbound.on_written(bytes);
-        self.link.report_drained();
-        self.after_input();
+        P::on_written(&mut self.link);
+        self.after_output();
+    }
+
+    fn is_long(&self, work: Work<'_>) -> bool {
+        P::is_long(&self.link, work)
     }
 
     fn on_timer(&mut self, now: Millis) {
-        self.tell(now);
-        let is_late = self.reading.open_by <= self.link.now;
+        self.set_now(now);
         match &mut self.state {
-            State::Preamble | State::Handshake(_) if is_late => self.end(),
-            State::Preamble | State::Gone => {}
-            State::Handshake(_) | State::Open(_) => self.check_heartbeat(),
-            State::Closing(closing) => closing.say_close(&mut self.link),
+            State::Handshake(_) if self.open_by <= self.link.now => {
+                self.begin_closing(CloseReason::HandshakeTimeout)
+            }
+            State::Handshake(_) | State::Open(_) => {
+                if let Some(reason) = P::Timer::on_timer(&mut self.link) {
+                    self.begin_closing(reason);
+                }
+            }
+            State::Closing(closing) => closing.on_timer(&mut self.link),
+            State::Gone => {}
         }
+        P::on_timer(&mut self.link);
         self.after_input();
     }
 
     fn next_deadline(&self) -> Option<Millis> {
-        let state = self.reading.deadline(&self.state, self.link.now);
-        earlier(state, self.link.requests.deadline())
+        let link = &self.link;
+        let state = match &self.state {
+            State::Handshake(_) => earlier(Some(self.open_by), P::Timer::deadline(link)),
+            State::Open(_) => {
+                let own = earlier(self.reading.deadline(link.now), link.key_deadline());
+                earlier(own, P::Timer::deadline(link))
+            }
+            State::Closing(_) | State::Gone => (!self.is_closing()).then_some(link.close_by),
+        };
+        let other = earlier(link.requests.deadline(), P::next_deadline(link));
+        earlier(state, other)
     }
 
     fn wants_read(&self) -> bool {
@@ -130,27 +153,29 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn announced_bytes(&self, input: &[u8]) -> Option<usize> {
-        if matches!(self.state, State::Preamble) {
+        if matches!(&self.state, State::Handshake(it) if it.awaits_preamble()) {
             return None;
         }
-        P::announced_bytes(input, self.link.frame_max)
+        P::announced_bytes(&self.link, input)
     }
 
+    #[inline]
     fn is_closing(&self) -> bool {
-        self.state.is_done(self.link.now)
+        match &self.state {
+            State::Handshake(_) | State::Open(_) => false,
+            State::Closing(it) => self.link.close_by <= self.link.now || it.is_done(&self.link),
+            State::Gone => true,
+        }
     }
 
     fn held_bytes(&self) -> usize {
-        let held = self.state.open().map_or(0, OpenState::<P>::held_bytes);
-        held + self.link.outbound.held_bytes()
+        P::held_bytes(&self.link, self.state.open()) + self.link.outbound.held_bytes()
     }
 
     fn buffers(&self) -> Buffers {
-        let open = self.state.open();
         Buffers {
-            unanswered_bytes: open.map_or(0, |_| self.link.pending.published_bytes()),
             delivery_bytes: self.link.outbound.delivery_bytes(),
-            ..open.map(OpenState::<P>::incomplete).unwrap_or_default()
+            ..P::buffers(&self.link, self.state.open())
         }
     }
 
@@ -159,47 +184,55 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {
-        self.tell(now);
+        self.set_now(now);
         self.reading.lacks_memory = is_paused;
         self.after_input();
     }
 
+    fn withdraw_deliveries(&mut self) -> bool {
+        if P::WITHDRAWS {
+            P::withdraw_deliveries(&mut self.link);
+            self.link.report_drained();
+        }
+        P::WITHDRAWS
+    }
+
     fn begin_shutdown(&mut self, now: Millis) {
-        self.on_dismissed(now, P::SHUTDOWN_REASON);
+        self.close_by_server(now, CloseReason::Shutdown);
+    }
+
+    fn on_dismissed(&mut self, now: Millis, reason: &str) {
+        self.close_by_server(now, CloseReason::Dismissed(reason.to_owned()));
+    }
+
+    fn on_forced_close(&mut self, now: Millis, reason: &str) {
+        self.close_by_server(now, CloseReason::Forced(reason.to_owned()));
+        if let State::Closing(closing) = &mut self.state {
+            closing.on_forced_close(&mut self.link);
+        }
     }
 
     fn on_overload(&mut self, now: Millis) {
-        self.tell(now);
-        match &self.state {
-            State::Preamble | State::Handshake(_) => self.end(),
-            State::Open(_) => self.fail(&P::resource_error(OVERLOAD)),
-            State::Closing(_) | State::Gone => {}
-        }
+        self.set_now(now);
+        self.begin_closing(CloseReason::Overload);
     }
 
-    /// The peer sends no more: nothing it could still be told matters in this protocol.
     fn on_end(&mut self, now: Millis) {
-        self.tell(now);
-        match &self.state {
+        self.set_now(now);
+        match &mut self.state {
             // The peer still gets the reply to its `close`.
-            State::Open(_) if self.reading.closes_at.is_some() => {}
-            State::Preamble | State::Handshake(_) | State::Open(_) => {
-                if let State::Open(open) = &mut self.state {
-                    open.on_end(&mut self.link);
-                }
-                self.send_rest();
-                self.end();
-            }
-            State::Closing(closing) if P::STOPS_WAITING_AT_EOF && closing.awaits_close => {
-                self.end();
-            }
-            State::Closing(_) | State::Gone => {}
+            State::Open(_) if self.reading.drain_deadline().is_some() => return,
+            State::Open(open) => open.on_end(&mut self.link),
+            State::Closing(closing) => closing.on_end(),
+            State::Handshake(_) | State::Gone => {}
         }
+        self.begin_closing(CloseReason::EndOfInput);
     }
 
     fn close(&mut self) {
         self.send_rest();
         self.state = State::Gone;
+        P::close(&mut self.link);
         self.link.disconnect();
     }
 
@@ -211,78 +244,85 @@ impl<P: Protocol> Session for Lifecycle<P> {
         core::mem::take(&mut self.link.audit)
     }
 
-    fn take_login(&mut self) -> Option<Login> {
-        self.link.login.take()
+    fn set_wall_offset(&mut self, offset: WallOffset) {
+        self.link.wall_offset = offset;
     }
 
-    fn on_login(&mut self, now: Millis, answer: Result<Arc<dyn Identity>, LoginError>) {
-        self.tell(now);
-        match &mut self.state {
-            State::Handshake(handshake) => {
-                let turn = handshake.on_login(&mut self.link, answer);
-                self.on_turn(turn);
-            }
-            State::Open(open) => {
-                if let Err(fault) = open.on_new_secret(&mut self.link, answer) {
-                    self.fail(&fault);
-                }
-            }
-            State::Preamble | State::Closing(_) | State::Gone => {}
+    fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>) {
+        // An expiry that is due takes effect before the new table does.
+        if self.link.access.key().is_some() {
+            self.set_now(now);
         }
+        if let Some(access) = self.link.access.key() {
+            access.table = Arc::clone(keys);
+            self.check_key();
+        }
+        if P::WITHDRAWS {
+            self.after_output();
+        }
+    }
+
+    fn on_cluster(&mut self, now: Millis, view: &Arc<ClusterView>) {
+        if !P::WITHDRAWS {
+            return P::on_cluster(&mut self.link, view);
+        }
+        self.set_now(now);
+        P::on_cluster(&mut self.link, view);
+        self.after_output();
+    }
+
+    fn take_login(&mut self) -> Option<Login> {
+        self.link.access.user()?.login.take()
+    }
+
+    fn on_login(&mut self, now: Millis, answer: LoginResult) {
+        self.set_now(now);
+        let transition = match &mut self.state {
+            State::Handshake(handshake) => handshake.on_login(&mut self.link, answer),
+            State::Open(open) => match open.on_new_secret(&mut self.link, answer) {
+                Ok(()) => Transition::Stay,
+                Err(fault) => Transition::fail(fault),
+            },
+            State::Closing(_) | State::Gone => Transition::Stay,
+        };
+        self.apply(transition);
         self.after_input();
     }
 
     fn on_identity(&mut self, now: Millis, identity: Arc<dyn Identity>) {
-        self.tell(now);
-        self.link.identity = identity;
+        if let Some(user) = self.link.access.user() {
+            user.identity = identity;
+            self.set_now(now);
+        }
         if let State::Open(open) = &mut self.state {
             open.forget_permissions();
         }
     }
 
-    fn on_dismissed(&mut self, now: Millis, reason: &str) {
-        self.tell(now);
-        match &self.state {
-            State::Preamble | State::Handshake(_) => self.end(),
-            State::Open(_) if self.reading.closes_at.is_some() => self.finish_close(),
-            State::Open(_) => {
-                self.send_rest();
-                P::write_forced_close(&mut self.link, reason);
-                self.begin_closing(Closing::by_server(self.link.close_deadline()));
-            }
-            State::Closing(_) | State::Gone => {}
-        }
-    }
-
-    fn on_forced_close(&mut self, now: Millis, reason: &str) {
-        self.on_dismissed(now, reason);
-        self.state.close_by(self.link.now.after_ms(FORCED_CLOSE_MS));
-    }
-
     fn summary(&self) -> Option<Summary> {
-        let mut summary = self.state.open()?.summary();
+        let open = self.state.open().filter(|_| self.link.is_connected)?;
+        let mut summary = open.summary();
         summary.is_blocked = self.is_blocked();
         Some(summary)
     }
 
     fn status(&self) -> Status {
-        let mut status = self.link.status();
-        status.heartbeat_ms = self.reading.heartbeat.interval_ms;
-        if let State::Open(open) = &self.state {
-            open.describe_channels(&self.link, &mut status);
+        Status {
+            frame_max: self.link.frame_max,
+            ..P::status(&self.link, self.state.open())
         }
-        status
     }
 
     fn vhost(&self) -> Option<(VhostId, &str)> {
-        let vhost = (self.link.vhost, &*self.link.vhost_name);
-        self.state.is_open().then_some(vhost)
+        P::vhost(&self.link, self.state.open())
     }
 
     fn on_alarm(&mut self, now: Millis, reason: Option<&str>) {
-        self.tell(now);
         self.link.alarm = reason.map(str::to_owned);
-        self.on_pause_changed();
+        if P::STALLS {
+            self.set_now(now);
+            self.on_pause_changed();
+        }
     }
 
     fn is_blocked(&self) -> bool {
@@ -290,192 +330,154 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn probe(&mut self) {
-        self.link.probe();
+        if self.reading.take_probe() {
+            P::Timer::probe(&mut self.link);
+        }
     }
 
     fn assert_invariants(&self) {
         self.link.outbound.assert_invariants();
-        if let State::Open(open) = &self.state {
-            open.assert_invariants();
-        }
+        P::assert_invariants(&self.link, self.state.open());
     }
 }
 
 impl<P: Protocol> Lifecycle<P> {
-    /// A connection that starts with `handshake`, or with the preamble if that is `None`.
+    /// Without a handshake, the connection is open at once.
     pub(crate) fn start(link: Link<P>, handshake: Option<P::Handshake>) -> Self {
         Self {
-            state: handshake.map_or(State::Preamble, State::Handshake),
-            reading: Reading::new(&link),
+            state: handshake.map_or_else(|| State::Open(P::Open::new(&link)), State::Handshake),
+            reading: Reading::new(),
+            open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
             link,
         }
     }
 
-    fn tell(&mut self, now: Millis) {
-        self.link.now = self.link.now.max(now);
+    #[inline]
+    fn set_now(&mut self, now: Millis) {
+        let link = &mut self.link;
+        link.now = link.now.max(now);
+        if link.key_deadline().is_some_and(|at| at <= link.now) {
+            self.check_key();
+        }
+    }
+
+    #[cold]
+    fn check_key(&mut self) {
+        let now = self.link.wall_now();
+        if let Some(change) = self.link.access.key().and_then(|it| it.take_change(now)) {
+            P::on_key_changed(&mut self.link, change);
+        }
     }
 
     fn on_pause_changed(&mut self) {
-        self.link.probes = 0;
+        self.reading.probes = 0;
         if let State::Open(open) = &mut self.state {
             open.on_alarm(&mut self.link);
         }
         self.after_input();
     }
 
-    /// Takes whole frames off the front of `input` while that is possible.
+    /// Passes `input` to the current state, and the rest of it to each state that follows.
     fn take_frames(&mut self, input: &mut BytesMut) {
         loop {
-            let taken = match &mut self.state {
-                State::Preamble => return,
-                State::Handshake(handshake) if !handshake.takes_frames() => return,
-                State::Handshake(_) | State::Closing(_) => self.take_frame(input),
-                State::Open(open) if self.reading.closes_at.is_none() => {
-                    let mut at = 0;
-                    self.link.quota.refresh();
-                    let stop = open.read_frames(&mut self.link, input, &mut at);
-                    input.advance(at);
-                    open.send_batch(&mut self.link);
-                    self.on_stop(stop, input)
+            let transition = match &mut self.state {
+                State::Handshake(handshake) => match handshake.read_frame(&mut self.link, input) {
+                    Some(transition) => transition,
+                    None => return,
+                },
+                State::Open(open) if self.reading.drain_deadline().is_none() => {
+                    match open.read_frames(&mut self.link, input) {
+                        Transition::Stay => return,
+                        Transition::Stall(stall) => {
+                            return self.reading.on_stalled(&mut self.link, stall);
+                        }
+                        Transition::Drain => return self.apply(Transition::Drain),
+                        transition @ (Transition::Open | Transition::Close(_)) => transition,
+                    }
                 }
+                State::Closing(closing) => return closing.on_bytes(&mut self.link, input),
                 State::Open(_) | State::Gone => return input.clear(),
             };
-            if !taken {
-                return;
-            }
-        }
-    }
-
-    /// Consumes one frame during the handshake or close. Returns false if none is available.
-    fn take_frame(&mut self, input: &mut BytesMut) -> bool {
-        let taken = P::split(input, self.link.frame_max).map(|found| {
-            let (frame, consumed) = found?;
-            self.on_frame(frame);
-            Some(consumed)
-        });
-        match taken {
-            Ok(Some(consumed)) => {
-                input.advance(consumed);
-                true
-            }
-            Ok(None) => false,
-            // Nothing after bytes that are no frame can be understood.
-            Err(fault) => {
-                if matches!(&self.state, State::Handshake(handshake) if handshake.reports_errors())
-                {
-                    P::write_fault(&mut self.link, &fault);
-                }
-                self.end();
+            if matches!(transition, Transition::Close(CloseReason::Aborted(_))) {
                 input.clear();
-                false
             }
+            self.apply(transition);
         }
     }
 
-    fn on_frame(&mut self, frame: P::Frame<'_>) {
-        match &mut self.state {
-            State::Handshake(handshake) => {
-                let turn = handshake.on_frame(&mut self.link, frame);
-                self.on_turn(turn);
-            }
-            State::Closing(closing) => {
-                closing.awaits_close &= !P::on_closing_frame(&mut self.link, frame);
-            }
-            State::Preamble | State::Open(_) | State::Gone => {}
-        }
-    }
-
-    fn on_turn(&mut self, turn: Turn<P>) {
-        match turn {
-            Turn::Continue => {}
-            Turn::Started(handshake) => self.state = State::Handshake(handshake),
-            Turn::Tuned(heartbeat_ms) => self.reading.start_heartbeat(self.link.now, heartbeat_ms),
-            Turn::Opened(heartbeat_ms) => {
-                self.reading.start_heartbeat(self.link.now, heartbeat_ms);
-                let mut open = P::Open::default();
+    #[cold]
+    fn apply(&mut self, transition: Transition<P>) {
+        match transition {
+            Transition::Stay => {}
+            Transition::Open => {
+                let mut open = P::Open::new(&self.link);
                 open.on_alarm(&mut self.link);
                 self.state = State::Open(open);
             }
-            Turn::ClosedByPeer => self.finish_close(),
-            Turn::Silent => self.end(),
-            Turn::Failed(fault) => self.fail(&fault),
+            Transition::Stall(stall) => self.reading.on_stalled(&mut self.link, stall),
+            Transition::Drain => self.reading.closes_at = Some(self.link.close_deadline()),
+            Transition::Close(reason) => self.begin_closing(reason),
         }
     }
 
-    /// Returns whether the rest of `input` is read now.
-    fn on_stop(&mut self, stop: Stop<P>, input: &mut BytesMut) -> bool {
-        match stop {
-            Stop::Stalled(stall) => self.reading.on_stalled(&mut self.link, stall),
-            Stop::Closed => self.finish_close(),
-            Stop::Draining => self.reading.closes_at = Some(self.link.close_deadline()),
-            Stop::Failed(fault) => self.fail(&fault),
-            Stop::Aborted(fault) => {
-                input.clear();
-                P::write_fault(&mut self.link, &fault);
-                self.end();
-            }
-        }
-        !self.state.is_open()
+    /// Runs after a call that may have written or withdrawn deliveries.
+    #[inline]
+    fn after_output(&mut self) {
+        self.link.report_drained();
+        self.after_input();
     }
 
-    fn check_heartbeat(&mut self) {
-        if !self.reading.check_heartbeat(&mut self.link) {
-            // Closes without flushing, because the peer is unresponsive.
-            self.send_rest();
-            self.link.outbound.shut();
-            self.end();
-        }
-    }
-
-    /// Runs after every call: continues waiting requests and a `close`, and updates the heartbeat.
+    /// Continues waiting requests and a drain, and updates the peer's timer.
+    #[inline]
     fn after_input(&mut self) {
         let State::Open(open) = &mut self.state else {
-            return self.reading.update_heartbeat(&self.state, &self.link);
+            // The handshake and the close have their own timeouts.
+            return P::Timer::update(&mut self.link, false);
         };
         if let Err(fault) = open.resume(&mut self.link) {
-            return self.fail(&fault);
+            return self.begin_closing(CloseReason::Failed(fault));
         }
-        let now = self.link.now;
-        let is_answered = || self.link.pending.len() == 0 && !open.has_unanswered();
-        let closes_at = self.reading.closes_at;
-        if closes_at.is_some_and(|at| at <= now || is_answered()) {
-            return self.finish_close();
+        let deadline = self.reading.drain_deadline();
+        if deadline.is_some_and(|at| at <= self.link.now || !open.has_unanswered(&self.link)) {
+            return self.begin_closing(CloseReason::ByPeer);
         }
-        self.reading.update_heartbeat(&self.state, &self.link);
+        let is_reading = self.wants_read();
+        P::Timer::update(&mut self.link, is_reading);
     }
 
     /// Forwards the complete messages and settlements to the engine.
     fn send_rest(&mut self) {
         if let State::Open(open) = &mut self.state {
-            open.send_batch(&mut self.link);
+            open.send_rest(&mut self.link);
         }
     }
 
-    /// Ends the connection without a close handshake.
-    fn end(&mut self) {
-        self.begin_closing(Closing::done(self.link.now));
+    /// A peer that has already sent its close receives the confirmation instead of the reason.
+    fn close_by_server(&mut self, now: Millis, reason: CloseReason<P>) {
+        self.set_now(now);
+        self.begin_closing(match self.reading.drain_deadline() {
+            Some(_) => CloseReason::ByPeer,
+            None => reason,
+        });
     }
 
-    /// Sends a fatal error and closes.
-    fn fail(&mut self, fault: &P::Fault) {
-        self.send_rest();
-        P::write_fault(&mut self.link, fault);
-        if P::CONFIRMS_FAULTS {
-            self.begin_closing(Closing::by_server(self.link.close_deadline()));
-        } else {
-            self.end();
+    /// Does nothing if the connection is already closing.
+    #[cold]
+    fn begin_closing(&mut self, reason: CloseReason<P>) {
+        if matches!(self.state, State::Closing(_) | State::Gone) {
+            return;
         }
-    }
-
-    /// Confirms the peer's close.
-    fn finish_close(&mut self) {
-        let closing = Closing::by_peer(&mut self.link);
-        self.begin_closing(closing);
-    }
-
-    /// The connection stops counting now, so that a client can reconnect once it sees the close.
-    fn begin_closing(&mut self, closing: Closing) {
-        self.link.quota.release();
-        self.state = State::Closing(closing);
+        if !matches!(reason, CloseReason::ByPeer) {
+            self.send_rest();
+        }
+        let link = &mut self.link;
+        link.close_by = link.close_deadline();
+        if matches!(reason, CloseReason::Unresponsive) {
+            link.outbound.shut();
+            link.close_by = link.now;
+        }
+        self.state = State::Closing(P::Closing::begin(link, self.state.open(), reason));
+        // The connection stops counting now, so that a client can reconnect once it sees the close.
+        link.quota.release();
     }
 }

@@ -1,21 +1,33 @@
-//! Whether a connection reads, and the heartbeats, which count silence only while it does.
+//! Backpressure: whether a connection reads its socket and decodes its input.
 
 use tanda_model::Millis;
 
 use super::state::State;
-use super::{HandshakeState, Link, OpenState, Protocol, Stall};
+use super::{HandshakeState, Link, OpenState, Protocol};
 use crate::earlier;
-use crate::heartbeat::{Due, Heartbeat};
 
 /// Bytes to read ahead while blocked, to detect that the peer closes.
 const READ_AHEAD_BYTES: usize = 256 << 10;
+/// At least one in this many probes sends a heartbeat.
+const PROBES_APART_MAX: u32 = 32;
+
+/// What the frame at the front of the input waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stall<B> {
+    /// The frame is incomplete.
+    None,
+    /// The engine's response to an earlier request.
+    Engine(B),
+    /// The end of an alarm, or of the limit that blocks the connection.
+    Alarm,
+    /// This time, because of the publish rate.
+    Rate(Millis),
+    /// Request or output capacity.
+    Capacity,
+}
 
 #[derive(Debug)]
 pub(super) struct Reading<P: Protocol> {
-    /// Used from the negotiation of the interval until the connection closes.
-    pub(super) heartbeat: Heartbeat,
-    /// The deadline of the preamble and the handshake together.
-    pub(super) open_by: Millis,
     /// After the peer's `close`: the deadline for answering its earlier requests.
     pub(super) closes_at: Option<Millis>,
     /// Why complete frames may remain in the input.
@@ -24,13 +36,14 @@ pub(super) struct Reading<P: Protocol> {
     pub(super) seen_bytes: usize,
     /// See [`crate::Session::pause_reading`].
     pub(super) lacks_memory: bool,
+    /// Probes in the current pause.
+    pub(super) probes: u32,
 }
 
 impl<P: Protocol> Reading<P> {
-    pub(super) fn new(link: &Link<P>) -> Self {
+    pub(super) const fn new() -> Self {
         Self {
-            heartbeat: Heartbeat::new(link.now, 0),
-            open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
+            probes: 0,
             closes_at: None,
             stall: Stall::None,
             seen_bytes: 0,
@@ -40,24 +53,30 @@ impl<P: Protocol> Reading<P> {
 
     /// See [`crate::Session::wants_read`].
     pub(super) fn wants_read(&self, state: &State<P>, link: &Link<P>) -> bool {
-        if self.lacks_memory && state.is_open() {
-            return false;
+        match state {
+            State::Open(_) if self.lacks_memory => false,
+            State::Open(_)
+                if self.stall() == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES =>
+            {
+                true
+            }
+            State::Handshake(_) if P::Handshake::IS_PAUSABLE && self.lacks_memory => false,
+            State::Handshake(_) | State::Open(_) | State::Closing(_) | State::Gone => {
+                self.wants_input(state, link)
+            }
         }
-        state.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
-            || self.wants_input(state, link)
     }
 
     /// See [`crate::Session::wants_input`].
     pub(super) fn wants_input(&self, state: &State<P>, link: &Link<P>) -> bool {
         match state {
-            State::Preamble | State::Closing(_) => true,
-            // A client pipelines at most one frame here, which can wait in the socket.
-            State::Handshake(handshake) => handshake.takes_frames(),
+            State::Closing(_) => true,
+            State::Handshake(handshake) => handshake.wants_input(link),
             // Input after a `close` is discarded.
-            State::Open(_) if self.closes_at.is_some() => true,
+            State::Open(_) if self.drain_deadline().is_some() => true,
             State::Open(open) => {
-                link.has_capacity()
-                    && match self.stall {
+                P::has_capacity(link)
+                    && match self.stall() {
                         Stall::None | Stall::Capacity => true,
                         Stall::Engine(blocker) => !open.is_blocked_by(link, blocker),
                         Stall::Alarm => !link.is_paused(),
@@ -70,31 +89,30 @@ impl<P: Protocol> Reading<P> {
 
     /// Whether the next frame waits for the end of an alarm or a limit.
     pub(super) fn is_blocked(&self, link: &Link<P>) -> bool {
-        self.stall == Stall::Alarm && link.is_paused()
+        self.stall() == Stall::Alarm && link.is_paused()
     }
 
-    pub(super) const fn start_heartbeat(&mut self, now: Millis, interval_ms: u64) {
-        self.heartbeat = Heartbeat::new(now, interval_ms);
-    }
-
-    /// The connection's next timer.
-    pub(super) fn deadline(&self, state: &State<P>, now: Millis) -> Option<Millis> {
-        match state {
-            State::Preamble | State::Handshake(_) => {
-                earlier(Some(self.open_by), self.heartbeat.deadline())
-            }
-            State::Open(_) => self.deadline_while_open(now),
-            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !closing.is_done(now)),
-            State::Gone => None,
-        }
-    }
-
-    fn deadline_while_open(&self, now: Millis) -> Option<Millis> {
-        let own = earlier(self.heartbeat.deadline(), self.closes_at);
-        let Stall::Rate(until) = self.stall else {
-            return own;
+    /// The end of a drain, or of a wait for the publish rate.
+    pub(super) fn deadline(&self, now: Millis) -> Option<Millis> {
+        let Stall::Rate(until) = self.stall() else {
+            return self.drain_deadline();
         };
-        earlier(own, (until > now).then_some(until))
+        earlier(self.drain_deadline(), (until > now).then_some(until))
+    }
+
+    pub(super) const fn drain_deadline(&self) -> Option<Millis> {
+        if P::STALLS { self.closes_at } else { None }
+    }
+
+    const fn stall(&self) -> Stall<P::Blocker> {
+        if P::STALLS { self.stall } else { Stall::None }
+    }
+
+    /// Counts a probe, and returns whether to send it. The intervals double, because a steady
+    /// stream would keep the read timeout of a blocked client from ever expiring.
+    pub(super) const fn take_probe(&mut self) -> bool {
+        self.probes = self.probes.wrapping_add(1);
+        self.probes.is_power_of_two() || self.probes.is_multiple_of(PROBES_APART_MAX)
     }
 
     pub(super) fn on_stalled(&mut self, link: &mut Link<P>, stall: Stall<P::Blocker>) {
@@ -102,24 +120,5 @@ impl<P: Protocol> Reading<P> {
             link.quota.on_input_used();
         }
         self.stall = stall;
-    }
-
-    /// Sends a heartbeat if one is due. Returns false if the peer has timed out.
-    pub(super) fn check_heartbeat(&mut self, link: &mut Link<P>) -> bool {
-        let due = self.heartbeat.due(link.now, link.outbound.queued());
-        if due == Due::Send {
-            link.outbound.on_idle();
-            P::write_heartbeat(link);
-            self.heartbeat.on_sent(link.outbound.queued());
-        }
-        due != Due::Dead
-    }
-
-    /// Tells the heartbeat timers about new output, and whether the socket is read.
-    pub(super) fn update_heartbeat(&mut self, state: &State<P>, link: &Link<P>) {
-        self.heartbeat.on_output(link.now, link.outbound.queued());
-        // The handshake has its own timeout.
-        let is_reading = state.is_open() && self.wants_read(state, link);
-        self.heartbeat.on_reading(link.now, is_reading);
     }
 }

@@ -46,7 +46,7 @@ fn pieces_of_any_size_give_the_same_bytes_as_one_encoding() {
 
 #[test]
 fn a_delivery_with_a_shared_body_is_withdrawn_whole_unless_it_has_begun() {
-    let mut flow = Outflow::default();
+    let mut flow = Outflow::new(());
     let body = |name: u8| Bytes::from(vec![name; 3 * DeliveryItem::PIECE_BYTES]);
     for name in *b"abc" {
         flow.deliveries(1, |out, bodies| {
@@ -67,7 +67,7 @@ fn a_delivery_with_a_shared_body_is_withdrawn_whole_unless_it_has_begun() {
 
 #[test]
 fn a_burst_leaves_no_large_buffer_behind() {
-    let mut flow = Outflow::<()>::default();
+    let mut flow = Outflow::<()>::new(());
     flow.raw(|out| out.resize(1 << 20, 0));
     let count = flow.writing().len();
     flow.writing().clear();

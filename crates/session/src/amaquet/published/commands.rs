@@ -301,7 +301,11 @@ impl<'a> Parsed<'a> {
         }
         if matches!(&*operation, "ACK" | "NACK")
             && let Ok(id) = arguments.text("id")
-            && let Some(message) = run.link.own_claims.take(run.link.wall_now(), &key, id)
+            && let Some(message) = run
+                .link
+                .protocol
+                .own_claims
+                .take(run.link.wall_now(), &key, id)
         {
             Claim::prefer(&mut arguments, message);
         }

@@ -69,7 +69,7 @@ impl Run<'_> {
 
     pub(super) fn caller(&self) -> Result<&Caller, Refusal> {
         let text = "the API key of this connection was revoked or has expired";
-        let caller = self.link.authority.caller.as_ref();
+        let caller = self.link.protocol.caller.as_ref();
         caller.ok_or_else(|| Refusal::new(Code::Unauthorized, text))
     }
 

@@ -182,7 +182,7 @@ impl Job {
             answer: Box::new(reply),
         };
         if is_closing {
-            link.granted_late.push(lot);
+            link.protocol.granted_late.push(lot);
             return Err(stop_failure(self.stopped).into());
         }
         // The engine drops all waits of a connection that returns a result.

@@ -85,7 +85,7 @@ impl Outgoing<'_> {
         };
         ask_queue(QueueRequest::Publish(batch), |run, event| {
             let (QueueEvent::Published(results), reasons) =
-                (event, run.link.reasons.take(run.token))
+                (event, run.link.protocol.reasons.take(run.token))
             else {
                 return Err(unexpected());
             };

@@ -126,7 +126,10 @@ impl Operation {
             };
             let (key, message) = (self.key, item.id.0);
             let claim = Claim { id, message, until };
-            run.link.own_claims.add(&key, &claim, batch.wall_offset);
+            run.link
+                .protocol
+                .own_claims
+                .add(&key, &claim, batch.wall_offset);
             let action = Action::Claim(claim);
             let record = ask_keys(Command::Key { key, action }, |_, _| done(result));
             let unsent = SettleItem::unsent(&batch, item);

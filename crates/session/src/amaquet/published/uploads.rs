@@ -40,7 +40,7 @@ pub(super) fn begin(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
         _ => request.name("upload_id")?,
     };
     let is_scoped = arguments.flag("connection_scoped");
-    if is_scoped && run.link.uploads.scoped.len() >= SCOPED_MAX {
+    if is_scoped && run.link.protocol.uploads.scoped.len() >= SCOPED_MAX {
         let text = format!("this connection has {SCOPED_MAX} uploads; commit or abort one");
         return Err(Refusal::new(Code::Busy, text));
     }
@@ -52,7 +52,7 @@ pub(super) fn begin(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
         is_scoped,
     };
     ask_keys(command(run, id.clone(), step)?, move |run, reply| {
-        (run.link.uploads.scoped).extend(is_scoped.then_some(id));
+        (run.link.protocol.uploads.scoped).extend(is_scoped.then_some(id));
         finish(run, reply)
     })
 }
@@ -77,11 +77,11 @@ pub(super) fn abort(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
 
 /// Drops the uploads of a connection that has closed.
 pub(in crate::amaquet) fn abort_uploads(link: &mut Link) {
-    let (Ok(vhost), Some(connection)) = (link.vhost(), link.uploads.connection) else {
+    let (Ok(vhost), Some(connection)) = (link.vhost(), link.protocol.uploads.connection) else {
         return;
     };
     // No command has such a token.
-    for (token, id) in (CONSUMER_BIT..).zip(core::mem::take(&mut link.uploads.scoped)) {
+    for (token, id) in (CONSUMER_BIT..).zip(core::mem::take(&mut link.protocol.uploads.scoped)) {
         let op = KvOp::Typed(Box::new(Command::Upload {
             id,
             caller: Caller::Anyone,
@@ -100,18 +100,18 @@ pub(in crate::amaquet) fn abort_uploads(link: &mut Link) {
 
 fn end(run: &mut Run<'_>, id: Box<str>, step: UploadStep) -> Flow {
     ask_keys(command(run, id.clone(), step)?, move |run, reply| {
-        run.link.uploads.scoped.remove(&id);
+        run.link.protocol.uploads.scoped.remove(&id);
         finish(run, reply)
     })
 }
 
 fn command(run: &mut Run<'_>, id: Box<str>, step: UploadStep) -> Result<Command, Refusal> {
     let caller = run.caller()?.clone();
-    if !run.link.authority.may_write_any() {
+    if !run.link.protocol.may_write_any() {
         return Err(run.forbid("an upload", Right::Produce, "its key"));
     }
-    let connection = (run.link.uploads.connection).unwrap_or_else(|| generate(run.link));
-    run.link.uploads.connection = Some(connection);
+    let connection = (run.link.protocol.uploads.connection).unwrap_or_else(|| generate(run.link));
+    run.link.protocol.uploads.connection = Some(connection);
     Ok(Command::Upload {
         id,
         caller,
@@ -123,8 +123,13 @@ fn command(run: &mut Run<'_>, id: Box<str>, step: UploadStep) -> Result<Command,
 /// A number that is unique in the cluster, and that no client can predict. A session has no source
 /// of randomness, so it signs bytes that HELLO never signs, because they are not UTF-8.
 fn generate(link: &mut Link) -> u128 {
-    link.uploads.generated += 1;
-    let parts = [u64::MAX, link.conn.0, link.now.0, link.uploads.generated];
+    link.protocol.uploads.generated += 1;
+    let parts = [
+        u64::MAX,
+        link.conn.0,
+        link.now.0,
+        link.protocol.uploads.generated,
+    ];
     let signature = (link.config.node).sign(parts.map(u64::to_be_bytes).as_flattened());
     signature
         .first_chunk()

@@ -243,7 +243,7 @@ fn replies_stay_unencoded_while_the_peer_is_not_reading() {
     assert!(peer.session.held_bytes() > first + 600);
     assert_eq!(peer.read().len(), 4);
     assert_eq!(peer.session.held_bytes(), 0);
-    assert!(peer.session.link.active.is_empty());
+    assert!(peer.session.link.pending.is_empty());
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn check(cases: &[Case]) {
         peer.answer_keys(token, Ok(answer.clone()));
         let error_reply = format!(r#"COMMAND 5 {{"ok":true,"result":{result}}}"#);
         assert_eq!(peer.read(), [error_reply], "{command}");
-        assert!(peer.session.link.active.is_empty());
+        assert!(peer.session.link.pending.is_empty());
     }
 }
 

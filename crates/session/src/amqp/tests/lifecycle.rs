@@ -229,7 +229,7 @@ fn an_internal_user_keeps_its_identity_after_an_unknown_secret() {
     assert!(peer.session.take_login().is_some());
     peer.session.on_login(peer.now, Err(LoginError::Refused));
     assert_eq!(peer.lines(), [line(0, connection::UpdateSecretOk {})]);
-    assert_eq!(peer.session.link.identity.name(), "anna");
+    assert_eq!(peer.session.link.access.identity.name(), "anna");
 }
 
 #[test]

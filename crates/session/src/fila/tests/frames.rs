@@ -279,3 +279,12 @@ fn too_many_bytes_or_unfinished_bodies_close() {
     peer.refusal(4, ErrorCode::InvalidFrame);
     assert!(peer.session.is_closing());
 }
+
+#[test]
+fn a_frame_is_announced_by_its_length_unless_that_is_over_the_limit() {
+    let session = Peer::accepted(config()).session;
+    assert_eq!(session.announced_bytes(&[0, 0, 0]), None);
+    assert_eq!(session.announced_bytes(&[0, 0, 1, 0, 9]), Some(260));
+    assert_eq!(session.announced_bytes(&[1, 0, 0, 0]), Some((16 << 20) + 4));
+    assert_eq!(session.announced_bytes(&[1, 0, 0, 1]), None);
+}

@@ -1,0 +1,153 @@
+//! Connects Fila to the shared [lifecycle](crate::lifecycle).
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use tanda_model::{ApiKey, Caller, ClusterView, CredentialError, Event, Outcome, Request};
+use tanda_wire::fila::ErrorCode;
+use tanda_wire::fila::control::Disconnect;
+use tanda_wire::fila::frame::LENGTH_BYTES;
+
+use super::cluster::{Cluster, Refusal};
+use super::handshake::AwaitHandshake;
+use super::keepalive::Keepalive;
+use super::link::{Fila, Link};
+use super::open::Open;
+use super::outbound::Encoder;
+use super::slots::Slots;
+use super::unsent::Lot;
+use super::{SessionConfig, events, input};
+use crate::Buffers;
+use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, Protocol};
+use crate::status::Status;
+
+impl Protocol for Fila {
+    type Config = SessionConfig;
+    type Access = KeyAccess;
+    type Pending = Slots;
+    type Undelivered = Lot;
+    type Encoder = Encoder;
+    type Fault = Infallible;
+    type Timer = Keepalive;
+    type Handshake = AwaitHandshake;
+    type Open = Open;
+    type Closing = Closing;
+    type Blocker = Infallible;
+
+    const STALLS: bool = false;
+    const WITHDRAWS: bool = true;
+
+    #[inline]
+    fn has_capacity(link: &Link) -> bool {
+        link.pending.waiting() < link.config.requests_in_flight_max
+            && link.pending.admin_waiting() < link.config.admin_in_flight_max
+            && link.outbound.unwritten_replies() <= link.config.reply_bytes_max
+    }
+
+    fn announced_bytes(link: &Link, input: &[u8]) -> Option<usize> {
+        let length = input.first_chunk::<LENGTH_BYTES>()?;
+        let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
+        (length <= link.outbound.frame_bytes_max()).then(|| length.saturating_add(LENGTH_BYTES))
+    }
+
+    /// Requests that the peer can retry fail with `ChannelFull`.
+    fn on_refused(link: &mut Link, request: Request) {
+        let token = request.reply_to().map(|reply| reply.token);
+        match token.filter(|token| *token != Slots::NO_ANSWER) {
+            None => link.requests.keep(link.now, request),
+            Some(token) => {
+                if let Some(entry) = link.pending.remove(token) {
+                    link.channel_full(entry.request_id);
+                }
+            }
+        }
+    }
+
+    fn on_key_changed(link: &mut Link, key: Result<Arc<ApiKey>, CredentialError>) {
+        match key {
+            Ok(key) => {
+                link.protocol.caller = Caller::Key(key);
+                link.end_forbidden_subscriptions();
+            }
+            Err(error) => link.lose_key(error),
+        }
+    }
+
+    fn on_cluster(link: &mut Link, view: &Arc<ClusterView>) {
+        let (view, listener) = (Arc::clone(view), link.protocol.listener);
+        link.protocol.cluster = Some(Cluster { view, listener });
+        link.check_leadership();
+    }
+
+    fn withdraw_deliveries(link: &mut Link) {
+        // A subscription that continued would have lost the credit of its deliveries.
+        link.refuse_subscriptions(&Refusal::Unavailable(Outcome::NotExecuted));
+        link.requeue_unwritten();
+    }
+
+    fn close(link: &mut Link) {
+        link.access.watched = None;
+    }
+
+    fn held_bytes(_link: &Link, open: Option<&Open>) -> usize {
+        open.map_or(0, Open::held_bytes)
+    }
+
+    fn buffers(link: &Link, open: Option<&Open>) -> Buffers {
+        Buffers {
+            partial_bytes: Self::held_bytes(link, open),
+            unanswered_bytes: link.pending.published_bytes(),
+            ..Buffers::default()
+        }
+    }
+
+    fn status(link: &Link, _open: Option<&Open>) -> Status {
+        Status::of_caller(Some(&link.protocol.caller), &link.config.vhost_name)
+    }
+
+    fn assert_invariants(link: &Link, _open: Option<&Open>) {
+        link.pending.assert_invariants();
+    }
+}
+
+/// Finishes the requests in flight, also after the end of the input, since the peer may still read.
+#[derive(Debug)]
+pub(crate) struct Closing;
+
+impl ClosingState<Fila> for Closing {
+    /// No request caused these errors, so they have request ID 0.
+    fn begin(link: &mut Link, open: Option<&Open>, reason: CloseReason<Fila>) -> Self {
+        match (&reason, open) {
+            (CloseReason::HandshakeTimeout, _) if input::check_lone_length(link).is_ok() => {
+                let waited_ms = link.config.handshake_timeout_ms;
+                let problem = format!("no Handshake arrived within {waited_ms} ms");
+                link.invalid_frame(0, &problem);
+            }
+            (CloseReason::Overload, _) => link.channel_full(0),
+            (CloseReason::Shutdown | CloseReason::Dismissed(_), Some(_)) => disconnect(link),
+            // `Disconnect` has no field for a reason, and the protocol has no code for this one.
+            (CloseReason::Forced(reason), Some(_)) => {
+                let text = format!("an operator closed the connection: {reason}");
+                link.outbound.error(0, ErrorCode::InternalError, &text, &[]);
+                disconnect(link);
+            }
+            _ => {}
+        }
+        link.cancel_all();
+        // Without subscriptions and further requests, a revocation has no effect.
+        link.access.watched = None;
+        Self
+    }
+
+    fn is_done(&self, link: &Link) -> bool {
+        link.pending.waiting() == 0
+    }
+
+    fn on_event(&mut self, link: &mut Link, event: Event) {
+        events::on_event(link, event);
+    }
+}
+
+fn disconnect(link: &mut Link) {
+    link.outbound.body(link.timer.next_id(), &Disconnect {});
+}
