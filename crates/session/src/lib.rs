@@ -39,7 +39,11 @@ pub mod status;
 #[cfg(test)]
 mod test_cluster;
 #[cfg(test)]
+mod test_fuzz;
+#[cfg(test)]
 mod test_keys;
+#[cfg(test)]
+mod test_peer;
 #[cfg(test)]
 mod test_random;
 #[cfg(test)]

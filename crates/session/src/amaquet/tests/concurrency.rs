@@ -32,14 +32,14 @@ fn counted(id: u64, value: i64) -> String {
     format!(r#"COMMAND {id} {{"ok":true,"result":{{"value":{value}}}}}"#)
 }
 
-fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
-    format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
-}
-
 /// A popped item, as the engine returns it.
 fn taken(text: &str) -> KvReply {
     let item = Datum::new(DatumForm::Text, text.as_bytes());
-    crate::test_keys::taken(item)
+    // An origin is opaque outside the store, which is the only code that can construct one.
+    let origin = r#"{"key":"l","side":"Front","id":1,"position":0,"bounds":[0,1],
+        "expires_at":0,"is_declared":false}"#;
+    let origin = serde_json::from_str(origin).unwrap();
+    KvReply::Taken { item, origin }
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn commands_rejected_by_a_full_inbox_get_overloaded() {
     peer.session.on_refused(cancel);
     assert!(!peer.session.wants_read());
     assert_eq!(peer.requests(), [""; 0]);
-    peer.wait(2);
+    peer.pass_ms(2);
     assert_eq!(peer.requests(), [name]);
     assert!(peer.session.wants_read());
     peer.event(keys(token, Err(KvError::Cancelled)));
@@ -265,7 +265,7 @@ fn a_shutdown_cancels_blocking_commands_and_answers_the_rest() {
     peer.ask(8, GET);
     peer.session.begin_shutdown(START);
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(5_000)));
-    peer.wait(5_000);
+    peer.pass_ms(5_000);
     assert!(peer.session.is_closing());
 }
 
@@ -365,6 +365,6 @@ fn the_error_of_a_forced_close_follows_all_replies() {
     let mut peer = Peer::open();
     peer.ask(8, GET);
     peer.session.on_forced_close(START, "maintenance");
-    peer.wait(1_000);
+    peer.pass_ms(1_000);
     assert_eq!(peer.read(), [last]);
 }

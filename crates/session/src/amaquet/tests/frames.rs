@@ -191,9 +191,9 @@ fn a_payload_timeout_is_reported() {
     let bytes = frame(Opcode::Command, 7, PING.as_bytes());
     peer.send(&bytes[..bytes.len() - 1]);
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(10_000)));
-    peer.wait(9_999);
+    peer.pass_ms(9_999);
     assert!(!peer.session.is_closing());
-    peer.wait(1);
+    peer.pass_ms(1);
     assert!(peer.session.is_closing());
     let text = "the frame was cut off: 24 of 25 bytes of its payload arrived";
     assert_eq!(peer.read(), [error("COMMAND", 7, "BAD_FRAME", text)]);
@@ -203,7 +203,7 @@ fn a_payload_timeout_is_reported() {
 fn a_header_timeout_closes_the_connection() {
     let mut peer = Peer::open();
     peer.send(b"AMQT\x01");
-    peer.wait(10_000);
+    peer.pass_ms(10_000);
     assert!(peer.session.is_closing());
     assert_eq!(peer.read(), [""; 0]);
 }
@@ -214,7 +214,7 @@ fn the_frame_timeout_grows_with_the_bytes_received() {
     let bytes = frame(Opcode::Command, 7, &vec![b' '; 1 << 20]);
     peer.send(&bytes[..128 << 10]);
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(12_000)));
-    peer.wait(11_000);
+    peer.pass_ms(11_000);
     peer.send(&bytes[128 << 10..]);
     assert_eq!(peer.session.next_deadline(), None);
 }
@@ -327,10 +327,7 @@ fn the_virtual_host_is_found_by_its_name_first() {
     );
     assert!(!peer.session.wants_read());
     assert_eq!(peer.read(), [PONG]);
-    peer.event(Event::Admin {
-        token: 1 << 31,
-        reply: Box::new(AdminReply::Vhost(Ok(tanda_model::VhostId(3)))),
-    });
+    peer.admin(1 << 31, AdminReply::Vhost(Ok(tanda_model::VhostId(3))));
     peer.session.on_bytes(START, &mut peer.input);
     assert_eq!(peer.read(), [PONG]);
     assert_eq!(
@@ -347,10 +344,7 @@ fn queue_commands_use_the_listeners_virtual_host() {
     });
     peer.send(&frame(Opcode::Command, 7, PING.as_bytes()));
     let vhost = tanda_model::VhostId(3);
-    peer.event(Event::Admin {
-        token: 1 << 31,
-        reply: Box::new(AdminReply::Vhost(Ok(vhost))),
-    });
+    peer.admin(1 << 31, AdminReply::Vhost(Ok(vhost)));
     peer.read();
     peer.requests();
     let commands = ["create", "stats", "redrive", "delete", "pop", "peek"];
@@ -373,20 +367,14 @@ fn the_follow_up_of_a_redrive_uses_the_same_virtual_host() {
         ..config()
     });
     peer.send(&frame(Opcode::Command, 7, PING.as_bytes()));
-    peer.event(Event::Admin {
-        token: 1 << 31,
-        reply: Box::new(AdminReply::Vhost(Ok(tanda_model::VhostId(3)))),
-    });
+    peer.admin(1 << 31, AdminReply::Vhost(Ok(tanda_model::VhostId(3))));
     peer.requests();
     let redrive = r#"{"command":"queue.redrive","queue":"q.dlq"}"#;
     peer.send(&frame(Opcode::Command, 8, redrive.as_bytes()));
     let Some(Request::Admin { reply, .. }) = peer.session.next_request() else {
         panic!("nothing was asked");
     };
-    peer.event(Event::Admin {
-        token: reply.token,
-        reply: Box::new(AdminReply::Redriven(Ok(Redriven::default()))),
-    });
+    peer.admin(reply.token, AdminReply::Redriven(Ok(Redriven::default())));
     let requests = peer.requests();
     assert!(
         requests[0].contains("InspectQueue { vhost: VhostId(3)"),

@@ -1,4 +1,4 @@
-//! Test harness: one session between a scripted peer and a scripted engine. Output frames are
+//! Frames and connections for the [test harness](crate::test_peer). Output frames are
 //! rendered as kind, opcode, id and payload.
 
 mod concurrency;
@@ -13,17 +13,15 @@ mod unavailable;
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
-use tanda_model::{ConnId, ConnLimits, ConnRequest, Event, Millis, Request};
+use tanda_model::{ConnLimits, ConnRequest, Event, Millis, Request};
 use tanda_wire::amaquet::{Header, Opcode, Sender, Split, split_frame};
 
 use super::{AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared};
 use super::{Dialect, NodeIdentity, ServerFacts};
 use crate::Session;
 use crate::login::Authentication;
-
-const CONN: ConnId = ConnId(9);
-const START: Millis = Millis(1_000_000);
+use crate::test_peer::CONN;
+use crate::test_replies::START;
 
 /// A node identity with a fake signature derived from the signed bytes.
 #[derive(Debug)]
@@ -80,11 +78,7 @@ fn config() -> AmaquetConfig {
     }
 }
 
-struct Peer {
-    session: AmaquetSession,
-    input: BytesMut,
-    now: Millis,
-}
+type Peer = crate::test_peer::Peer<super::Amaquet>;
 
 fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> {
     let header = Header {
@@ -114,11 +108,7 @@ fn shown(bytes: &[u8]) -> Vec<String> {
 
 impl Peer {
     fn with(config: AmaquetConfig) -> Self {
-        Self {
-            session: AmaquetSession::new(CONN, Arc::new(config), START),
-            input: BytesMut::new(),
-            now: START,
-        }
+        Self::of(AmaquetSession::new(CONN, Arc::new(config), START))
     }
 
     fn published() -> Self {
@@ -140,12 +130,6 @@ impl Peer {
         peer
     }
 
-    fn send(&mut self, bytes: &[u8]) {
-        self.input.extend_from_slice(bytes);
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
     /// Sends a frame.
     fn say(&mut self, opcode: Opcode, request_id: u64, payload: &str) {
         self.send(&frame(opcode, request_id, payload.as_bytes()));
@@ -158,34 +142,13 @@ impl Peer {
 
     /// Drains and renders the output.
     fn read(&mut self) -> Vec<String> {
-        let mut all = Vec::new();
-        loop {
-            let output = self.session.output();
-            let part = output.split();
-            if part.is_empty() {
-                break;
-            }
-            all.extend_from_slice(&part);
-            self.session.on_written(part.len());
-        }
-        shown(&all)
+        shown(&self.bytes())
     }
 
     /// Drains and renders the engine requests.
     fn requests(&mut self) -> Vec<String> {
         let requests = core::iter::from_fn(|| self.session.next_request());
         requests.map(|request| shown_request(&request)).collect()
-    }
-
-    /// Advances the clock.
-    fn wait(&mut self, ms: u64) {
-        self.now = self.now.after_ms(ms);
-        self.session.on_timer(self.now);
-    }
-
-    fn event(&mut self, event: Event) {
-        self.session.on_event(self.now, event);
-        self.session.assert_invariants();
     }
 }
 
@@ -210,4 +173,8 @@ fn connect() -> String {
         subscriptions_max: u32::MAX,
     };
     format!("{:?}", ConnRequest::Connect(limits))
+}
+
+fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
+    format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
 }

@@ -18,10 +18,6 @@ fn closed() -> AmaquetConfig {
     }
 }
 
-fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
-    format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
-}
-
 /// A connection authenticated with the named key.
 fn open_as(name: &str, table: &Arc<ApiKeyTable>) -> Peer {
     let mut peer = Peer::with(closed());
@@ -251,7 +247,7 @@ fn a_key_expires_by_itself() {
     keys.set_acl(&id, &ALL);
     let (mut peer, _, _) = waiting(&keys.table());
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(100)));
-    peer.wait(100);
+    peer.pass_ms(100);
     assert_eq!(peer.requests().len(), 2);
     assert!(peer.read()[0].contains("UNAUTHENTICATED"));
     assert_eq!(peer.session.next_deadline(), None);

@@ -76,8 +76,7 @@ impl Peer {
     }
 
     fn answer(&mut self, token: u32, reply: AdminReply) -> Vec<String> {
-        let reply = Box::new(reply);
-        self.event(Event::Admin { token, reply });
+        self.admin(token, reply);
         self.read()
     }
 
@@ -95,7 +94,7 @@ impl Peer {
             batch,
             remaining: 0,
         });
-        self.event(Event::Queue(token, QueueEvent::Got(result)));
+        self.queue_event(token, QueueEvent::Got(result));
         self.read()
     }
 }
@@ -244,14 +243,14 @@ fn pushed_messages_use_the_shared_envelope() {
             02\\x00\\x00\\x00\\x02\\x00\\x01",
     ];
     assert_eq!(shown, expected);
-    peer.event(Event::Queue(
+    peer.queue_event(
         reply.token,
         QueueEvent::Published(vec![
             PublishResult::Stored(MESSAGE),
             PublishResult::Duplicate(MESSAGE),
             PublishResult::Refused(PublishError::QueueFull),
         ]),
-    ));
+    );
     let told = format!(
         "{{\"messages\":[{{\"id\":\"{ID}\",\"duplicate\":false}},{{\"id\":\"{ID}\",\"duplicate\
             \":true}},{{\"error\":{{\"code\":\"OVERLOADED\",\"message\":\"the queue is full\",\
@@ -283,7 +282,7 @@ fn a_push_to_an_invalid_queue_fails_as_a_whole() {
         };
         let results = vec![PublishResult::Refused(error); 2];
         let token = reply.token;
-        peer.event(Event::Queue(token, QueueEvent::Published(results)));
+        peer.queue_event(token, QueueEvent::Published(results));
         assert_eq!(peer.read(), [failed(code, text)]);
     }
     let mut peer = Peer::open();
@@ -346,7 +345,7 @@ fn amaquet_messages_are_popped_as_they_were_pushed() {
         );
         assert_eq!(peer.got(token, Ok(Some(batch))), [ok(&told)]);
         // The engine is notified that they were written.
-        peer.wait(20);
+        peer.pass_ms(20);
         let drained = peer.requests();
         assert!(drained[0].starts_with("Drained"), "{drained:?}");
     }
@@ -406,7 +405,7 @@ fn unwritten_popped_messages_are_requeued() {
         batch: Some(batch),
         remaining: 0,
     });
-    peer.event(Event::Queue(token, QueueEvent::Got(result)));
+    peer.queue_event(token, QueueEvent::Got(result));
     peer.session.close();
     let back = peer.requests();
     assert!(back[0].starts_with("GotUndelivered"), "{back:?}");
@@ -506,7 +505,7 @@ fn settlements_are_answered_one_by_one() {
         assert_eq!(asked, [settlement; 2]);
         let token = reply.token;
         let results = vec![Ok(Millis(77)), Err(SettleError::MessageNotFound)];
-        peer.event(Event::Queue(token, QueueEvent::Settled(results)));
+        peer.queue_event(token, QueueEvent::Settled(results));
         let told = format!(
             "{{\"results\":[{{\"id\":\"{ID}\",\"ok\":true{lease}}},{{\"id\":\"x\",\"error\":{{\
                 \"code\":\"BAD_REQUEST\",\"message\":\"it is no id of a message\"}}}},{{\"id\"\
@@ -670,10 +669,7 @@ fn a_large_payload_of_any_type_is_not_copied_into_the_connection() {
         peer.ask(5, r#"{"command":"queue.pop","queue":"q"}"#);
         let (token, _) = peer.get_request();
         let (batch, remaining) = (Some(popped(Form::Amqp, content(&payload, &[]))), 0);
-        peer.event(Event::Queue(
-            token,
-            QueueEvent::Got(Ok(Got { batch, remaining })),
-        ));
+        peer.queue_event(token, QueueEvent::Got(Ok(Got { batch, remaining })));
         assert!(peer.session.held_bytes() < 1_000);
         let mut field = br#""payload":"#.to_vec();
         payload.write(&mut tanda_wire::amaquet::json::Writer::new(&mut field));

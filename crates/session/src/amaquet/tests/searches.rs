@@ -29,9 +29,9 @@ fn answer(peer: &mut Peer, reply: KvReply) -> String {
 #[test]
 fn a_search_ends_at_the_deadline() {
     for (mut peer, reply) in searches() {
-        peer.wait(29_999);
+        peer.pass_ms(29_999);
         assert_eq!(answer(&mut peer, reply.clone()), "");
-        peer.wait(1);
+        peer.pass_ms(1);
         assert!(answer(&mut peer, reply).contains("has reached its deadline"));
         assert!(peer.requests().is_empty());
     }

@@ -14,10 +14,6 @@ use crate::amaquet::message::{Address, write_message};
 const BUS: &str = r#"{"key":"bus","channel":"a.*","buffer":4}"#;
 const SUBSCRIBED: &str = r#"SUBSCRIBE 7 {"ok":true,"result":{"key":"bus","channel":"a.*"}}"#;
 
-fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
-    format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
-}
-
 fn refused(code: TopologyCode) -> Result<(), TopologyError> {
     let text = "text".to_owned();
     Err(TopologyError { code, text })
@@ -107,7 +103,7 @@ fn written_events_of_a_large_buffer_are_reported_after_a_delay() {
     assert_eq!(peer.read().len(), 4);
     assert_eq!(peer.requests(), [""; 0]);
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(20)));
-    peer.wait(20);
+    peer.pass_ms(20);
     let told = peer.requests();
     assert!(told.iter().any(|it| it == "Watch Drained(3)"), "{told:?}");
     assert_eq!(peer.session.next_deadline(), None);
@@ -219,7 +215,7 @@ fn the_id_of_a_subscription_is_in_use_until_it_ends() {
     // Events still in flight are discarded and their budget is released.
     peer.watched(token, message(&Payload::Text("t".into()), 0));
     assert_eq!(peer.read(), [""; 0]);
-    peer.wait(20);
+    peer.pass_ms(20);
     assert!(peer.requests()[0].starts_with("Drained"));
 }
 
@@ -315,7 +311,7 @@ fn a_publish_goes_to_a_topic_exchange() {
             r#"\x03bus\x03a.b\x00\x00\x00\x14\x90\x00\x10application/json\x02\x00\x00\x00\x03\"x\""#
         );
         let token = reply.token;
-        peer.event(Event::Queue(token, QueueEvent::Published(vec![result])));
+        peer.queue_event(token, QueueEvent::Published(vec![result]));
         assert_eq!(peer.read(), [told]);
     }
     let mut peer = Peer::open();
@@ -350,8 +346,7 @@ fn channels_are_listed() {
                         answer_bytes_max: 16777216 }";
         assert_eq!(format!("{request:?}"), expected);
         let token = reply.token;
-        let reply = Box::new(AdminReply::Channels(result));
-        peer.event(Event::Admin { token, reply });
+        peer.admin(token, AdminReply::Channels(result));
         assert_eq!(peer.read(), [told]);
     }
 }

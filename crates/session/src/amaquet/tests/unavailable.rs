@@ -126,7 +126,7 @@ fn a_claim_that_is_not_recorded_returns_its_message() {
         remaining: 0,
     };
     let token = token(&mut peer);
-    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
+    peer.queue_event(token, QueueEvent::Got(Ok(got)));
     fail(&mut peer, Outcome::NotExecuted, "BUSY", "not executed");
     assert!(peer.requests().concat().contains("Unsent"));
 }
@@ -153,7 +153,7 @@ fn a_published_operation_is_busy_only_before_its_effect() {
 
         let mut peer = operate(operation, data_type, detail);
         let token = token(&mut peer);
-        peer.event(Event::Queue(token, effect));
+        peer.queue_event(token, effect);
         fail(&mut peer, Outcome::NotExecuted, code, text);
     }
 }

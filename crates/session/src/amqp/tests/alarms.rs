@@ -8,6 +8,7 @@ use tanda_wire::amqp::{basic, connection};
 use super::{AmqpConfig, Peer, frame, line, plain, raw_frame, short};
 use crate::Session;
 use crate::login::Unrestricted;
+use crate::test_peer::guest;
 
 fn blocked() -> String {
     line(
@@ -63,8 +64,7 @@ fn an_alarm_does_not_block_a_consumer() {
 
 #[test]
 fn clients_without_the_capability_are_blocked_silently() {
-    let identity = Arc::new(Unrestricted::new("guest"));
-    let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
+    let mut peer = Peer::open_as(AmqpConfig::default(), &[], guest());
     peer.open_channel(1);
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.send(&plain(1, "q", b"x"));
@@ -154,7 +154,7 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let (token, _) = peer.published();
     peer.session.on_alarm(peer.now, Some("memory"));
     let results = vec![PublishResult::Refused(PublishError::Storage)];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let close = peer.lines().pop().unwrap();
     assert!(close.contains("the broker is low on memory"), "{close}");
 }

@@ -1,8 +1,8 @@
 //! Channel open and close, and unexpected frames.
 
 use tanda_model::{
-    AdminReply, AdminRequest, Event, Held, QueueEvent, QueueRequest, Request, Settlement,
-    SubRequest, TopologyCode,
+    AdminReply, AdminRequest, Held, QueueEvent, QueueRequest, Request, Settlement, SubRequest,
+    TopologyCode,
 };
 use tanda_wire::amqp::{access, basic, channel, connection, queue};
 
@@ -263,7 +263,7 @@ fn closing_a_channel_requeues_its_unacked_messages() {
         remaining: 0,
     };
     let token = reply.token;
-    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
+    peer.queue_event(token, QueueEvent::Got(Ok(got)));
     peer.bytes();
     peer.requests();
     peer.say(1, channel::Close::default());

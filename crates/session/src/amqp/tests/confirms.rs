@@ -1,6 +1,6 @@
 //! Publisher confirms and returns.
 
-use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
+use tanda_model::{PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{PropertyValues, basic, confirm};
 
 use super::{Peer, channel_close, frame, id, line, message, plain, short, stored};
@@ -70,13 +70,13 @@ fn a_full_queue_nacks_with_confirms_and_drops_without() {
         PublishResult::Refused(PublishError::QueueFull),
         PublishResult::Stored(id(2)),
     ];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     assert_eq!(peer.lines(), [ack(1, false), nack(2), ack(3, false)]);
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"x"));
     let (token, _) = peer.published();
     let results = vec![PublishResult::Refused(PublishError::QueueFull)];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     assert_eq!(peer.bytes(), b"");
 }
 
@@ -98,7 +98,7 @@ fn a_return_precedes_the_ack_of_its_message() {
     let (token, batch) = peer.published();
     assert_eq!(batch.items.len(), 2);
     let results = vec![PublishResult::Unroutable; 2];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let returned = basic::Return {
         reply_code: 312,
         reply_text: short("NO_ROUTE"),
@@ -128,7 +128,7 @@ fn a_return_needs_no_confirms() {
     peer.send(&message(1, publish, &PropertyValues::default(), b""));
     let (token, _) = peer.published();
     let results = vec![PublishResult::Unroutable];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let lines = peer.lines();
     assert_eq!(lines.len(), 2, "{lines:?}");
     assert_eq!(lines[1], "1 header 0 \\x00\\x00");
@@ -146,7 +146,7 @@ fn publishing_to_a_missing_exchange_closes_the_channel() {
     let (token, _) = peer.published();
     let missing = PublishResult::Refused(PublishError::ExchangeNotFound);
     let results = vec![PublishResult::Stored(id(1)), missing];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let text = "NOT_FOUND - no exchange 'no\u{e9}' in vhost '/'";
     assert_eq!(peer.lines(), [channel_close(1, 404, text, (60, 40))]);
 
@@ -158,7 +158,7 @@ fn publishing_to_a_missing_exchange_closes_the_channel() {
     peer.send(&message(1, publish, &PropertyValues::default(), b"x"));
     let (token, _) = peer.published();
     let results = vec![PublishResult::Refused(PublishError::ExchangeInternal)];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let text = "ACCESS_REFUSED - cannot publish to internal exchange 'in' in vhost '/'";
     assert_eq!(peer.lines(), [channel_close(1, 403, text, (60, 40))]);
 }
@@ -181,7 +181,7 @@ fn a_rejected_publish_without_confirms_closes_the_channel() {
         peer.send(&plain(1, "q", b"x"));
         let (token, _) = peer.published();
         let results = refused.clone();
-        peer.event(Event::Queue(token, QueueEvent::Published(results)));
+        peer.queue_event(token, QueueEvent::Published(results));
         let text = format!("PRECONDITION_FAILED - a message was not taken: {reason}");
         assert_eq!(peer.lines(), [channel_close(1, 406, &text, (60, 40))]);
 
@@ -189,7 +189,7 @@ fn a_rejected_publish_without_confirms_closes_the_channel() {
         peer.send(&plain(1, "q", b"x"));
         let (token, _) = peer.published();
         let results = refused;
-        peer.event(Event::Queue(token, QueueEvent::Published(results)));
+        peer.queue_event(token, QueueEvent::Published(results));
         assert_eq!(peer.lines(), [nack(1)]);
     }
 }

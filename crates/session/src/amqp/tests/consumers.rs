@@ -137,7 +137,7 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
         };
         assert_eq!(spec.credit, Some(credit));
         let token = sub.token;
-        peer.event(Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))));
+        peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     }
     // The consumer is at its limit of one, but a get still succeeds.
     let get = basic::Get {
@@ -164,10 +164,7 @@ fn an_empty_consumer_tag_is_generated_by_the_server() {
         "{}",
         spec.tag
     );
-    peer.event(Event::Queue(
-        sub.token,
-        QueueEvent::Subscribed(1, QueueId(1)),
-    ));
+    peer.queue_event(sub.token, QueueEvent::Subscribed(1, QueueId(1)));
     let consume_ok = basic::ConsumeOk {
         consumer_tag: short(&spec.tag),
     };
@@ -228,7 +225,7 @@ fn consume_errors_have_their_reply_codes() {
         let Request::Sub(sub, SubRequest::Subscribe(_)) = request else {
             panic!("{request:?}")
         };
-        peer.event(Event::Queue(sub.token, QueueEvent::SubscribeFailed(error)));
+        peer.queue_event(sub.token, QueueEvent::SubscribeFailed(error));
         peer.expect_channel_close(1, code, &text, (60, 20));
         // The tag is free again.
         peer.consume_q();
@@ -256,7 +253,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     assert!(matches!(request, AdminRequest::DeclareQueue(it) if it.passive && it.name == "q"));
     let reply = reply.token;
     // An in-flight delivery is still sent.
-    peer.event(Event::Queue(token, QueueEvent::Delivery(deliveries(2, 1))));
+    peer.queue_event(token, QueueEvent::Delivery(deliveries(2, 1)));
     assert_eq!(peer.lines().len(), 3);
     let error = topology_error(TopologyCode::NotFound, "gone meanwhile");
     peer.admin(reply, AdminReply::QueueDeclared(error));
@@ -265,7 +262,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     };
     assert_eq!(peer.lines(), [line(1, cancel_ok)]);
     // A delivery after `cancel-ok` is requeued.
-    peer.event(Event::Queue(token, QueueEvent::Delivery(deliveries(3, 1))));
+    peer.queue_event(token, QueueEvent::Delivery(deliveries(3, 1)));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items[0].id, id(3));
@@ -330,10 +327,10 @@ fn queue_deletion_sends_cancel_to_clients_that_support_it() {
     let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
     peer.open_channel(1);
     let token = peer.consume_q();
-    peer.event(Event::Queue(
+    peer.queue_event(
         token,
         QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
-    ));
+    );
     assert_eq!(peer.bytes(), b"");
 }
 
@@ -488,7 +485,7 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
         panic!("no subscription")
     };
     let (sub, end) = (sub.token, SubscriptionEnd::AckTimedOut { timeout_ms: 1 });
-    peer.event(Event::Queue(other, QueueEvent::SubscriptionEnded(end)));
+    peer.queue_event(other, QueueEvent::SubscriptionEnded(end));
     assert_eq!(peer.lines().len(), 1);
     assert!(matches!(
         peer.requests()[..],
@@ -496,8 +493,8 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     ));
     // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
-    peer.event(Event::Queue(sub, QueueEvent::Delivery(deliveries(1, 1))));
-    peer.event(Event::Queue(sub, QueueEvent::Subscribed(1, QueueId(1))));
+    peer.queue_event(sub, QueueEvent::Delivery(deliveries(1, 1)));
+    peer.queue_event(sub, QueueEvent::Subscribed(1, QueueId(1)));
     assert_eq!(peer.bytes(), b"");
     assert_eq!(peer.settled().1.items.len(), 1);
     peer.open_channel(1);
@@ -524,7 +521,7 @@ fn a_commit_fails_if_it_acks_a_message_that_has_timed_out() {
                 );
             } else {
                 let end = SubscriptionEnd::AckTimedOut { timeout_ms: 1 };
-                peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(end)));
+                peer.queue_event(token, QueueEvent::SubscriptionEnded(end));
             }
         }
         peer.say(1, tx::Commit {});

@@ -1,8 +1,8 @@
 //! Deliveries and `basic.get`.
 
 use tanda_model::{
-    ConnRequest, Event, Form, FrameLimit, GetError, Got, MessageId, QueueEvent, QueueRequest,
-    Request, SettleBatch, SettleItem, Settlement, SubRequest, Take,
+    ConnRequest, Form, FrameLimit, GetError, Got, MessageId, QueueEvent, QueueRequest, Request,
+    SettleBatch, SettleItem, Settlement, SubRequest, Take,
 };
 use tanda_wire::amqp::{
     Properties, Property, PropertyValues, Table, TableWriter, Value, basic, channel,
@@ -43,7 +43,7 @@ fn deliveries_are_method_header_and_bodies() {
     ];
     let mut batch = deliveries_of(1, Form::Amqp, &contents);
     batch.items[1].deliveries = 2;
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let expected = [
         deliver(1, false, "ex", "key"),
         "1 header 5 \\x10\\x00\\x02".to_owned(),
@@ -61,7 +61,7 @@ fn a_body_is_split_by_the_negotiated_frame_size() {
     let token = peer.consume_q();
     let body = vec![b'y'; 300_000];
     let batch = deliveries_of(1, Form::Amqp, &[envelope("", "q", &[0, 0], &body)]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let bytes = peer.bytes();
     let mut sizes = Vec::new();
     let mut rest = &bytes[..];
@@ -86,7 +86,7 @@ fn written_bytes_are_reported_and_undeliverable_messages_requeued() {
     let token = peer.consume_q();
     let batch = deliveries(1, 2);
     let weight = batch.budget_bytes();
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.all_requests().is_empty());
     peer.bytes();
     assert_eq!(peer.session.next_deadline(), Some(peer.now.after_ms(20)));
@@ -96,10 +96,7 @@ fn written_bytes_are_reported_and_undeliverable_messages_requeued() {
         matches!(requests[..], [Request::Conn(_, ConnRequest::Drained(bytes))] if bytes == weight),
         "{requests:?}"
     );
-    peer.event(Event::Queue(
-        token + 1,
-        QueueEvent::Delivery(deliveries(8, 1)),
-    ));
+    peer.queue_event(token + 1, QueueEvent::Delivery(deliveries(8, 1)));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items[0].id, id(8));
@@ -118,7 +115,7 @@ fn got(peer: &mut Peer, result: Result<Got, GetError>) {
         panic!("{request:?}")
     };
     assert_eq!(spec.queue, "q");
-    peer.event(Event::Queue(reply.token, QueueEvent::Got(result)));
+    peer.queue_event(reply.token, QueueEvent::Got(result));
 }
 
 #[test]
@@ -214,7 +211,7 @@ fn delivered(form: Form, content: Vec<u8>) -> (String, Vec<String>) {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let batch = deliveries_of(1, form, &[content]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let bytes = peer.bytes();
     let lines = super::shown(&bytes);
     let mut rest = &bytes[..];
@@ -313,7 +310,7 @@ fn a_message_with_oversized_headers_is_left_for_other_consumers() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let batch = deliveries_of(1, Form::Fila, &[content]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
     assert_eq!(oversized(&batch, FrameLimit::Amqp(131_072)), [id(1)]);
@@ -363,7 +360,7 @@ fn headers_over_a_clients_frame_max_are_not_delivered_to_it() {
     // The frame adds 8 bytes and the content header 12.
     let contents = [4076, 4077, 200].map(of_properties);
     let batch = deliveries_of(1, Form::Amqp, &contents);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let lines = peer.lines();
     let methods: Vec<_> = lines.iter().step_by(3).map(String::as_str).collect();
     let expected = [deliver(1, false, "", "q"), deliver(2, false, "", "q")];
@@ -387,7 +384,7 @@ fn headers_added_on_delivery_count_against_frame_max() {
     let mut batch = deliveries_of(1, Form::Amqp, &[of_properties(4076)]);
     batch.counts_returns = true;
     batch.items[0].deliveries = 2;
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
     assert_eq!(oversized(&batch, SMALLEST), [id(1)]);
@@ -412,7 +409,7 @@ fn get_skips_messages_over_frame_max() {
             remaining: 1,
         });
         let token = reply.token;
-        peer.event(Event::Queue(token, QueueEvent::Got(result)));
+        peer.queue_event(token, QueueEvent::Got(result));
         assert_eq!(peer.lines(), [""; 0]);
         let requests = peer.requests();
         let [
@@ -427,7 +424,7 @@ fn get_skips_messages_over_frame_max() {
         assert_eq!(spec.take == Take::NoAck, no_ack);
         let token = reply.token;
         let result = Ok(Got::default());
-        peer.event(Event::Queue(token, QueueEvent::Got(result)));
+        peer.queue_event(token, QueueEvent::Got(result));
         assert_eq!(peer.lines().len(), 1);
     }
 }
@@ -446,7 +443,7 @@ fn the_session_settles_possibly_oversized_no_ack_deliveries() {
     for item in batch.items.iter_mut().take(2) {
         item.is_leased = true;
     }
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines().len(), 6);
     let requests = peer.requests();
     let [Request::Queue(_, QueueRequest::Settle(batch))] = &requests[..] else {
@@ -481,7 +478,7 @@ fn a_requeued_message_carries_x_delivery_count() {
         for (item, deliveries) in batch.items.iter_mut().zip([1, 3, 2]) {
             item.deliveries = deliveries;
         }
-        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        peer.queue_event(token, QueueEvent::Delivery(batch));
         let lines = peer.lines();
         let headers: Vec<&str> = lines
             .iter()
@@ -540,7 +537,7 @@ fn a_large_body_is_not_copied_into_the_connection() {
     let body = crate::test_replies::large_body();
     let contents = [&body[..], b"next"].map(|it| envelope("", "q", &[0, 0], it));
     let batch = deliveries_of(1, Form::Amqp, &contents);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.session.held_bytes() < 1_000);
     let mut expected = vec![
         deliver(1, false, "", "q"),

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::Session;
 use crate::login::{LoginError, Proof, Unrestricted};
+use crate::test_peer::guest;
 
 #[test]
 fn a_connection_opens_step_by_step() {
@@ -136,8 +137,7 @@ fn the_client_chooses_among_the_offered_mechanisms() {
 /// Runs the handshake through `connection.tune-ok`.
 fn tuned(tune_ok: connection::TuneOk) -> Peer {
     let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
-    let identity = Arc::new(Unrestricted::new("guest"));
-    peer.session.on_login(peer.now, Ok(identity));
+    peer.session.on_login(peer.now, Ok(guest()));
     peer.bytes();
     peer.say(0, tune_ok);
     peer

@@ -8,6 +8,7 @@ use tanda_wire::amqp::{LongStr, basic, channel, connection, queue};
 use super::{Peer, connection_close, declared, frame, line, plain, raw_frame, short};
 use crate::Session;
 use crate::login::{LoginError, Proof, Unrestricted};
+use crate::test_peer::guest;
 
 fn close() -> connection::Close<'static> {
     connection::Close {
@@ -185,8 +186,7 @@ fn update_secret_replaces_the_identity() {
         };
         assert_eq!((user.as_str(), password.reveal()), ("guest", &b"new"[..]));
         peer.open_channel(number);
-        let identity = Arc::new(Unrestricted::new("guest"));
-        peer.session.on_login(peer.now, Ok(identity));
+        peer.session.on_login(peer.now, Ok(guest()));
         assert_eq!(peer.lines(), [line(0, connection::UpdateSecretOk {})]);
     }
     peer.say(0, update);
@@ -244,8 +244,7 @@ fn one_secret_is_checked_at_a_time() {
     let text = "COMMAND_INVALID - a new secret is being checked already";
     assert_eq!(peer.lines(), [connection_close(503, text, (10, 70))]);
     // The late result is ignored.
-    let identity = Arc::new(Unrestricted::new("guest"));
-    peer.session.on_login(peer.now, Ok(identity));
+    peer.session.on_login(peer.now, Ok(guest()));
     assert_eq!(peer.lines(), Vec::<String>::new());
 }
 
@@ -319,10 +318,7 @@ fn a_closed_session_produces_no_output() {
     peer.session.close();
     peer.say(1, channel::Close::default());
     assert!(peer.input.is_empty());
-    peer.event(Event::Queue(
-        token,
-        QueueEvent::Delivery(super::deliveries(1, 1)),
-    ));
+    peer.queue_event(token, QueueEvent::Delivery(super::deliveries(1, 1)));
     peer.session.begin_shutdown(peer.now);
     peer.session.on_written(10);
     peer.pass_ms(100_000);

@@ -1,4 +1,4 @@
-//! Test harness: one session between a scripted peer and a scripted engine.
+//! Frames and connections for the [test harness](crate::test_peer).
 
 mod alarms;
 mod channels;
@@ -23,10 +23,8 @@ mod unavailable;
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
-    PublishBatch, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
+    DeliveryBatch, Form, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
 };
 use tanda_wire::amqp::{
     FrameType, LongStr, Method, Properties, PropertyValues, ShortStr, Split, Table, TableWriter,
@@ -35,18 +33,13 @@ use tanda_wire::amqp::{
 
 use super::{AmqpConfig, AmqpSession};
 use crate::Session;
-use crate::login::{Identity, Unrestricted};
+use crate::login::Identity;
+use crate::test_peer::{CONN, guest};
 use crate::test_replies::{
     START, VHOST, declared, deliveries_of, envelope, id, stored, topology_error,
 };
 
-const CONN: ConnId = ConnId(9);
-
-struct Peer {
-    session: AmqpSession,
-    input: BytesMut,
-    now: Millis,
-}
+type Peer = crate::test_peer::Peer<super::Amqp>;
 
 fn frame<'a>(channel: u16, method: impl Into<Method<'a>>) -> Vec<u8> {
     let mut out = Vec::new();
@@ -192,11 +185,7 @@ impl Peer {
     fn with_certificate(config: AmqpConfig, certificate: Option<&str>) -> Self {
         let certificate = certificate.map(str::to_owned);
         let session = AmqpSession::new(CONN, Arc::new(config), certificate, START);
-        Self {
-            session,
-            input: BytesMut::new(),
-            now: START,
-        }
+        Self::of(session)
     }
 
     /// A connection whose login is being checked.
@@ -221,8 +210,7 @@ impl Peer {
     /// An open connection with these negotiated limits.
     fn tuned(tune_ok: connection::TuneOk) -> Self {
         let mut peer = Self::logging_in(AmqpConfig::default(), &client_properties());
-        let identity = Arc::new(Unrestricted::new("guest"));
-        peer.session.on_login(peer.now, Ok(identity));
+        peer.session.on_login(peer.now, Ok(guest()));
         assert_eq!(peer.lines().len(), 1);
         peer.finish_opening(tune_ok);
         peer
@@ -234,21 +222,12 @@ impl Peer {
             virtual_host: short("/"),
         };
         self.send(&frame(0, open));
-        let requests = self.requests();
-        let [
-            Request::Conn(CONN, ConnRequest::Connect(_)),
-            Request::Admin { reply, .. },
-        ] = &requests[..]
-        else {
-            panic!("{requests:?}")
-        };
-        self.admin(reply.token, AdminReply::Vhost(Ok(VHOST)));
+        self.enter();
         assert_eq!(self.lines(), [line(0, connection::OpenOk {})]);
     }
 
     fn open_with(config: AmqpConfig) -> Self {
-        let identity = Arc::new(Unrestricted::new("guest"));
-        Self::open_as(config, &client_properties(), identity)
+        Self::open_as(config, &client_properties(), guest())
     }
 
     /// An open connection with channel 1.
@@ -263,67 +242,8 @@ impl Peer {
         assert_eq!(self.lines(), [line(number, channel::OpenOk {})]);
     }
 
-    fn send(&mut self, bytes: &[u8]) {
-        self.input.extend_from_slice(bytes);
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
     fn say<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
         self.send(&frame(channel, method));
-    }
-
-    fn event(&mut self, event: Event) {
-        self.session.on_event(self.now, event);
-        self.session.assert_invariants();
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
-    fn admin(&mut self, token: u32, reply: AdminReply) {
-        let reply = Box::new(reply);
-        self.event(Event::Admin { token, reply });
-    }
-
-    fn pass_ms(&mut self, ms: u64) {
-        self.now = self.now.after_ms(ms);
-        self.session.on_timer(self.now);
-        self.session.assert_invariants();
-    }
-
-    /// All requests except drain reports.
-    fn requests(&mut self) -> Vec<Request> {
-        let mut requests = self.all_requests();
-        requests.retain(|request| !matches!(request, Request::Conn(_, ConnRequest::Drained(_))));
-        requests
-    }
-
-    fn all_requests(&mut self) -> Vec<Request> {
-        std::iter::from_fn(|| self.session.next_request()).collect()
-    }
-
-    fn request(&mut self) -> Request {
-        let mut requests = self.requests();
-        assert_eq!(requests.len(), 1, "{requests:?}");
-        requests.remove(0)
-    }
-
-    /// Takes the only request, which must be an admin request.
-    fn asked(&mut self) -> (u32, AdminRequest) {
-        let request = self.request();
-        let Request::Admin { reply, request } = request else {
-            panic!("{request:?}")
-        };
-        (reply.token, request)
-    }
-
-    /// Takes the only request, which must be a publish.
-    fn published(&mut self) -> (u32, PublishBatch) {
-        let request = self.request();
-        let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
-            panic!("{request:?}")
-        };
-        (reply.token, batch)
     }
 
     /// Takes the only request, which must be a settlement.
@@ -335,20 +255,6 @@ impl Peer {
             panic!("{requests:?}")
         };
         (reply.token, batch.clone())
-    }
-
-    /// Drains the output.
-    fn bytes(&mut self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        loop {
-            let part = self.session.output().split();
-            if part.is_empty() {
-                return bytes;
-            }
-            self.session.on_written(part.len());
-            self.session.assert_invariants();
-            bytes.extend_from_slice(&part);
-        }
     }
 
     /// Drains the output as one line per frame.
@@ -381,7 +287,7 @@ impl Peer {
             panic!("{request:?}")
         };
         let token = sub.token;
-        self.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+        self.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
         let consume_ok = basic::ConsumeOk {
             consumer_tag: consume.consumer_tag,
         };
@@ -402,7 +308,7 @@ impl Peer {
     /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
-        self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        self.queue_event(token, QueueEvent::Delivery(batch));
         self.bytes();
     }
 

@@ -1,8 +1,7 @@
 //! Direct reply-to.
 
 use tanda_model::{
-    AdminReply, AdminRequest, Event, LeaseMode, QueueEvent, QueueId, Request, SubRequest,
-    TopologyCode,
+    AdminReply, AdminRequest, LeaseMode, QueueEvent, QueueId, Request, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{Properties, PropertyValues, basic, channel, queue};
 
@@ -43,10 +42,7 @@ fn consuming() -> (Peer, String, u32) {
         (spec.queue.as_str(), spec.lease),
         (address.as_str(), LeaseMode::NoAck)
     );
-    peer.event(Event::Queue(
-        sub.token,
-        QueueEvent::Subscribed(1, QueueId(1)),
-    ));
+    peer.queue_event(sub.token, QueueEvent::Subscribed(1, QueueId(1)));
     assert_eq!(
         peer.lines(),
         [line(
@@ -78,7 +74,7 @@ fn direct_replies_use_a_per_channel_queue() {
     assert_eq!(sent.reply_to().unwrap().to_str().unwrap(), address);
     let reply = super::envelope("", &address, &[0, 0], b"answer");
     let batch = super::deliveries_of(1, tanda_model::Form::Amqp, &[reply]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let deliver = basic::Deliver {
         consumer_tag: short("r"),
         delivery_tag: 1,

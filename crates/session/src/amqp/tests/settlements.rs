@@ -1,7 +1,7 @@
 //! Acknowledgements: tag ranges and the resulting engine requests.
 
 use tanda_model::{
-    ConnRequest, Event, Got, PoolChange, QueueEvent, QueueId, QueueRequest, Request, SettleQueue,
+    ConnRequest, Got, PoolChange, QueueEvent, QueueId, QueueRequest, Request, SettleQueue,
     Settlement, SubRequest,
 };
 use tanda_wire::amqp::basic;
@@ -167,7 +167,7 @@ fn recover_requeues_messages_from_get() {
         remaining: 0,
     };
     let token = reply.token;
-    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
+    peer.queue_event(token, QueueEvent::Got(Ok(got)));
     peer.bytes();
     peer.say(1, basic::Recover { requeue: true });
     assert_eq!(peer.lines(), [line(1, basic::RecoverOk {})]);

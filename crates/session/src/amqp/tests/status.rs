@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{Event, Held, QueueEvent, Request, SubRequest};
+use tanda_model::{Held, QueueEvent, Request, SubRequest};
 use tanda_wire::amqp::{TableWriter, Value, basic, channel};
 
 use super::{AmqpConfig, Peer, connection_close, deliveries, plain, short, table};
@@ -110,7 +110,7 @@ fn a_closing_connection_stops_the_deliveries_to_its_consumers() {
         let token = peer.consume_q();
         close(&mut peer);
         assert_eq!(peer.session.summary(), None);
-        peer.event(Event::Queue(token, QueueEvent::Delivery(deliveries(1, 1))));
+        peer.queue_event(token, QueueEvent::Delivery(deliveries(1, 1)));
         let request = peer.request();
         let Request::Sub(sub, SubRequest::Unsubscribe(Held::Requeue)) = request else {
             panic!("{request:?}")

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tanda_model::{
-    AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, Event, ExchangeSpec, Got,
+    AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec, Got,
     QueueEvent, QueueId, QueueRequest, Request, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{Method, Table, Value, basic, channel, exchange, queue};
@@ -345,7 +345,7 @@ fn every_queue_method_accepts_an_empty_name() {
     };
     assert_eq!(spec.queue, "amq.gen-1");
     let token = sub.token;
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     peer.say(1, basic::Get::default());
     let request = peer.request();
     let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
@@ -353,7 +353,7 @@ fn every_queue_method_accepts_an_empty_name() {
     };
     assert_eq!(spec.queue, "amq.gen-1");
     let (token, result) = (reply.token, Ok(Got::default()));
-    peer.event(Event::Queue(token, QueueEvent::Got(result)));
+    peer.queue_event(token, QueueEvent::Got(result));
     peer.say(1, queue::Delete::default());
     let (_, request) = peer.asked();
     assert!(matches!(request, AdminRequest::RemoveQueue { name, .. } if name == "amq.gen-1"));

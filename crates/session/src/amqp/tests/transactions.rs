@@ -1,7 +1,7 @@
 //! AMQP transactions.
 
 use tanda_model::{
-    AdminReply, AdminRequest, Event, Millis, PublishError, PublishResult, QueueEvent, QueueRequest,
+    AdminReply, AdminRequest, Millis, PublishError, PublishResult, QueueEvent, QueueRequest,
     Request, Settlement, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{PropertyValues, basic, channel, confirm, tx};
@@ -82,13 +82,13 @@ fn publishes_and_acks_wait_for_the_commit() {
         ]
     );
     assert!(!peer.session.wants_input() || peer.bytes().is_empty());
-    peer.event(Event::Queue(
+    peer.queue_event(
         reply.token,
         QueueEvent::Committed(
             vec![PublishResult::Stored(id(9)); 2],
             vec![Ok(Millis(0)); 2],
         ),
-    ));
+    );
     assert_eq!(peer.lines(), [line(1, tx::CommitOk {})]);
     let request = peer.request();
     assert!(
@@ -134,10 +134,7 @@ fn returns_precede_commit_ok() {
         panic!("{request:?}")
     };
     let published = vec![PublishResult::Unroutable];
-    peer.event(Event::Queue(
-        reply.token,
-        QueueEvent::Committed(published, vec![]),
-    ));
+    peer.queue_event(reply.token, QueueEvent::Committed(published, vec![]));
     let lines = peer.lines();
     assert_eq!(lines.len(), 4, "{lines:?}");
     assert!(lines[0].contains("NO_ROUTE"));
@@ -165,10 +162,7 @@ fn a_transaction_returns_exactly_its_unroutable_messages() {
         PublishResult::Stored(id(2)),
         PublishResult::Unroutable,
     ];
-    peer.event(Event::Queue(
-        reply.token,
-        QueueEvent::Committed(published, vec![]),
-    ));
+    peer.queue_event(reply.token, QueueEvent::Committed(published, vec![]));
     let lines = peer.lines();
     assert_eq!(lines.len(), 4, "{lines:?}");
     assert!(lines[0].contains("NO_ROUTE") && lines[2].contains("told"));
@@ -215,13 +209,13 @@ fn a_failed_commit_closes_the_channel_and_requeues() {
     let Request::Queue(reply, QueueRequest::Transaction(..)) = request else {
         panic!("{request:?}")
     };
-    peer.event(Event::Queue(
+    peer.queue_event(
         reply.token,
         QueueEvent::Committed(
             vec![PublishResult::Refused(PublishError::QueueFull)],
             vec![],
         ),
-    ));
+    );
     let text = "PRECONDITION_FAILED - partial tx completion: QueueFull";
     assert_eq!(peer.lines(), [channel_close(1, 406, text, (90, 20))]);
     let request = peer.request();

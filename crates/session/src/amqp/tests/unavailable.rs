@@ -27,10 +27,7 @@ fn confirms_are_nacked_and_consumers_continue() {
         peer.send(&plain(1, "q", b"x").repeat(2));
         fail(&mut peer, outcome);
         assert_eq!(peer.lines(), [nack(1), nack(2)]);
-        peer.event(Event::Queue(
-            consumer,
-            QueueEvent::Delivery(deliveries(1, 1)),
-        ));
+        peer.queue_event(consumer, QueueEvent::Delivery(deliveries(1, 1)));
         assert_eq!(peer.lines().len(), 3);
     }
 }

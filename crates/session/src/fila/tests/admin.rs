@@ -36,10 +36,7 @@ pub(super) fn asked<'a, B: Body<'a>>(peer: &mut Peer, body: &B) -> (u32, AdminRe
 pub(super) fn answer<'a, B: Body<'a>>(body: &B, reply: AdminReply) -> Seen {
     let mut peer = Peer::open();
     let (token, _) = asked(&mut peer, body);
-    peer.event(Event::Admin {
-        token,
-        reply: Box::new(reply),
-    });
+    peer.admin(token, reply);
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, 6);
     assert_eq!(frame.header.flags, 0);

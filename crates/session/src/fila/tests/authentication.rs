@@ -72,7 +72,7 @@ fn outcomes(peer: &mut Peer) -> Vec<(String, AuditOutcome)> {
 
 #[test]
 fn a_valid_key_opens_the_connection() {
-    let (mut keys, _) = worker();
+    let (keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.call(5, &Ping {});
     let _: Pong = peer.frame().decode();
@@ -127,7 +127,7 @@ fn the_next_request_after_a_revocation_is_unauthorized_and_closes() {
         raw_frame(0x77, 0, 5, &[]),
     ] {
         let mut peer = open_as("worker", &keys.table());
-        let mut after = Keys::new();
+        let after = Keys::new();
         peer.session.on_keys(peer.now, &after.table());
         assert!(!peer.session.is_closing(), "it may say something first");
         assert!(peer.frames().is_empty());
@@ -146,7 +146,7 @@ fn the_next_request_after_a_revocation_is_unauthorized_and_closes() {
 
 #[test]
 fn pong_and_disconnect_get_no_error_after_a_revocation() {
-    let (mut keys, _) = worker();
+    let (keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.session.on_keys(peer.now, &Keys::new().table());
     peer.send(&raw_frame(0x04, 0, 0x8000_0001, &[]));
@@ -158,7 +158,7 @@ fn pong_and_disconnect_get_no_error_after_a_revocation() {
 
 #[test]
 fn an_idle_connection_closes_after_a_revocation() {
-    let (mut keys, _) = worker();
+    let (keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.session.on_keys(peer.now, &Keys::new().table());
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(2_000)));
@@ -171,7 +171,7 @@ fn an_idle_connection_closes_after_a_revocation() {
 
 #[test]
 fn requests_accepted_before_a_revocation_are_answered() {
-    let (mut keys, _) = worker();
+    let (keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.call(5, &ListQueues {});
     let token = super::token(&peer.request());
@@ -179,10 +179,7 @@ fn requests_accepted_before_a_revocation_are_answered() {
     peer.call(6, &Ping {});
     peer.refusal(6, ErrorCode::Unauthorized);
     assert!(!peer.session.is_closing(), "an answer is owed");
-    peer.event(Event::Admin {
-        token,
-        reply: Box::new(AdminReply::Queues(vec![])),
-    });
+    peer.admin(token, AdminReply::Queues(vec![]));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::ListQueuesResult, 5)
@@ -255,7 +252,7 @@ fn new_permissions_are_in_force_at_once() {
     assert!(
         matches!(peer.request(), Request::Sub(sub, SubRequest::Unsubscribe(_)) if sub.token == q)
     );
-    peer.event(Event::Queue(r.token, QueueEvent::Subscribed(1, QueueId(1))));
+    peer.queue_event(r.token, QueueEvent::Subscribed(1, QueueId(1)));
     let _: ConsumeOk<'_> = peer.frame().decode();
     peer.call(9, &consume("q"));
     peer.refusal(9, ErrorCode::Forbidden);
@@ -271,17 +268,17 @@ fn new_permissions_are_in_force_at_once() {
     peer.refusal(8, ErrorCode::Forbidden);
     let ends = peer.requests();
     assert_eq!(ends.len(), 2);
-    peer.event(Event::Queue(
+    peer.queue_event(
         super::token(&ends[1]),
         QueueEvent::Subscribed(2, QueueId(1)),
-    ));
+    );
     peer.refusal(9, ErrorCode::Forbidden);
     assert!(!peer.session.is_closing(), "the key is still good");
 }
 
 #[test]
 fn only_completely_unwritten_deliveries_are_withdrawn() {
-    let (mut keys, _) = worker();
+    let (keys, _) = worker();
     let table = keys.table();
     let delivery =
         |token, payload: &[u8]| Event::Queue(token, QueueEvent::Delivery(deliveries(&[payload])));

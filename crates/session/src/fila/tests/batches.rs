@@ -88,10 +88,7 @@ fn an_enqueue_becomes_one_publish_with_spans_into_the_frame() {
         PublishResult::Stored(id(9, 1)),
         PublishResult::Duplicate(id(8, 2)),
     ];
-    peer.event(Event::Queue(
-        token(&request),
-        QueueEvent::Published(results),
-    ));
+    peer.queue_event(token(&request), QueueEvent::Published(results));
     let frame = peer.frame();
     assert_eq!(frame.header, FrameHeader::new(Opcode::EnqueueResult, 5));
     let ok = |id: MessageId, duplicate| EnqueueItemResult {
@@ -135,7 +132,7 @@ fn each_refusal_has_its_code() {
         .iter()
         .map(|(error, _)| PublishResult::Refused(*error))
         .collect();
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let frame = peer.frame();
     let result: EnqueueResult<'_> = frame.decode();
     for (item, (error, code)) in result.results.iter().zip(codes) {
@@ -153,7 +150,7 @@ fn a_full_script_backlog_is_channel_full_for_the_batch() {
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
     let results = vec![PublishResult::Refused(PublishError::Overloaded); 2];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let text = peer.refusal(5, ErrorCode::ChannelFull);
     assert!(text.contains("try again"), "{text}");
 }
@@ -339,7 +336,7 @@ fn settlements_are_answered_in_their_own_frames() {
     ];
     for request in &requests {
         let results = results.clone();
-        peer.event(Event::Queue(token(request), QueueEvent::Settled(results)));
+        peer.queue_event(token(request), QueueEvent::Settled(results));
     }
     let codes = vec![
         ErrorCode::Ok,
@@ -376,24 +373,15 @@ fn a_request_id_may_be_used_again_before_its_answer() {
     peer.send(&enqueue(5, &[]));
     peer.send(&raw_frame(0x17, 0, 5, &[0; 4]));
     let requests = peer.requests();
-    peer.event(Event::Queue(
-        token(&requests[1]),
-        QueueEvent::Settled(vec![]),
-    ));
+    peer.queue_event(token(&requests[1]), QueueEvent::Settled(vec![]));
     assert_eq!(peer.frame().header, FrameHeader::new(Opcode::AckResult, 5));
-    peer.event(Event::Queue(
-        token(&requests[0]),
-        QueueEvent::Published(vec![]),
-    ));
+    peer.queue_event(token(&requests[0]), QueueEvent::Published(vec![]));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::EnqueueResult, 5)
     );
     // A duplicate reply is ignored.
-    peer.event(Event::Queue(
-        token(&requests[0]),
-        QueueEvent::Published(vec![]),
-    ));
+    peer.queue_event(token(&requests[0]), QueueEvent::Published(vec![]));
     assert!(peer.frames().is_empty());
 }
 
@@ -404,7 +392,7 @@ fn a_log_failure_is_reported_for_each_request() {
     let token = token(&peer.request());
     peer.event(Event::StorageFailed { token });
     peer.refusal(5, ErrorCode::StorageError);
-    peer.event(Event::Queue(token, QueueEvent::Published(vec![])));
+    peer.queue_event(token, QueueEvent::Published(vec![]));
     assert!(peer.frames().is_empty());
 }
 
@@ -418,7 +406,7 @@ fn a_long_result_uses_continuation_frames() {
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
     let results = vec![PublishResult::Stored(id(1, 1)); 1000];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let bytes = peer.bytes();
     let first = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
     assert_eq!(first, 1024);

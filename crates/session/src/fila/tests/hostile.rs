@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use tanda_model::{
-    AdminReply, ConnRequest, Event, PublishResult, QueueEvent, QueueId, QueueNotFound,
-    QueueRequest, Request, SubRequest, SubscribeError,
+    AdminReply, ConnRequest, DeliveryBatch, Event, PublishResult, QueueEvent, QueueId,
+    QueueNotFound, QueueRequest, Request, SubRequest,
 };
 use tanda_wire::fila::config::{GetConfig, SetConfig};
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
@@ -12,9 +12,11 @@ use tanda_wire::fila::queue_admin::{CreateQueue, ListQueues};
 use tanda_wire::fila::stats::GetStats;
 use tanda_wire::fila::{Capabilities, Opcode};
 
-use super::{Peer, config, deliveries, frame_of, handshake, id, raw_frame, token};
+use super::{Peer, config, deliveries, frame_of, handshake, id, raw_frame};
 use crate::Session;
+use crate::fila::Fila;
 use crate::fila::SessionConfig;
+use crate::test_fuzz::{self, Fuzzed};
 use crate::test_random::Random;
 
 /// A conversation that uses every family of frames, some of them wrong.
@@ -77,51 +79,9 @@ fn conversation() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A session's requests and output when the engine replies immediately.
 fn transcript(chunks: &[&[u8]]) -> (Vec<String>, Vec<u8>) {
-    let mut peer = Peer::accepted(config());
-    let (mut asked, mut said) = (Vec::new(), Vec::new());
-    for chunk in chunks {
-        peer.send(chunk);
-        while let Some(request) = peer.session.next_request() {
-            asked.push(format!("{request:?}"));
-            if let Some(event) = plain_answer(&request) {
-                peer.event(event);
-            }
-        }
-        said.extend_from_slice(&peer.bytes());
-    }
-    assert!(peer.session.is_closing());
-    (asked, said)
-}
-
-fn plain_answer(request: &Request) -> Option<Event> {
-    Some(match request {
-        Request::Queue(reply, QueueRequest::Publish(batch)) => Event::Queue(
-            reply.token,
-            QueueEvent::Published(vec![PublishResult::Stored(id(1, 1)); batch.items.len()]),
-        ),
-        Request::Queue(reply, QueueRequest::Settle(batch)) => Event::Queue(
-            reply.token,
-            QueueEvent::Settled(vec![
-                Err(tanda_model::SettleError::MessageNotFound);
-                batch.items.len()
-            ]),
-        ),
-        Request::Sub(sub, SubRequest::Subscribe(_)) => {
-            Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1)))
-        }
-        Request::Admin { reply, .. } => Event::Admin {
-            token: reply.token,
-            reply: Box::new(AdminReply::Inspected(Err(QueueNotFound))),
-        },
-        Request::Conn(..)
-        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
-        | Request::Queue(_, QueueRequest::Get(_) | QueueRequest::Transaction(..))
-        | Request::Kv(..)
-        | Request::Watch(..)
-        | Request::ScriptDone { .. } => return None,
-    })
+    let (asked, said) = test_fuzz::transcript(Peer::accepted(config()), chunks);
+    (asked.iter().map(|it| format!("{it:?}")).collect(), said)
 }
 
 #[test]
@@ -183,39 +143,63 @@ fn a_conversation_without_answers_is_the_same_to_the_byte() {
     }
 }
 
-/// A random event for any token. The session must tolerate unexpected ones.
-fn any_event(random: &mut Random, token: u32) -> Event {
-    match random.below(9) {
-        0 => Event::Queue(
-            token,
-            QueueEvent::Published(vec![PublishResult::Stored(id(1, 1))]),
-        ),
-        1 => Event::Queue(token, QueueEvent::Settled(vec![])),
-        2 => Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
-        3 => Event::Queue(
-            token,
-            QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
-        ),
-        4 => Event::Queue(token, QueueEvent::Delivery(deliveries(&[b"x", b"y"]))),
-        5 => Event::Queue(
-            token,
-            QueueEvent::SubscriptionEnded(tanda_model::SubscriptionEnd::QueueDeleted),
-        ),
-        6 => Event::Admin {
-            token,
-            reply: Box::new(AdminReply::Queues(vec![])),
-        },
-        7 => Event::Admin {
-            token,
-            reply: Box::new(AdminReply::Config(None)),
-        },
-        _ => Event::StorageFailed { token },
+impl Fuzzed for Fila {
+    const TOLERATES_ANY_CONTENT: bool = false;
+
+    fn deliveries(_first: u64, count: u64) -> DeliveryBatch {
+        deliveries(&vec![&b"x"[..]; usize::try_from(count).unwrap()])
+    }
+
+    fn mutate(random: &mut Random, frame: &mut Vec<u8>) {
+        for _ in 0..random.below(4) {
+            let at = random.below(frame.len());
+            if at > 3 || random.below(20) == 0 {
+                frame[at] = random.byte();
+            }
+        }
+        if random.below(4) == 0 {
+            let len = frame.len() - 10;
+            let cut = 10 + random.below(len + 1);
+            frame.truncate(cut);
+            let length = u32::try_from(cut - 4).unwrap();
+            frame[..4].copy_from_slice(&length.to_be_bytes());
+        }
+    }
+
+    fn answer(request: &Request) -> Vec<Event> {
+        let event = match request {
+            Request::Queue(reply, QueueRequest::Publish(batch)) => Event::Queue(
+                reply.token,
+                QueueEvent::Published(vec![PublishResult::Stored(id(1, 1)); batch.items.len()]),
+            ),
+            Request::Queue(reply, QueueRequest::Settle(batch)) => Event::Queue(
+                reply.token,
+                QueueEvent::Settled(vec![
+                    Err(tanda_model::SettleError::MessageNotFound);
+                    batch.items.len()
+                ]),
+            ),
+            Request::Sub(sub, SubRequest::Subscribe(_)) => {
+                Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1)))
+            }
+            Request::Admin { reply, .. } => Event::Admin {
+                token: reply.token,
+                reply: Box::new(AdminReply::Inspected(Err(QueueNotFound))),
+            },
+            Request::Conn(..)
+            | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+            | Request::Queue(_, QueueRequest::Get(_) | QueueRequest::Transaction(..))
+            | Request::Kv(..)
+            | Request::Watch(..)
+            | Request::ScriptDone { .. } => return Vec::new(),
+        };
+        vec![event]
     }
 }
 
-/// Runs a session with random bytes, events, rejections and clock changes.
-fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
-    let mut random = Random::new(seed);
+#[test]
+fn no_bytes_and_no_events_make_a_session_panic() {
+    let frames = conversation();
     let limits = SessionConfig {
         max_frame_size: 4096,
         max_body_bytes: 10_000,
@@ -225,86 +209,8 @@ fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
         outbound_bytes_max: 2_000,
         ..config()
     };
-    let mut peer = Peer::accepted(limits);
-    if random.below(8) > 0 {
-        peer.send(&frames[0]);
-    }
-    let mut tokens = vec![0];
-    for _ in 0..60 {
-        match random.below(10) {
-            0 => {
-                let len = random.below(40);
-                let bytes = random.bytes(len);
-                peer.send(&bytes);
-            }
-            1..=5 => {
-                let bytes = mutated(&mut random, frames);
-                peer.send(&bytes);
-            }
-            6 => {
-                let token = match random.below(4) {
-                    0 => u32::try_from(random.below(1 << 20)).unwrap(),
-                    _ => tokens[random.below(tokens.len())],
-                };
-                let event = any_event(&mut random, token);
-                peer.event(event);
-            }
-            7 => {
-                let ms = random.below(20_000) as u64;
-                peer.pass_ms(ms);
-            }
-            8 => {
-                let len = peer.session.output().len();
-                let take = random.below(len + 1);
-                bytes::Buf::advance(peer.session.output(), take);
-                peer.session.on_written(take);
-            }
-            _ if random.below(30) == 0 => peer.session.close(),
-            _ => {}
-        }
-        for request in peer.requests() {
-            if random.below(6) == 0 {
-                peer.session.on_refused(request);
-            } else if !matches!(
-                request,
-                Request::Conn(
-                    _,
-                    ConnRequest::Connect(_) | ConnRequest::Disconnect | ConnRequest::Drained(_)
-                )
-            ) {
-                tokens.push(token(&request));
-            }
-        }
-        peer.session.assert_invariants();
-    }
-    peer.session.close();
-    peer.session.assert_invariants();
-}
-
-/// A frame of the conversation with some bytes changed, its length usually kept right.
-fn mutated(random: &mut Random, frames: &[Vec<u8>]) -> Vec<u8> {
-    let mut frame = frames[random.below(frames.len())].clone();
-    for _ in 0..random.below(4) {
-        let at = random.below(frame.len());
-        if at > 3 || random.below(20) == 0 {
-            frame[at] = random.byte();
-        }
-    }
-    if random.below(4) == 0 {
-        let len = frame.len() - 10;
-        let cut = 10 + random.below(len + 1);
-        frame.truncate(cut);
-        let length = u32::try_from(cut - 4).unwrap();
-        frame[..4].copy_from_slice(&length.to_be_bytes());
-    }
-    frame
-}
-
-#[test]
-fn no_bytes_and_no_events_make_a_session_panic() {
-    let frames = conversation();
     for seed in 0..4_000 {
-        fuzz_session(seed, &frames);
+        test_fuzz::fuzz(seed, Peer::accepted(limits.clone()), &frames[0], &frames);
     }
 }
 

@@ -54,8 +54,7 @@ fn ask<'a, B: Body<'a>>(peer: &mut Peer, body: &B) -> (u32, AdminRequest) {
 /// Sends a request, supplies the engine's reply and returns the output frame.
 fn answer<'a, B: Body<'a>>(peer: &mut Peer, body: &B, reply: AdminReply) -> Seen {
     let (token, _) = ask(peer, body);
-    let reply = Box::new(reply);
-    peer.event(Event::Admin { token, reply });
+    peer.admin(token, reply);
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, 6);
     frame
@@ -102,10 +101,7 @@ fn the_secret_is_generated_shown_once_and_not_stored() {
         is_superadmin: true,
         ..info()
     }));
-    peer.event(Event::Admin {
-        token,
-        reply: Box::new(reply),
-    });
+    peer.admin(token, reply);
     let frame = peer.frame();
     let expected = CreateApiKeyResult {
         error_code: ErrorCode::Ok,

@@ -52,10 +52,7 @@ fn nothing_follows_the_part_of_a_frame_that_a_dead_peer_got() {
     assert!(peer.session.is_closing());
     // In-flight replies and a delivery.
     peer.event(Event::StorageFailed { token: asked });
-    peer.event(Event::Queue(
-        subscription,
-        QueueEvent::Delivery(deliveries(&[b"a"])),
-    ));
+    peer.queue_event(subscription, QueueEvent::Delivery(deliveries(&[b"a"])));
     peer.send(&raw_frame(0x04, 0, 0x8000_0001, &[]));
     assert!(peer.session.output().is_empty());
     peer.session.assert_invariants();
@@ -131,16 +128,10 @@ fn requests_beyond_the_bound_wait_in_the_input() {
     assert_eq!(requests.len(), 2);
     assert!(!peer.session.wants_read());
     assert_eq!(peer.input.len(), 28);
-    peer.event(Event::Queue(
-        token(&requests[1]),
-        QueueEvent::Published(vec![]),
-    ));
+    peer.queue_event(token(&requests[1]), QueueEvent::Published(vec![]));
     assert_eq!(peer.requests().len(), 1);
     assert_eq!(peer.input.len(), 14);
-    peer.event(Event::Queue(
-        token(&requests[0]),
-        QueueEvent::Published(vec![]),
-    ));
+    peer.queue_event(token(&requests[0]), QueueEvent::Published(vec![]));
     assert_eq!(peer.requests().len(), 1);
     assert!(peer.input.is_empty());
 }
@@ -186,10 +177,7 @@ fn unread_deliveries_do_not_stop_decoding() {
     };
     let mut peer = Peer::open_with(limits, Capabilities::NONE);
     let token = peer.subscribe(1);
-    peer.event(Event::Queue(
-        token,
-        QueueEvent::Delivery(deliveries(&[&[0; 1000]])),
-    ));
+    peer.queue_event(token, QueueEvent::Delivery(deliveries(&[&[0; 1000]])));
     assert!(peer.session.wants_read());
     peer.send(&raw_frame(0x17, 0, 2, &[0; 4]));
     assert_eq!(peer.requests().len(), 1);
@@ -225,13 +213,10 @@ fn disconnect_finishes_in_flight_requests() {
     assert!(peer.session.wants_read());
     peer.send(&raw_frame(0x03, 0, 3, &[]));
     assert!(peer.frames().is_empty());
-    peer.event(Event::Queue(
-        wanted.token,
-        QueueEvent::Subscribed(1, QueueId(1)),
-    ));
+    peer.queue_event(wanted.token, QueueEvent::Subscribed(1, QueueId(1)));
     assert_eq!(peer.frame().header.opcode, Opcode::ConsumeOk);
     assert!(!peer.session.is_closing());
-    peer.event(Event::Queue(reply.token, QueueEvent::Published(vec![])));
+    peer.queue_event(reply.token, QueueEvent::Published(vec![]));
     assert!(peer.session.is_closing());
     assert_eq!(
         peer.frame().header,
@@ -299,7 +284,7 @@ fn shutdown_sends_disconnect() {
     peer.send(&raw_frame(0x10, 0, 2, &[0; 4]));
     assert!(peer.requests().is_empty());
     assert!(!peer.session.is_closing());
-    peer.event(Event::Queue(token, QueueEvent::Published(vec![])));
+    peer.queue_event(token, QueueEvent::Published(vec![]));
     assert_eq!(peer.frames().len(), 1);
     assert!(peer.session.is_closing());
     // No `Disconnect` is sent before the handshake.
@@ -315,10 +300,7 @@ fn requests_received_before_a_close_reach_the_engine() {
     let sub = peer.subscribe(7);
     peer.send(&raw_frame(0x17, 0, 1, &[0; 4]));
     peer.send(&raw_frame(0x15, 0, 7, &[0, 0, 0, 1]));
-    peer.event(Event::Queue(
-        sub,
-        QueueEvent::Delivery(deliveries(&[b"unsent"])),
-    ));
+    peer.queue_event(sub, QueueEvent::Delivery(deliveries(&[b"unsent"])));
     peer.session.close();
     let requests = peer.requests();
     assert!(
@@ -331,10 +313,7 @@ fn requests_received_before_a_close_reach_the_engine() {
         ),
         "{requests:?}"
     );
-    peer.event(Event::Queue(
-        token(&requests[0]),
-        QueueEvent::Settled(vec![]),
-    ));
+    peer.queue_event(token(&requests[0]), QueueEvent::Settled(vec![]));
     assert!(peer.frames().is_empty());
     assert!(peer.session.is_closing());
 }

@@ -37,8 +37,7 @@ impl Peer {
     }
 
     fn replied(&mut self, token: u32, reply: AdminReply) -> Seen {
-        let reply = Box::new(reply);
-        self.event(Event::Admin { token, reply });
+        self.admin(token, reply);
         self.frame()
     }
 
@@ -123,7 +122,7 @@ fn a_subscription_that_starts_during_a_handover_is_redirected() {
     peer.consume();
     let token = token(&peer.request());
     peer.sees(Some(2), Current);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     let frames = peer.frames();
     assert_eq!(frames[0].header.opcode, Opcode::ConsumeOk);
     assert_eq!(frames[1].error().error_code, ErrorCode::NotLeader);
@@ -138,7 +137,7 @@ fn a_forwarded_enqueue_has_one_hint_per_queue() {
         let mut peer = Peer::led_by(leader);
         let token = peer.enqueue_to(&["b", "a", "b"]);
         let results = vec![PublishResult::Stored(id(1, 1)); 3];
-        peer.event(Event::Queue(token, QueueEvent::Published(results)));
+        peer.queue_event(token, QueueEvent::Published(results));
         let seen = peer.frame();
         let hints = seen.decode::<EnqueueResult<'_>>().route_hints;
         let hints = hints
@@ -275,8 +274,7 @@ fn drains_and_moves_reach_the_leader() {
         target_node_id: 9,
     };
     let (token, _) = asked(&mut peer, &to);
-    let reply = Box::new(inspected());
-    peer.event(Event::Admin { token, reply });
+    peer.admin(token, inspected());
     let Request::Admin { reply, request } = peer.request() else {
         panic!("no change");
     };

@@ -1,4 +1,4 @@
-//! Test harness: one session between a scripted peer and a scripted engine.
+//! Frames and connections for the [test harness](crate::test_peer).
 
 mod admin;
 mod authentication;
@@ -20,10 +20,10 @@ mod throttles;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use tanda_model::{
-    ConnId, ConnRequest, DeliveryBatch, DeliveryItem, Event, MessageId, Millis, QueueEvent,
-    QueueId, Request, Span, SubRequest,
+    ConnRequest, DeliveryBatch, DeliveryItem, MessageId, QueueEvent, QueueId, Request, Span,
+    SubRequest,
 };
 use tanda_wire::fila::control::Handshake;
 use tanda_wire::fila::error::ErrorFrame;
@@ -32,9 +32,8 @@ use tanda_wire::fila::{Body, Capabilities, ErrorCode, Opcode};
 
 use super::{FilaSession, SessionConfig};
 use crate::Session;
-
-const CONN: ConnId = ConnId(9);
-const START: Millis = Millis(1_000_000);
+use crate::test_peer::CONN;
+use crate::test_replies::{START, token_of};
 
 /// A frame as the peer sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +56,7 @@ impl Seen {
     }
 }
 
-struct Peer {
-    session: FilaSession,
-    input: BytesMut,
-    now: Millis,
-}
+type Peer = crate::test_peer::Peer<super::Fila>;
 
 fn config() -> SessionConfig {
     SessionConfig {
@@ -100,11 +95,7 @@ impl Peer {
     /// A connection without handshake.
     fn accepted(config: SessionConfig) -> Self {
         let session = FilaSession::new(CONN, Arc::new(config), START);
-        Self {
-            session,
-            input: BytesMut::new(),
-            now: START,
-        }
+        Self::of(session)
     }
 
     /// A connection after its handshake.
@@ -123,50 +114,18 @@ impl Peer {
         Self::open_with(config(), Capabilities::CREDIT_FLOW_CONTROL)
     }
 
-    fn send(&mut self, bytes: &[u8]) {
-        self.input.extend_from_slice(bytes);
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
     fn call<'a, B: Body<'a>>(&mut self, request_id: u32, body: &B) {
         self.send(&frame_of(request_id, body));
     }
 
-    fn event(&mut self, event: Event) {
-        self.session.on_event(self.now, event);
-        self.session.assert_invariants();
-        self.session.on_bytes(self.now, &mut self.input);
-    }
-
-    fn pass_ms(&mut self, ms: u64) {
-        self.now = self.now.after_ms(ms);
-        self.session.on_timer(self.now);
-        self.session.assert_invariants();
-    }
-
     fn requests(&mut self) -> Vec<Request> {
-        std::iter::from_fn(|| self.session.next_request()).collect()
+        self.all_requests()
     }
 
     fn request(&mut self) -> Request {
         let mut requests = self.requests();
         assert_eq!(requests.len(), 1, "{requests:?}");
         requests.remove(0)
-    }
-
-    /// Drains the output.
-    fn bytes(&mut self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        loop {
-            let part = self.session.output().split();
-            if part.is_empty() {
-                return bytes;
-            }
-            self.session.on_written(part.len());
-            self.session.assert_invariants();
-            bytes.extend_from_slice(&part);
-        }
     }
 
     /// Drains the output as frames.
@@ -215,10 +174,7 @@ impl Peer {
         let Request::Sub(sub, SubRequest::Subscribe(_)) = self.request() else {
             panic!("no Subscribe")
         };
-        self.event(Event::Queue(
-            sub.token,
-            QueueEvent::Subscribed(5, QueueId(1)),
-        ));
+        self.queue_event(sub.token, QueueEvent::Subscribed(5, QueueId(1)));
         assert_eq!(
             self.frame().header,
             FrameHeader::new(Opcode::ConsumeOk, request_id)
@@ -252,13 +208,7 @@ fn parse(mut bytes: &[u8]) -> Vec<Seen> {
 
 /// The token of a request that has an answer.
 fn token(request: &Request) -> u32 {
-    match request {
-        Request::Queue(reply, _) | Request::Admin { reply, .. } => reply.token,
-        Request::Sub(sub, _) => sub.token,
-        Request::Conn(..) | Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
-            panic!("no token in {request:?}")
-        }
-    }
+    token_of(request).unwrap_or_else(|| panic!("no token in {request:?}"))
 }
 
 /// A message ID whose time is `ms`.

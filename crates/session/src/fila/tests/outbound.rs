@@ -1,6 +1,6 @@
 //! Reporting written deliveries to the engine.
 
-use tanda_model::{ConnRequest, Event, Form, QueueEvent, Request};
+use tanda_model::{ConnRequest, Form, QueueEvent, Request};
 use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, Opcode};
@@ -42,7 +42,7 @@ fn large_drains_are_reported_immediately() {
     let budget = batch.budget_bytes();
     let mut peer = peer_with_budget(budget * 4);
     let token = peer.subscribe(1);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let size = peer.session.output().len();
     write(&mut peer, size - 1);
     assert!(peer.requests().is_empty());
@@ -57,7 +57,7 @@ fn small_drains_are_reported_with_the_next_request_or_after_a_delay() {
     let budget = batch.budget_bytes();
     let mut peer = peer_with_budget(budget * 1000);
     let token = peer.subscribe(1);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch.clone())));
+    peer.queue_event(token, QueueEvent::Delivery(batch.clone()));
     assert_eq!(peer.frames().len(), 1);
     assert!(peer.requests().is_empty());
     peer.call(5, &ListQueues {});
@@ -71,8 +71,8 @@ fn small_drains_are_reported_with_the_next_request_or_after_a_delay() {
     };
     assert_eq!(*bytes, budget);
 
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch.clone())));
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch.clone()));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.frames().len(), 2);
     let wait = peer.now.until(peer.session.next_deadline().unwrap());
     assert!(wait <= 20, "{wait}");
@@ -88,7 +88,7 @@ fn each_frame_of_a_large_batch_is_reported_once_written() {
     let one = batch.budget_bytes() / 4;
     let mut peer = peer_with_budget(one);
     let token = peer.subscribe(1);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let frame = peer.session.output().len() / 4;
     for left in (0..4).rev() {
         write(&mut peer, frame);
@@ -109,10 +109,7 @@ fn answers_and_deliveries_keep_their_order_through_both_buffers() {
         bytes.extend_from_slice(&peer.session.output().split_to(take));
         peer.session.on_written(take);
         let size = if round % 3 == 0 { 50_000 } else { 10 };
-        peer.event(Event::Queue(
-            token,
-            QueueEvent::Delivery(deliveries(&[&payload[..size]])),
-        ));
+        peer.queue_event(token, QueueEvent::Delivery(deliveries(&[&payload[..size]])));
         peer.send(&super::raw_frame(0x03, 0, round + 1, &[]));
     }
     bytes.extend_from_slice(&peer.bytes());
@@ -132,10 +129,7 @@ fn an_idle_connection_releases_its_buffers() {
     let token = peer.subscribe(1);
     let payload = vec![b'x'; 900 << 10];
     for _ in 0..3 {
-        peer.event(Event::Queue(
-            token,
-            QueueEvent::Delivery(deliveries(&[&payload])),
-        ));
+        peer.queue_event(token, QueueEvent::Delivery(deliveries(&[&payload])));
         let size = peer.session.output().len();
         bytes::Buf::advance(peer.session.output(), size);
         peer.session.on_written(size);
@@ -164,7 +158,7 @@ fn a_large_body_of_any_protocol_is_not_copied_into_the_connection() {
         };
         let mut peer = Peer::open_with(limits, Capabilities::NONE);
         let token = peer.subscribe(1);
-        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        peer.queue_event(token, QueueEvent::Delivery(batch));
         assert!(peer.session.held_bytes() < 1_000);
         let frames = peer.frames();
         let messages = frames

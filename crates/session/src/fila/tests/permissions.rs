@@ -260,10 +260,10 @@ fn a_batch_is_refused_item_by_item() {
     assert_eq!(refused, [false, true, true, false, true]);
     let stored = PublishResult::Stored(MessageId(1));
     let no = PublishResult::Refused(PublishError::Forbidden);
-    peer.event(Event::Queue(
+    peer.queue_event(
         reply.token,
         QueueEvent::Published(vec![stored, no, no, stored, no]),
-    ));
+    );
     let frame = peer.frame();
     let codes: Vec<u8> = frame.body[4..94].chunks(18).map(|item| item[0]).collect();
     assert_eq!(codes, [0, 0x0B, 0x0B, 0, 0x0B]);
@@ -301,14 +301,14 @@ fn settlements_are_refused_item_by_item() {
             .map(|item| item.settlement == refused)
             .collect();
         assert_eq!(which, [false, true, false]);
-        peer.event(Event::Queue(
+        peer.queue_event(
             reply.token,
             QueueEvent::Settled(vec![
                 Ok(Millis(0)),
                 Err(SettleError::Forbidden),
                 Ok(Millis(0)),
             ]),
-        ));
+        );
         let frame = peer.frame();
         let size = if opcode == 0x1B { 9 } else { 1 };
         let codes: Vec<u8> = frame.body[4..].chunks(size).map(|item| item[0]).collect();

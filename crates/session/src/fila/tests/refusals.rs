@@ -1,6 +1,6 @@
 //! Behaviour when the engine's inbox is full.
 
-use tanda_model::{ConnRequest, Event, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest};
+use tanda_model::{ConnRequest, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
@@ -41,7 +41,7 @@ fn retryable_requests_fail_with_channel_full() {
             peer.request(),
             Request::Sub(_, SubRequest::Subscribe(_))
         ));
-        peer.event(Event::Queue(stale, QueueEvent::Published(vec![])));
+        peer.queue_event(stale, QueueEvent::Published(vec![]));
         assert!(peer.frames().is_empty());
     }
 }
@@ -116,10 +116,7 @@ fn requeues_are_not_lost_to_a_full_inbox() {
     let token = peer.subscribe(1);
     peer.call(1, &CancelConsume {});
     assert_eq!(peer.requests().len(), 1);
-    peer.event(Event::Queue(
-        token,
-        QueueEvent::Delivery(deliveries(&[b"a", b"b"])),
-    ));
+    peer.queue_event(token, QueueEvent::Delivery(deliveries(&[b"a", b"b"])));
     for request in peer.requests() {
         peer.session.on_refused(request);
     }

@@ -6,8 +6,8 @@
 )]
 
 use tanda_model::{
-    ConnRequest, DeliveryBatch, Event, MessageId, Permission, QueueEvent, QueueId, QueueRequest,
-    Request, Settlement, SubRequest,
+    ConnRequest, DeliveryBatch, MessageId, Permission, QueueEvent, QueueId, QueueRequest, Request,
+    Settlement, SubRequest,
 };
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Ping;
@@ -25,10 +25,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     let live = peer.subscribe(7);
     // An unwritten delivery, queued behind a reply.
     peer.call(5, &Ping {});
-    peer.event(Event::Queue(
-        live,
-        QueueEvent::Delivery(deliveries(&[b"never", b"seen"])),
-    ));
+    peer.queue_event(live, QueueEvent::Delivery(deliveries(&[b"never", b"seen"])));
     peer.call(6, &Ping {});
     // A subscription that the engine has not answered.
     let consume = Consume {
@@ -57,13 +54,10 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     assert_eq!(frames[2].error().error_code, ErrorCode::Unauthorized);
     // In-flight deliveries are requeued, as are late ones.
     let late = deliveries(&[b"late"]);
-    peer.event(Event::Queue(live, QueueEvent::Delivery(late.clone())));
+    peer.queue_event(live, QueueEvent::Delivery(late.clone()));
     assert!(peer.frames().is_empty());
     assert_eq!(returned(&peer.requests()), unsent(&late));
-    peer.event(Event::Queue(
-        wanted.token,
-        QueueEvent::Subscribed(1, QueueId(1)),
-    ));
+    peer.queue_event(wanted.token, QueueEvent::Subscribed(1, QueueId(1)));
     peer.refusal(8, ErrorCode::Unauthorized);
 }
 
@@ -73,7 +67,7 @@ fn unsent_deliveries_do_not_outlast_the_lease_of_their_node() {
     for (start_ms, end_ms, is_sent) in [(0, 9, true), (0, 3, false), (4, 9, false)] {
         let mut peer = open_as("worker", &worker().0.table());
         let (live, batch) = (peer.subscribe(7), deliveries(&[b"a", b"b"]));
-        peer.event(Event::Queue(live, QueueEvent::Delivery(batch.clone())));
+        peer.queue_event(live, QueueEvent::Delivery(batch.clone()));
         let (now, mut guard) = (peer.now, crate::LeaseGuard::default());
         assert!(guard.check(now, &(now..now.after_ms(3)), &mut peer.session));
         let lease = now.after_ms(start_ms)..now.after_ms(end_ms);
@@ -99,14 +93,14 @@ fn revoking_a_permission_withdraws_its_deliveries() {
     };
     // The first delivery is partly written, so it must be completed.
     let begun = of("q", b"begun");
-    peer.event(Event::Queue(lost, QueueEvent::Delivery(begun)));
+    peer.queue_event(lost, QueueEvent::Delivery(begun));
     let head = peer.session.output().split_to(9);
     peer.session.on_written(head.len());
     let gone = [of("q", b"one"), of("q", b"two")];
     let stays = of("q2", b"stays");
     for (token, batch) in [(lost, &gone[0]), (kept, &stays), (lost, &gone[1])] {
         let batch = batch.clone();
-        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        peer.queue_event(token, QueueEvent::Delivery(batch));
     }
     peer.call(5, &Ping {});
     peer.requests();

@@ -1,7 +1,7 @@
 //! `Consume`, deliveries, and how subscriptions end.
 
 use tanda_model::{
-    ConnRequest, Event, KeyKind, MissingThrottleKey, QueueEvent, QueueId, QueueRequest, Request,
+    ConnRequest, KeyKind, MissingThrottleKey, QueueEvent, QueueId, QueueRequest, Request,
     SettleQueue, Settlement, SubRequest, SubscribeError, SubscriptionEnd, ThrottleSpec,
 };
 use tanda_wire::fila::consume::{
@@ -33,10 +33,7 @@ fn credit_0_is_unlimited_and_the_consumer_is_named() {
         panic!("no Subscribe")
     };
     assert_eq!(spec.credit, None);
-    peer.event(Event::Queue(
-        sub.token,
-        QueueEvent::Subscribed(12, QueueId(1)),
-    ));
+    peer.queue_event(sub.token, QueueEvent::Subscribed(12, QueueId(1)));
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, CONSUME);
     assert_eq!(frame.decode::<ConsumeOk<'_>>().consumer_id, "c12");
@@ -62,7 +59,7 @@ fn each_refusal_has_its_code() {
         let mut peer = Peer::open();
         peer.call(CONSUME, &consume());
         let token = token(&peer.request());
-        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
+        peer.queue_event(token, QueueEvent::SubscribeFailed(error));
         peer.refusal(CONSUME, code);
         // The ID is free again.
         peer.call(CONSUME, &consume());
@@ -143,7 +140,7 @@ fn a_refused_throttle_fails_the_consume() {
         let mut peer = Peer::open();
         peer.call(CONSUME, &with(&declaration()));
         let token = token(&peer.request());
-        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
+        peer.queue_event(token, QueueEvent::SubscribeFailed(error));
         let text = peer.refusal(CONSUME, code);
         assert!(text.contains("api"), "{text}");
     }
@@ -181,10 +178,7 @@ fn a_throttle_with_unknown_enum_values_is_invalid() {
 fn a_delivery_carries_all_its_metadata() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
-    peer.event(Event::Queue(
-        token,
-        QueueEvent::Delivery(deliveries(&[b"one", b"two"])),
-    ));
+    peer.queue_event(token, QueueEvent::Delivery(deliveries(&[b"one", b"two"])));
     let frame = peer.frame();
     assert_eq!(frame.header, FrameHeader::new(Opcode::Delivery, CONSUME));
     let items: Vec<_> = DeliveryBatch::decode_header(&frame.body)
@@ -230,7 +224,7 @@ fn properties_of_other_protocols_are_delivered_as_headers() {
     item.start = 0;
     item.len = u32::try_from(of_amqp.len()).unwrap();
     batch.chunks.push(bytes::Bytes::from_static(of_amqp));
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let frame = peer.frame();
     let items = DeliveryBatch::decode_header(&frame.body).unwrap();
     let items: Vec<_> = items.map(Result::unwrap).collect();
@@ -248,7 +242,7 @@ fn a_large_batch_goes_in_several_frames() {
     let token = peer.subscribe(CONSUME);
     let payload = vec![b'x'; 300 << 10];
     let batch = deliveries(&[&payload[..]; 8]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let frames = peer.frames();
     assert_eq!(frames.len(), 3);
     let mut ids = Vec::new();
@@ -271,7 +265,7 @@ fn a_message_larger_than_a_frame_uses_continuation_frames() {
     let token = peer.subscribe(CONSUME);
     let large = vec![b'x'; 10_000];
     let batch = deliveries(&[b"small", &large, b"small", b"small"]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let counts: Vec<_> = peer
         .frames()
         .iter()
@@ -301,7 +295,7 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     batch.items[0].deliveries = 2;
     batch.items[0].redrives = 1;
     let budget = batch.budget_bytes();
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.frames().is_empty());
     let requests = peer.requests();
     let [
@@ -320,15 +314,12 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     assert_eq!(batch.items[0].settlement, unsent);
     assert_eq!(batch.items[0].queue, SettleQueue::Id(QueueId(9)));
     assert_eq!(batch.items[0].id, id(1_500, 1));
-    peer.event(Event::Queue(
+    peer.queue_event(
         reply.token,
         QueueEvent::Settled(vec![Ok(tanda_model::Millis(0))]),
-    ));
+    );
     assert!(peer.frames().is_empty());
-    peer.event(Event::Queue(
-        again,
-        QueueEvent::Delivery(deliveries(&[b"new"])),
-    ));
+    peer.queue_event(again, QueueEvent::Delivery(deliveries(&[b"new"])));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::Delivery, CONSUME)
@@ -344,7 +335,7 @@ fn messages_near_lease_expiry_are_not_requeued() {
     peer.pass_ms(29_000);
     peer.frames();
     let batch = deliveries(&[b"late"]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.frames().is_empty());
     peer.pass_ms(20);
     let requests = peer.requests();
@@ -374,18 +365,12 @@ fn a_consume_cancelled_before_its_answer_still_gets_it() {
         panic!("{requests:?}")
     };
     assert_eq!(sub, ended);
-    peer.event(Event::Queue(
-        sub.token,
-        QueueEvent::Subscribed(1, QueueId(1)),
-    ));
+    peer.queue_event(sub.token, QueueEvent::Subscribed(1, QueueId(1)));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::ConsumeOk, CONSUME)
     );
-    peer.event(Event::Queue(
-        sub.token,
-        QueueEvent::Delivery(deliveries(&[b"late"])),
-    ));
+    peer.queue_event(sub.token, QueueEvent::Delivery(deliveries(&[b"late"])));
     assert!(peer.frames().is_empty());
 }
 
@@ -394,11 +379,11 @@ fn a_deleted_queue_ends_its_subscriptions() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
+    peer.queue_event(token, QueueEvent::SubscriptionEnded(reason));
     peer.refusal(CONSUME, ErrorCode::QueueNotFound);
     peer.call(CONSUME, &CancelConsume {});
     assert!(peer.requests().is_empty());
-    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
+    peer.queue_event(token, QueueEvent::SubscriptionEnded(reason));
     assert!(peer.frames().is_empty());
 }
 

@@ -87,7 +87,7 @@ fn a_delivery_carries_all_published_fields() {
     ]);
     let content = envelope("ex", "k", &kept(true, &props, &headers), b"body");
     let batch = deliveries_of(1, Form::Fire, &[content]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let line = "deliver sub=1 tag=1 exchange=ex key=k \
                 props={content_type=text/plain expiration=60000 priority=3} \
                 headers={nil=nil big=18446744073709551615 ext=ext(5 x)} | body";
@@ -104,7 +104,7 @@ fn tags_are_unique_and_increase_from_1_on_the_connection() {
     });
     for token in [first, second, first] {
         let batch = deliveries(1, 1);
-        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        peer.queue_event(token, QueueEvent::Delivery(batch));
     }
     let token = getting(&mut peer, &GET);
     let result = Ok(Got {
@@ -127,7 +127,7 @@ fn a_repeated_delivery_is_marked_redelivered() {
     let token = peer.subscribe_q();
     let mut batch = deliveries(1, 1);
     batch.items[0].deliveries = 2;
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch.clone())));
+    peer.queue_event(token, QueueEvent::Delivery(batch.clone()));
     let line = "deliver sub=1 tag=1 redelivered=true exchange=ex key=key | body";
     assert_eq!(peer.lines(), [line]);
     let token = getting(&mut peer, &GET);
@@ -227,7 +227,7 @@ fn an_oversized_message_is_skipped_and_left_for_other_consumers() {
         let mut peer = small_frames();
         let token = peer.subscribe_q();
         let batch = large(form);
-        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        peer.queue_event(token, QueueEvent::Delivery(batch));
         let lines = peer.lines();
         assert_eq!(lines.len(), 2, "{lines:?}");
         assert_eq!(lines[0], "deliver sub=1 tag=1 exchange=ex key=key | small");
@@ -258,7 +258,7 @@ fn a_message_with_oversized_headers_is_not_delivered() {
     let mut peer = small_frames();
     let token = peer.subscribe_q();
     let batch = deliveries_of(1, Form::Fila, &[content]);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines(), [""; 0]);
     let requests = peer.requests();
     let Some(Request::Queue(_, QueueRequest::Settle(batch))) = requests.first() else {
@@ -310,7 +310,7 @@ fn a_no_ack_delivery_already_removed_from_its_queue_is_sent() {
         ..to_q(1)
     });
     let batch = large(Form::Fire);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines().len(), 3);
     assert_eq!(peer.requests().len(), 0);
 }
@@ -326,7 +326,7 @@ fn a_possibly_oversized_no_ack_delivery_is_settled_by_the_session() {
     for item in &mut batch.items {
         item.is_leased = true;
     }
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines().len(), 2);
     let requests = peer.requests();
     let [
@@ -351,7 +351,7 @@ fn a_written_delivery_is_reported_to_the_engine() {
     let token = peer.subscribe_q();
     let batch = deliveries(1, 3);
     let budget = batch.budget_bytes();
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     peer.bytes();
     peer.pass_ms(20);
     let request = peer.session.next_request();
@@ -399,7 +399,7 @@ fn keys_of_stored_headers_are_delivered_as_strings() {
     assert!(peer.bytes().ends_with(strings));
     let token = peer.subscribe_q();
     let batch = deliveries_of(2, Form::Fire, &content);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.bytes().ends_with(strings));
 }
 
@@ -410,7 +410,7 @@ fn a_large_body_is_not_copied_into_the_connection() {
     let body = crate::test_replies::large_body();
     let contents = [&body[..], b"next"].map(|it| envelope("", "q", &[0, 0], it));
     let batch = deliveries_of(1, Form::Amqp, &contents);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert!(peer.session.held_bytes() < 1_000);
     let bytes = peer.bytes();
     let first_end = 4 + u32::from_be_bytes(*bytes.first_chunk().unwrap()) as usize;

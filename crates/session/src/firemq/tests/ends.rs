@@ -69,7 +69,7 @@ fn earlier_requests_are_answered_before_close() {
     let (purge, token) = (reply.token, sub.token);
     peer.admin(purge, AdminReply::QueuePurged(Ok(4)));
     assert_eq!(peer.lines(), ["ok rid=1 messages=4"]);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     assert_eq!(peer.lines(), ["ok rid=77", "close code=200"]);
     assert!(peer.session.is_closing());
 }
@@ -164,7 +164,7 @@ fn a_server_that_shuts_down_sends_close_320_and_waits_for_the_answer() {
     // No more input is processed and no more output is sent.
     peer.send(&message(1, "q", b"late"));
     let batch = deliveries(1, 1);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.bytes(), b"");
     let request = peer.request();
     let stops = matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));

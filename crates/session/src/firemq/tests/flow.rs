@@ -1,13 +1,12 @@
 //! `flow` during resource alarms.
 
-use std::sync::Arc;
 use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::session::Close;
 
 use super::{FireConfig, Peer, WELCOME, frame, hello, message, stored};
 use crate::Session;
-use crate::login::Unrestricted;
+use crate::test_peer::guest;
 
 #[test]
 fn an_alarm_and_its_end_are_each_announced_once() {
@@ -28,8 +27,7 @@ fn a_client_connecting_during_an_alarm_is_paused_after_welcome() {
     let mut peer = Peer::greeted(FireConfig::default(), &hello());
     peer.session.on_alarm(peer.now, Some("disk"));
     assert_eq!(peer.bytes(), b"");
-    let identity = Arc::new(Unrestricted::new("guest"));
-    peer.session.on_login(peer.now, Ok(identity));
+    peer.session.on_login(peer.now, Ok(guest()));
     peer.enter();
     assert_eq!(peer.lines(), [WELCOME, "flow pause=true"]);
 }
@@ -90,7 +88,7 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let (token, _) = peer.published();
     peer.session.on_alarm(peer.now, Some("file descriptors"));
     let results = vec![PublishResult::Refused(PublishError::Storage)];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let nack = "confirm seq=1 nack=true code=506 msg=the broker is low on file descriptors";
     assert_eq!(peer.lines(), ["flow pause=true", nack]);
 }

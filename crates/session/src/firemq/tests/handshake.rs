@@ -11,7 +11,8 @@ use super::{
     message, raw_frame, to_q, topology_error,
 };
 use crate::Session;
-use crate::login::{LoginError, Permission, Proof, Unrestricted};
+use crate::login::{LoginError, Permission, Proof};
+use crate::test_peer::guest;
 use std::sync::Arc;
 
 /// Expects this fatal error.
@@ -40,8 +41,7 @@ fn a_client_sends_fmq1_and_hello_and_is_welcomed() {
     };
     assert_eq!((user.as_str(), password.reveal()), ("guest", &b"guest"[..]));
     assert_eq!(peer.bytes(), b"");
-    let identity = Arc::new(Unrestricted::new("guest"));
-    peer.session.on_login(peer.now, Ok(identity));
+    peer.session.on_login(peer.now, Ok(guest()));
     let requests = peer.requests();
     let [
         Request::Conn(CONN, ConnRequest::Connect(_)),
@@ -72,8 +72,7 @@ fn frames_pipelined_after_hello_wait_for_welcome() {
     peer.send(&[&b"FMQ1"[..], &frame(&hello()), &message(1, "q", b"x")].concat());
     assert!(!peer.session.wants_input());
     assert!(peer.session.take_login().is_some());
-    let identity = Arc::new(Unrestricted::new("guest"));
-    peer.session.on_login(peer.now, Ok(identity));
+    peer.session.on_login(peer.now, Ok(guest()));
     peer.enter();
     assert_eq!(peer.lines(), [WELCOME]);
     let (_, batch) = peer.published();
@@ -200,8 +199,7 @@ fn an_empty_vhost_means_the_default_one_and_others_are_looked_for() {
             vhost: said,
             ..hello()
         });
-        let identity = Arc::new(Unrestricted::new("guest"));
-        peer.session.on_login(peer.now, Ok(identity));
+        peer.session.on_login(peer.now, Ok(guest()));
         let requests = peer.requests();
         let [_, Request::Admin { request, .. }] = &requests[..] else {
             panic!("{requests:?}")
@@ -342,8 +340,7 @@ fn the_heartbeat_is_the_smaller_one_and_0_turns_it_off() {
             ..hello()
         };
         let mut peer = Peer::greeted(config, &hello);
-        let identity = Arc::new(Unrestricted::new("guest"));
-        peer.session.on_login(peer.now, Ok(identity));
+        peer.session.on_login(peer.now, Ok(guest()));
         peer.enter();
         let lines = peer.lines();
         let shown = format!(" heartbeat={agreed} ");

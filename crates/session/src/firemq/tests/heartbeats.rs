@@ -4,8 +4,7 @@ use tanda_wire::firemq::session::{Hello, Ping, Pong};
 
 use super::{FireConfig, Peer, hello, message};
 use crate::Session;
-use crate::login::Unrestricted;
-use std::sync::Arc;
+use crate::test_peer::guest;
 
 #[test]
 fn a_ping_is_answered_with_pong() {
@@ -62,8 +61,7 @@ fn without_an_interval_there_are_no_pings_and_no_timeout() {
         heartbeat: 0,
         ..hello()
     };
-    let identity = Arc::new(Unrestricted::new("guest"));
-    let mut peer = Peer::open_as(FireConfig::default(), &hello, identity);
+    let mut peer = Peer::open_as(FireConfig::default(), &hello, guest());
     peer.pass_ms(1 << 40);
     assert_eq!(peer.bytes(), b"");
     assert!(!peer.session.is_closing());

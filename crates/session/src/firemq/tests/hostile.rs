@@ -1,11 +1,6 @@
 //! No input panics a session, and fragmentation has no effect.
 
-use std::sync::Arc;
-
-use tanda_model::{
-    AdminReply, Event, Form, Got, PublishResult, QueueEvent, QueueId, QueueRequest, Request,
-    SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
-};
+use tanda_model::DeliveryBatch;
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::session::{Close, Ping};
@@ -15,13 +10,12 @@ use tanda_wire::firemq::topology::{
 use tanda_wire::firemq::{Op, RawMap, Value};
 
 use super::{
-    FireConfig, Peer, VHOST, deliveries, deliveries_of, frame, frame_with, hello, map, message,
-    publish, raw_frame, to_q, topology_error,
+    FireConfig, Peer, deliveries, frame, frame_with, hello, map, message, publish, raw_frame, to_q,
 };
 use crate::Session;
-use crate::login::{Identity, LoginError, Unrestricted};
+use crate::firemq::Fire;
+use crate::test_fuzz::{self, Fuzzed};
 use crate::test_random::Random;
-use crate::test_replies::{any_results, plain_reply, token_of};
 
 /// Messages, settlements and subscriptions.
 fn messages() -> Vec<Vec<u8>> {
@@ -138,69 +132,8 @@ fn frames() -> Vec<Vec<u8>> {
     frames
 }
 
-/// The immediate reply of an engine on which everything succeeds.
-fn plain_answer(request: &Request) -> Vec<Event> {
-    match request {
-        Request::Queue(reply, QueueRequest::Publish(batch)) => vec![Event::Queue(
-            reply.token,
-            QueueEvent::Published(vec![PublishResult::Unroutable; batch.items.len()]),
-        )],
-        Request::Queue(reply, QueueRequest::Settle(_)) => {
-            vec![Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))]
-        }
-        Request::Sub(sub, SubRequest::Subscribe(_)) => vec![
-            Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1))),
-            Event::Queue(sub.token, QueueEvent::Delivery(deliveries(1, 2))),
-        ],
-        Request::Admin { reply, request } => vec![Event::Admin {
-            token: reply.token,
-            reply: Box::new(plain_reply(request)),
-        }],
-        Request::Queue(reply, QueueRequest::Get(_)) => vec![Event::Queue(
-            reply.token,
-            QueueEvent::Got(Ok(Got {
-                batch: Some(deliveries(5, 1)),
-                remaining: 1,
-            })),
-        )],
-        Request::Conn(..)
-        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
-        | Request::Queue(_, QueueRequest::Transaction(..))
-        | Request::Kv(..)
-        | Request::Watch(..)
-        | Request::ScriptDone { .. } => Vec::new(),
-    }
-}
-
-fn guest() -> Arc<dyn Identity> {
-    Arc::new(Unrestricted::new("guest"))
-}
-
-/// A session's complete output when the engine replies immediately.
 fn transcript(chunks: &[&[u8]]) -> Vec<u8> {
-    let mut peer = Peer::accepted(FireConfig::default());
-    let mut said = Vec::new();
-    for chunk in chunks {
-        peer.send(chunk);
-        loop {
-            if peer.session.take_login().is_some() {
-                peer.session.on_login(peer.now, Ok(guest()));
-                peer.send(b"");
-            }
-            let requests = peer.requests();
-            if requests.is_empty() {
-                break;
-            }
-            for request in requests {
-                for event in plain_answer(&request) {
-                    peer.event(event);
-                }
-            }
-        }
-        said.extend_from_slice(&peer.bytes());
-    }
-    assert!(peer.session.is_closing());
-    said
+    test_fuzz::transcript(Peer::accepted(FireConfig::default()), chunks).1
 }
 
 /// Sorted lines, because the engine decides when confirms and deliveries arrive.
@@ -243,59 +176,6 @@ fn a_conversation_frame_by_frame_has_no_error_but_the_unknown_op() {
     assert_eq!(said.last().map(String::as_str), Some("close code=200"));
 }
 
-/// A random event for any token. The session must tolerate unexpected ones.
-fn any_event(random: &mut Random, token: u32) -> Event {
-    let error = || topology_error(TopologyCode::NotFound, "why");
-    let reply = |reply| Event::Admin {
-        token,
-        reply: Box::new(reply),
-    };
-    match random.below(14) {
-        0 => Event::Queue(token, QueueEvent::Published(any_results(random))),
-        1 => Event::Queue(token, QueueEvent::Settled(vec![])),
-        2 => Event::Queue(token, QueueEvent::Subscribed(1, QueueId(1))),
-        3 => Event::Queue(
-            token,
-            QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
-        ),
-        4 => Event::Queue(token, QueueEvent::Delivery(deliveries(1, 3))),
-        5 => {
-            let len = random.below(40);
-            let content = random.bytes(len);
-            let form = [Form::Fila, Form::Amqp, Form::Fire][random.below(3)];
-            Event::Queue(
-                token,
-                QueueEvent::Delivery(deliveries_of(1, form, &[content, vec![0; 3_000]])),
-            )
-        }
-        6 => Event::Queue(
-            token,
-            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
-        ),
-        7 => Event::Queue(
-            token,
-            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms: 5 }),
-        ),
-        8 => Event::Queue(token, QueueEvent::Committed(any_results(random), vec![])),
-        9 => Event::Queue(
-            token,
-            QueueEvent::Got(Ok(Got {
-                batch: Some(deliveries(1, 1)),
-                remaining: 1,
-            })),
-        ),
-        10 => reply(AdminReply::Vhost(Ok(VHOST))),
-        11 => reply(AdminReply::QueueDeclared(error())),
-        12 => reply(AdminReply::Bound(Ok(()))),
-        _ if random.below(4) == 0 => Event::StorageFailed { token },
-        _ if random.below(2) == 0 => Event::Unavailable {
-            token,
-            outcome: tanda_model::Outcome::Unknown,
-        },
-        _ => reply(AdminReply::QueuePurged(Ok(1))),
-    }
-}
-
 const LIMITS: fn() -> FireConfig = || FireConfig {
     max_frame: 2_500,
     max_message_bytes: 2_000,
@@ -308,116 +188,21 @@ const LIMITS: fn() -> FireConfig = || FireConfig {
     ..FireConfig::default()
 };
 
-/// Applies a random input other than bytes or an event.
-fn disturb(random: &mut Random, peer: &mut Peer) {
-    match random.below(8) {
-        0 => {
-            let ms = random.below(40_000) as u64;
-            peer.pass_ms(ms);
-        }
-        1 => {
-            let len = peer.session.output().len();
-            let take = random.below(len + 1);
-            bytes::Buf::advance(peer.session.output(), take);
-            peer.session.on_written(take);
-        }
-        2 => {
-            let reason = [None, Some("memory")][random.below(2)];
-            peer.session.on_alarm(peer.now, reason);
-        }
-        3 if random.below(20) == 0 => peer.session.close(),
-        4 if random.below(20) == 0 => peer.session.begin_shutdown(peer.now),
-        5 if random.below(20) == 0 => peer.session.on_end(peer.now),
-        6 if random.below(20) == 0 => peer.session.on_overload(peer.now),
-        _ => drop(peer.session.output().split()),
+impl Fuzzed for Fire {
+    fn deliveries(first: u64, count: u64) -> DeliveryBatch {
+        deliveries(first, count)
     }
-}
 
-fn let_in(random: &mut Random, peer: &mut Peer) {
-    if peer.session.take_login().is_some() {
-        let answer = if random.below(20) == 0 {
-            Err(LoginError::Refused)
-        } else {
-            Ok(guest())
-        };
-        peer.session.on_login(peer.now, answer);
+    fn mutate(random: &mut Random, frame: &mut Vec<u8>) {
+        test_fuzz::change_bytes(random, frame, |at| at < 4 || (5..9).contains(&at));
     }
-}
-
-/// Runs a session with random bytes, events, rejections and clock changes.
-fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
-    let mut random = Random::new(seed);
-    let mut peer = Peer::accepted(LIMITS());
-    if random.below(8) > 0 {
-        peer.send(b"FMQ1");
-        peer.say(&hello());
-    }
-    let mut tokens = vec![0];
-    for _ in 0..80 {
-        match random.below(10) {
-            0 if random.below(20) == 0 => {
-                let len = random.below(40);
-                let bytes = random.bytes(len);
-                peer.send(&bytes);
-            }
-            0..=5 => {
-                let bytes = mutated(&mut random, frames);
-                peer.send(&bytes);
-            }
-            6 => {
-                let token = match random.below(4) {
-                    0 => u32::try_from(random.below(1 << 20)).unwrap(),
-                    _ => tokens[random.below(tokens.len())],
-                };
-                let event = any_event(&mut random, token);
-                peer.event(event);
-            }
-            _ => disturb(&mut random, &mut peer),
-        }
-        let_in(&mut random, &mut peer);
-        while let Some(request) = peer.session.next_request() {
-            if random.below(12) == 0 {
-                peer.session.on_refused(request);
-                continue;
-            }
-            tokens.extend(token_of(&request));
-            if random.below(3) > 0 {
-                for event in plain_answer(&request) {
-                    peer.event(event);
-                }
-            }
-        }
-        peer.session.assert_invariants();
-    }
-    peer.session.close();
-    peer.session.assert_invariants();
-}
-
-/// A frame of the conversation with some bytes changed, its length usually kept right.
-fn mutated(random: &mut Random, frames: &[Vec<u8>]) -> Vec<u8> {
-    let mut frame = frames[random.below(frames.len())].clone();
-    if random.below(3) > 0 {
-        return frame;
-    }
-    for _ in 0..random.below(3) {
-        let at = random.below(frame.len());
-        let is_length = at < 4 || (5..9).contains(&at);
-        if !is_length || random.below(20) == 0 {
-            frame[at] = if random.below(2) == 0 {
-                random.byte()
-            } else {
-                frame[at].wrapping_add(1)
-            };
-        }
-    }
-    frame
 }
 
 #[test]
 fn no_bytes_and_no_events_make_a_session_panic() {
-    let frames = frames();
+    let (greeting, frames) = (conversation()[..2].concat(), frames());
     for seed in 0..4_000 {
-        fuzz_session(seed, &frames);
+        test_fuzz::fuzz(seed, Peer::accepted(LIMITS()), &greeting, &frames);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Test harness: one session between a scripted peer and a scripted engine.
+//! Frames and connections for the [test harness](crate::test_peer).
 //!
 //! Output is rendered field by field as encoded, so that omitted fields are visible.
 
@@ -19,10 +19,9 @@ mod unavailable;
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Form, Millis,
-    PublishBatch, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SubRequest,
+    AdminRequest, ConnRequest, DeliveryBatch, Form, QueueEvent, QueueId, QueueRequest, Request,
+    SettleBatch, SubRequest,
 };
 use tanda_wire::firemq::consume::Subscribe;
 use tanda_wire::firemq::frame::{Framing, Split, split_frame, write_head};
@@ -34,12 +33,11 @@ use tanda_wire::mapping::FireMessage;
 
 use super::{FireConfig, FireSession};
 use crate::Session;
-use crate::login::{Identity, Unrestricted};
+use crate::login::Identity;
+use crate::test_peer::{CONN, guest};
 use crate::test_replies::{
     START, VHOST, declared, deliveries_of, envelope, id, stored, topology_error,
 };
-
-const CONN: ConnId = ConnId(9);
 
 /// The expected `welcome`.
 const WELCOME: &str = concat!(
@@ -49,11 +47,7 @@ const WELCOME: &str = concat!(
     "caps=[confirms credit mandatory exchange-bindings dead-letter ttl]"
 );
 
-struct Peer {
-    session: FireSession,
-    input: BytesMut,
-    now: Millis,
-}
+type Peer = crate::test_peer::Peer<super::Fire>;
 
 fn frame_with<'a>(header: &impl Header<'a>, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
@@ -169,14 +163,6 @@ impl Peer {
         Self::of(FireSession::new(CONN, Arc::new(config), true, None, START))
     }
 
-    fn of(session: FireSession) -> Self {
-        Self {
-            session,
-            input: BytesMut::new(),
-            now: START,
-        }
-    }
-
     /// A connection that has sent its `hello`.
     fn greeted(config: FireConfig, hello: &Hello<'_>) -> Self {
         let mut peer = Self::accepted(config);
@@ -195,86 +181,16 @@ impl Peer {
         peer
     }
 
-    /// Completes the virtual host lookup.
-    fn enter(&mut self) {
-        let requests = self.requests();
-        let [
-            Request::Conn(CONN, ConnRequest::Connect(_)),
-            Request::Admin { reply, .. },
-        ] = &requests[..]
-        else {
-            panic!("{requests:?}")
-        };
-        self.admin(reply.token, AdminReply::Vhost(Ok(VHOST)));
-    }
-
     fn open_with(config: FireConfig) -> Self {
-        let identity = Arc::new(Unrestricted::new("guest"));
-        Self::open_as(config, &hello(), identity)
+        Self::open_as(config, &hello(), guest())
     }
 
     fn open() -> Self {
         Self::open_with(FireConfig::default())
     }
 
-    fn send(&mut self, bytes: &[u8]) {
-        self.input.extend_from_slice(bytes);
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
     fn say<'a>(&mut self, header: &impl Header<'a>) {
         self.send(&frame(header));
-    }
-
-    fn event(&mut self, event: Event) {
-        self.session.on_event(self.now, event);
-        self.session.assert_invariants();
-        self.session.on_bytes(self.now, &mut self.input);
-        self.session.assert_invariants();
-    }
-
-    fn admin(&mut self, token: u32, reply: AdminReply) {
-        let reply = Box::new(reply);
-        self.event(Event::Admin { token, reply });
-    }
-
-    fn pass_ms(&mut self, ms: u64) {
-        self.now = self.now.after_ms(ms);
-        self.session.on_timer(self.now);
-        self.session.assert_invariants();
-    }
-
-    /// All requests except drain reports.
-    fn requests(&mut self) -> Vec<Request> {
-        let requests = std::iter::from_fn(|| self.session.next_request());
-        let is_news =
-            |request: &Request| !matches!(request, Request::Conn(_, ConnRequest::Drained(_)));
-        requests.filter(is_news).collect()
-    }
-
-    fn request(&mut self) -> Request {
-        let mut requests = self.requests();
-        assert_eq!(requests.len(), 1, "{requests:?}");
-        requests.remove(0)
-    }
-
-    /// Takes the only request, which must be an admin request.
-    fn asked(&mut self) -> (u32, AdminRequest) {
-        let request = self.request();
-        let Request::Admin { reply, request } = request else {
-            panic!("{request:?}")
-        };
-        (reply.token, request)
-    }
-
-    /// Takes the only request, which must be a publish.
-    fn published(&mut self) -> (u32, PublishBatch) {
-        let request = self.request();
-        let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
-            panic!("{request:?}")
-        };
-        (reply.token, batch)
     }
 
     /// Takes the only settlement request, ignoring credit updates.
@@ -287,20 +203,6 @@ impl Peer {
         (reply.token, batch.clone())
     }
 
-    /// Drains the output.
-    fn bytes(&mut self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        loop {
-            let part = self.session.output().split();
-            if part.is_empty() {
-                return bytes;
-            }
-            self.session.on_written(part.len());
-            self.session.assert_invariants();
-            bytes.extend_from_slice(&part);
-        }
-    }
-
     /// Drains the output as one line per frame.
     fn lines(&mut self) -> Vec<String> {
         shown(&self.bytes())
@@ -310,7 +212,7 @@ impl Peer {
     fn subscribe(&mut self, subscribe: &Subscribe<'_>) -> u32 {
         self.say(subscribe);
         let token = self.subscribing();
-        self.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+        self.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
         assert_eq!(self.lines(), [format!("ok rid={}", subscribe.rid)]);
         token
     }
@@ -333,7 +235,7 @@ impl Peer {
     /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
-        self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+        self.queue_event(token, QueueEvent::Delivery(batch));
         self.bytes();
     }
 }

@@ -51,7 +51,7 @@ fn a_reply_waits_only_for_publishes_without_confirms() {
     let (token, _) = peer.published();
     assert!(peer.bytes().is_empty() && !peer.session.wants_input());
     let refused = PublishResult::Refused(PublishError::ExchangeNotFound);
-    peer.event(Event::Queue(token, QueueEvent::Published(vec![refused])));
+    peer.queue_event(token, QueueEvent::Published(vec![refused]));
     assert_eq!(
         peer.lines(),
         ["error code=404 msg=no exchange '' in vhost '/'", "pong"]
@@ -325,7 +325,7 @@ fn a_nack_is_sent_before_any_upto_that_covers_it() {
     let full = PublishResult::Refused(PublishError::QueueFull);
     let taken = PublishResult::Stored(id(1));
     let results = vec![taken, full, PublishResult::Duplicate(id(1)), full];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let msg = "msg=a queue that should receive the message is full";
     let lines = [
         format!("confirm seq=2 nack=true code=406 {msg}"),
@@ -475,7 +475,7 @@ fn an_unroutable_mandatory_message_is_returned_before_its_confirm() {
     let (token, _) = peer.published();
     // An unroutable message that is not mandatory is dropped and confirmed.
     let results = vec![PublishResult::Unroutable; 3];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let returned = "return seq=2 code=312 msg=no route exchange=ex key=nowhere \
                     props={content_type=text/plain} headers={h=1} | back";
     assert_eq!(peer.lines(), [returned, "confirm upto=3"]);
@@ -491,7 +491,7 @@ fn a_return_needs_no_confirm() {
     peer.send(&frame_with(&publish, b"back"));
     let (token, _) = peer.published();
     let results = vec![PublishResult::Unroutable];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let line = "return code=312 msg=no route key=nowhere | back";
     assert_eq!(peer.lines(), [line]);
 }
@@ -510,7 +510,7 @@ fn returns_carry_the_seq_of_their_publishes() {
     let (token, _) = peer.published();
     let (lost, taken) = (PublishResult::Unroutable, PublishResult::Stored(id(1)));
     let results = vec![lost, taken, lost];
-    peer.event(Event::Queue(token, QueueEvent::Published(results)));
+    peer.queue_event(token, QueueEvent::Published(results));
     let lines = [
         "return seq=1 code=312 msg=no route key=k",
         "return seq=3 code=312 msg=no route key=k",

@@ -1,6 +1,6 @@
 //! `ack` and `nack`.
 
-use tanda_model::{Event, QueueEvent, QueueId, SettleQueue, Settlement};
+use tanda_model::{QueueEvent, QueueId, SettleQueue, Settlement};
 use tanda_wire::firemq::consume::{Ack, Nack, Subscribe};
 
 use super::{Peer, deliveries, id, to_q};
@@ -40,7 +40,7 @@ fn an_ack_settles_one_and_has_no_reply() {
     peer.say(&ack(3, false));
     assert_eq!(settled(&mut peer), [(3, Settlement::Ack)]);
     assert_eq!(peer.bytes(), b"");
-    peer.event(Event::Queue(0, QueueEvent::Settled(Vec::new())));
+    peer.queue_event(0, QueueEvent::Settled(Vec::new()));
     assert_eq!(peer.bytes(), b"");
 }
 
@@ -123,7 +123,7 @@ fn a_delivery_without_ack_cannot_be_settled() {
         ..to_q(1)
     });
     let batch = deliveries(1, 3);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     peer.bytes();
     peer.say(&ack(3, false));
     assert_eq!(peer.lines(), UNKNOWN);

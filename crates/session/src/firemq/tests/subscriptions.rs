@@ -1,7 +1,7 @@
 //! `subscribe`, `unsubscribe`, `credit`, `cancelled`.
 
 use tanda_model::{
-    AdminRequest, ConnRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent, QueueId,
+    AdminRequest, ConnRequest, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent, QueueId,
     QueueRequest, Request, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
 use tanda_wire::firemq::consume::{Ack, Credit, Subscribe, Unsubscribe};
@@ -146,7 +146,7 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
         panic!("{requests:?}")
     };
     let token = sub.token;
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     peer.deliver(token, 3);
     peer.say(&Ack {
         tag: 3,
@@ -176,7 +176,7 @@ fn a_sub_is_unique_on_the_connection() {
     let line = "error rid=77 code=530 msg=subscription 1 is in use";
     assert_eq!(peer.lines(), [line]);
     let token = peer.subscribing();
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     assert_eq!(peer.lines(), ["ok rid=77"]);
     peer.say(&to_q(1));
     assert_eq!(peer.lines(), [line]);
@@ -224,7 +224,7 @@ fn a_refused_subscription_says_why_and_leaves_no_trace() {
         let mut peer = Peer::open();
         peer.say(&to_q(1));
         let token = peer.subscribing();
-        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
+        peer.queue_event(token, QueueEvent::SubscribeFailed(error));
         assert_eq!(peer.lines(), [format!("error rid=77 {line}")]);
         peer.subscribe_q();
     }
@@ -306,7 +306,7 @@ fn unsubscribe_replies_after_the_last_delivery_and_keeps_unacked() {
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
     let batch = deliveries(1, 1);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     let line = "deliver sub=1 tag=1 exchange=ex key=key | body";
     assert_eq!(peer.lines(), [line]);
     peer.admin(wait, declared("q", 0, 0));
@@ -327,7 +327,7 @@ fn a_delivery_after_unsubscribe_is_requeued() {
     peer.admin(wait, declared("q", 0, 0));
     peer.lines();
     let batch = deliveries(1, 2);
-    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
+    peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items.len(), 2);
@@ -367,14 +367,14 @@ fn unsubscribing_before_the_answer_gets_both_answers() {
     peer.say(&to_q(1));
     let token = peer.subscribing();
     let wait = unsubscribing(&mut peer, token);
-    peer.event(Event::Queue(token, QueueEvent::Subscribed(5, QueueId(1))));
+    peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=77", "ok rid=5"]);
     peer.say(&to_q(1));
     let token = peer.subscribing();
     let wait = unsubscribing(&mut peer, token);
     let error = SubscribeError::QueueNotFound;
-    peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
+    peer.queue_event(token, QueueEvent::SubscribeFailed(error));
     peer.admin(wait, declared("q", 0, 0));
     let lines = [
         "error rid=77 code=404 msg=no queue 'q' in vhost '/'",
@@ -389,7 +389,7 @@ fn a_subscription_that_the_server_ends_is_cancelled() {
     let token = peer.subscribe_q();
     peer.deliver(token, 1);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
+    peer.queue_event(token, QueueEvent::SubscriptionEnded(reason));
     let line = "cancelled sub=1 code=404 msg=the queue was deleted";
     assert_eq!(peer.lines(), [line]);
     // An ack may cross `cancelled`.
@@ -409,7 +409,7 @@ fn a_subscription_that_holds_a_message_too_long_is_cancelled_and_holds_nothing()
     let token = peer.subscribe_q();
     peer.deliver(token, 2);
     let reason = SubscriptionEnd::AckTimedOut { timeout_ms: 900 };
-    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
+    peer.queue_event(token, QueueEvent::SubscriptionEnded(reason));
     let msg = "a delivery was not acknowledged for 900 ms; all that the subscription held were \
                requeued";
     assert_eq!(
@@ -430,7 +430,7 @@ fn a_pending_unsubscribe_suppresses_cancelled() {
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
+    peer.queue_event(token, QueueEvent::SubscriptionEnded(reason));
     assert_eq!(peer.bytes(), b"");
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=5"]);
