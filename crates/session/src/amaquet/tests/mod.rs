@@ -1,6 +1,7 @@
 //! Frames and connections for the [test harness](crate::test_peer). Output frames are
 //! rendered as kind, opcode, id and payload.
 
+mod command_table;
 mod concurrency;
 mod frames;
 mod keys;
