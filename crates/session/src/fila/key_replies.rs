@@ -1,8 +1,6 @@
 //! Converts API key replies to result frames and audit events.
 
-use tanda_model::{
-    AclOf, AdminReply, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, SetAclError,
-};
+use tanda_model::{AclOf, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, SetAclError};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::keys::{
     self, CreateApiKeyResult, GetAclResult, ListApiKeysResult, RevokeApiKeyResult, SetAclResult,
@@ -14,75 +12,25 @@ use super::on_keys::{KeysCall, name_of};
 use super::slots::{Entry, Kind};
 use crate::audit::AuditOutcome;
 
-/// Replies to the request in `entry`. Ignores replies that are not about API keys.
-pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
-    let id = entry.request_id;
-    match reply {
-        AdminReply::ApiKeyCreated(result) => created(link, entry, result),
-        AdminReply::ApiKeyRevoked(result) => {
-            let error_code = code_of(result.as_ref(), |_: &ApiKeyNotFound| {
-                ErrorCode::ApiKeyNotFound
-            });
-            note_change(
-                link,
-                entry,
-                "RevokeApiKey",
-                result.as_ref().ok(),
-                error_code,
-            );
-            link.outbound.body(id, &RevokeApiKeyResult { error_code });
-        }
-        AdminReply::AclSet(result) => {
-            let error_code = code_of(result.as_ref(), |error: &SetAclError| {
-                errors::set_acl(error)
-            });
-            note_change(link, entry, "SetAcl", result.as_ref().ok(), error_code);
-            link.outbound.body(id, &SetAclResult { error_code });
-        }
-        AdminReply::ApiKeys(keys) => list(link, id, keys),
-        AdminReply::Acl(result) => acl(link, id, result),
-        AdminReply::Created(_)
-        | AdminReply::Vhost(_)
-        | AdminReply::VhostChanged(_)
-        | AdminReply::VhostDeleted(_)
-        | AdminReply::Vhosts(_)
-        | AdminReply::ExchangeDeclared(_)
-        | AdminReply::ExchangeDeleted(_)
-        | AdminReply::Bound(_)
-        | AdminReply::Unbound(_)
-        | AdminReply::Exchanges(_)
-        | AdminReply::Bindings(_)
-        | AdminReply::Channels(_)
-        | AdminReply::Manage(_)
-        | AdminReply::Group(_)
-        | AdminReply::VhostCounts(_)
-        | AdminReply::QueuesOf(_)
-        | AdminReply::QueueDeclared(_)
-        | AdminReply::QueueRemoved(_)
-        | AdminReply::QueuePurged(_)
-        | AdminReply::User(_)
-        | AdminReply::Updated(_)
-        | AdminReply::Deleted(_)
-        | AdminReply::Purged(_)
-        | AdminReply::ScriptsChecked(_)
-        | AdminReply::Stats(_)
-        | AdminReply::Inspected(_)
-        | AdminReply::Queues(_)
-        | AdminReply::Redriven(_)
-        | AdminReply::ConfigSet(_)
-        | AdminReply::Config(_)
-        | AdminReply::ConfigList(_)
-        | AdminReply::RebalancingSet
-        | AdminReply::ClusterStatus(_)
-        | AdminReply::ClusterChanged(_)
-        | AdminReply::Explained(_)
-        | AdminReply::Throttle(_)
-        | AdminReply::ThrottleBucket(_)
-        | AdminReply::Bootstrapped(_) => {}
-    }
+pub(super) fn revoked(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo, ApiKeyNotFound>) {
+    let error_code = code_of(result.as_ref(), |_| ErrorCode::ApiKeyNotFound);
+    let (id, key) = (entry.request_id, result.as_ref().ok());
+    note_change(link, entry, "RevokeApiKey", key, error_code);
+    link.outbound.body(id, &RevokeApiKeyResult { error_code });
 }
 
-fn created(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo, CreateApiKeyError>) {
+pub(super) fn acl_set(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo, SetAclError>) {
+    let error_code = code_of(result.as_ref(), errors::set_acl);
+    let (id, key) = (entry.request_id, result.as_ref().ok());
+    note_change(link, entry, "SetAcl", key, error_code);
+    link.outbound.body(id, &SetAclResult { error_code });
+}
+
+pub(super) fn created(
+    link: &mut Link,
+    entry: &Entry,
+    result: &Result<ApiKeyInfo, CreateApiKeyError>,
+) {
     let id = entry.request_id;
     let (Kind::Keys(KeysCall::Create(secret)), Ok(key)) = (&entry.kind, result) else {
         let error_code = match result {
@@ -127,7 +75,7 @@ fn note_change(
     link.note_outcome(action, &object, outcome);
 }
 
-fn list(link: &mut Link, id: u32, keys: &[ApiKeyInfo]) {
+pub(super) fn list(link: &mut Link, id: u32, keys: &[ApiKeyInfo]) {
     let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
     let keys = keys.iter().zip(&ids).map(|(key, key_id)| keys::ApiKeyInfo {
         key_id,
@@ -143,7 +91,7 @@ fn list(link: &mut Link, id: u32, keys: &[ApiKeyInfo]) {
     link.outbound.body(id, &result);
 }
 
-fn acl(link: &mut Link, id: u32, result: &Result<AclOf, ApiKeyNotFound>) {
+pub(super) fn acl(link: &mut Link, id: u32, result: &Result<AclOf, ApiKeyNotFound>) {
     let Ok(acl) = result else {
         let result = GetAclResult {
             error_code: ErrorCode::ApiKeyNotFound,

@@ -60,11 +60,11 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
             cluster_replies::move_leader(link, entry, result.as_ref().ok().map(|it| &*it.name))
         }
         AdminReply::ClusterChanged(result) => cluster_replies::changed(link, entry, result),
-        AdminReply::ApiKeyCreated(_)
-        | AdminReply::ApiKeyRevoked(_)
-        | AdminReply::ApiKeys(_)
-        | AdminReply::AclSet(_)
-        | AdminReply::Acl(_) => key_replies::on_reply(link, entry, reply),
+        AdminReply::ApiKeyCreated(result) => key_replies::created(link, entry, result),
+        AdminReply::ApiKeyRevoked(result) => key_replies::revoked(link, entry, result),
+        AdminReply::ApiKeys(keys) => key_replies::list(link, id, keys),
+        AdminReply::AclSet(result) => key_replies::acl_set(link, entry, result),
+        AdminReply::Acl(result) => key_replies::acl(link, id, result),
         AdminReply::Purged(_)
         | AdminReply::Vhost(_)
         | AdminReply::VhostChanged(_)
