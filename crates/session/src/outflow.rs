@@ -4,11 +4,11 @@
 //! the replies. The engine's budget bounds the deliveries, so written ones must be reported to it
 //! ([`Outflow::take_drained`]). Each protocol's `Outbound` does the framing.
 //!
-//! A large body is not copied to `filling`. It waits in `parts`, which precede `filling`, and is
+//! A large body is not copied to `filling`. It waits in `chunks`, which precede `filling`, and is
 //! encoded into `writing` one piece at a time.
 
 mod body;
-mod parts;
+mod chunks;
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ use bytes::{Bytes, BytesMut};
 use tanda_model::{DeliveryBatch, DeliveryItem};
 
 pub(crate) use self::body::{Body, Encoding};
-pub(crate) use self::parts::Bodies;
-use self::parts::Parts;
+pub(crate) use self::chunks::Bodies;
+use self::chunks::Chunks;
 
 /// Up to this size, `filling` is copied to `writing`; above it the buffers are swapped.
 const COPY_BYTES_MAX: usize = 8 << 10;
@@ -39,7 +39,7 @@ struct Mark<L> {
     /// Their cost in the engine's budget.
     budget_bytes: u64,
     /// What to return to the engine if they are withdrawn.
-    lot: Option<L>,
+    undelivered: Option<L>,
 }
 
 /// A connection's output. `written <= queued`, both counted from the start of the stream.
@@ -48,7 +48,7 @@ pub(crate) struct Outflow<L, E = ()> {
     /// The protocol's settings. Its type selects the methods that write frames.
     pub(crate) encoder: E,
     filling: Vec<u8>,
-    parts: Parts,
+    chunks: Chunks,
     writing: BytesMut,
     /// A buffer has grown beyond [`DRAINED_CAPACITY_MAX`].
     has_grown: bool,
@@ -69,7 +69,7 @@ impl<L, E> Outflow<L, E> {
         Self {
             encoder,
             filling: Vec::new(),
-            parts: Parts::default(),
+            chunks: Chunks::default(),
             writing: BytesMut::new(),
             has_grown: false,
             queued: 0,
@@ -83,14 +83,14 @@ impl<L, E> Outflow<L, E> {
 
     /// The bytes to write next. The server removes what it writes from the front.
     pub(crate) fn writing(&mut self) -> &mut BytesMut {
-        if !self.parts.is_empty() && self.writing.is_empty() {
+        if !self.chunks.is_empty() && self.writing.is_empty() {
             let mut piece = self.take_writing();
             piece.reserve(DeliveryItem::PIECE_BYTES + FRAMING_BYTES_MAX);
-            self.parts.write_to(&mut piece, DeliveryItem::PIECE_BYTES);
+            self.chunks.write_to(&mut piece, DeliveryItem::PIECE_BYTES);
             self.writing = BytesMut::from(Bytes::from(piece));
             self.has_grown = true;
         }
-        if self.filling.is_empty() || !self.parts.is_empty() {
+        if self.filling.is_empty() || !self.chunks.is_empty() {
             return &mut self.writing;
         }
         if self.filling.len() <= COPY_BYTES_MAX {
@@ -113,7 +113,7 @@ impl<L, E> Outflow<L, E> {
 
     /// Unwritten bytes, without the shared bodies.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.filling.len() + self.parts.own_bytes() + self.writing.len()
+        self.filling.len() + self.chunks.own_bytes() + self.writing.len()
     }
 
     /// Bytes not yet reported as written.
@@ -187,7 +187,7 @@ impl<L, E> Outflow<L, E> {
     /// read as its remainder.
     pub(crate) fn shut(&mut self) {
         self.is_shut = true;
-        self.parts = Parts::default();
+        self.chunks = Chunks::default();
         self.filling = Vec::new();
         self.writing = BytesMut::new();
         self.marks.clear();
@@ -195,26 +195,30 @@ impl<L, E> Outflow<L, E> {
         self.written = self.queued;
     }
 
-    /// Takes the lots of deliveries not completely written, newest first.
-    pub(crate) fn unwritten_lots(&mut self) -> Vec<L> {
+    /// Takes what to return for the deliveries not completely written, newest first.
+    pub(crate) fn take_undelivered(&mut self) -> Vec<L> {
         let marks = self.marks.iter_mut().rev();
-        marks.filter_map(|mark| mark.lot.take()).collect()
+        marks.filter_map(|mark| mark.undelivered.take()).collect()
     }
 
     /// Withdraws the completely unwritten deliveries that `may_send` rejects.
     #[must_use]
     pub(crate) fn withdraw(&mut self, may_send: impl Fn(&L) -> bool) -> Vec<L> {
-        let is_gone = |mark: &Mark<L>| mark.lot.as_ref().is_some_and(|lot| !may_send(lot));
+        let is_gone = |mark: &Mark<L>| {
+            mark.undelivered
+                .as_ref()
+                .is_some_and(|undelivered| !may_send(undelivered))
+        };
         if !self.marks.iter().any(is_gone) {
             return Vec::new();
         }
-        let mut all = Parts::default();
+        let mut all = Chunks::default();
         all.push_encoded(core::mem::take(&mut self.writing).freeze());
-        self.parts.move_to(&mut all, usize::MAX);
+        self.chunks.move_to(&mut all, usize::MAX);
         all.push_encoded(core::mem::take(&mut self.filling).into());
         let first = self.queued.saturating_sub(all.wire_bytes() as u64);
         let count = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
-        let mut lots = Vec::new();
+        let mut returned = Vec::new();
         let (mut from, mut gone_bytes) = (first, 0);
         for mut mark in core::mem::take(&mut self.marks) {
             let start = mark.end - mark.wire_bytes;
@@ -224,17 +228,17 @@ impl<L, E> Outflow<L, E> {
                 self.marks.push_back(mark);
                 continue;
             }
-            all.move_to(&mut self.parts, count(start - from));
-            all.move_to(&mut Parts::default(), count(mark.wire_bytes));
+            all.move_to(&mut self.chunks, count(start - from));
+            all.move_to(&mut Chunks::default(), count(mark.wire_bytes));
             from = mark.end;
             gone_bytes += mark.wire_bytes;
             self.drained += mark.budget_bytes;
-            lots.extend(mark.lot);
+            returned.extend(mark.undelivered);
         }
         self.delivery_bytes -= gone_bytes;
         self.queued -= gone_bytes;
-        all.move_to(&mut self.parts, usize::MAX);
-        lots
+        all.move_to(&mut self.chunks, usize::MAX);
+        returned
     }
 
     /// Frees large buffers when they are empty.
@@ -273,7 +277,7 @@ impl<L, E> Outflow<L, E> {
             return encoded_bytes;
         }
         let encoded = core::mem::take(&mut self.filling).into();
-        let body_bytes = self.parts.push_with(encoded, bodies) as u64;
+        let body_bytes = self.chunks.push_with(encoded, bodies) as u64;
         self.queued += body_bytes;
         encoded_bytes + body_bytes
     }
@@ -337,14 +341,14 @@ impl<L, E> Outflow<L, E> {
             end: self.queued,
             wire_bytes,
             budget_bytes,
-            lot: None,
+            undelivered: None,
         });
     }
 
-    /// Attaches a lot to the deliveries just counted.
-    pub(crate) fn note_lot(&mut self, lot: L) {
+    /// Sets what to return if the deliveries just counted are not written.
+    pub(crate) fn set_undelivered(&mut self, undelivered: L) {
         if let Some(mark) = self.marks.back_mut() {
-            mark.lot = Some(lot);
+            mark.undelivered = Some(undelivered);
         }
     }
 }

@@ -45,7 +45,7 @@ impl HeldMessage {
     pub(crate) const LOST: u32 = u32::MAX;
 
     /// Memory per entry, in bytes.
-    pub(crate) const BYTES: usize = size_of::<Entry>();
+    pub(crate) const BYTES: usize = size_of::<TaggedMessage>();
 
     /// Its settlement item, addressed by queue id.
     #[inline]
@@ -62,7 +62,7 @@ impl HeldMessage {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct TaggedMessage {
     tag: u64,
     /// `None`: settled.
     message: Option<HeldMessage>,
@@ -71,7 +71,7 @@ struct Entry {
 /// The first entry is never a hole.
 #[derive(Debug, Default)]
 pub(crate) struct Unacked {
-    entries: VecDeque<Entry>,
+    entries: VecDeque<TaggedMessage>,
     holes: usize,
 }
 
@@ -87,7 +87,7 @@ impl Unacked {
     /// Appends a message. Its tag must exceed all others.
     pub(crate) fn push(&mut self, tag: u64, message: HeldMessage) {
         debug_assert!(self.entries.back().is_none_or(|last| last.tag < tag));
-        self.entries.push_back(Entry {
+        self.entries.push_back(TaggedMessage {
             tag,
             message: Some(message),
         });
@@ -120,7 +120,7 @@ impl Unacked {
     pub(crate) fn take_upto(&mut self, tag: u64, mut each: impl FnMut(u64, HeldMessage)) {
         while self.entries.front().is_some_and(|entry| entry.tag <= tag) {
             match self.entries.pop_front() {
-                Some(Entry {
+                Some(TaggedMessage {
                     tag,
                     message: Some(message),
                 }) => each(tag, message),
@@ -156,9 +156,9 @@ impl Unacked {
 
     /// Restores removed messages, given in any order.
     pub(crate) fn put_back(&mut self, messages: Vec<(u64, HeldMessage)>) {
-        let mut all: Vec<Entry> = self.entries.drain(..).collect();
+        let mut all: Vec<TaggedMessage> = self.entries.drain(..).collect();
         all.retain(|entry| entry.message.is_some());
-        all.extend(messages.into_iter().map(|(tag, message)| Entry {
+        all.extend(messages.into_iter().map(|(tag, message)| TaggedMessage {
             tag,
             message: Some(message),
         }));

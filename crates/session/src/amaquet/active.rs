@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::Permission;
 
-use super::claims::{Claim, Reserved};
+use super::claims::{BudgetShare, Reserved};
 use super::command::Call;
 use crate::pending::{CONSUMER_BIT, LARGE_READS_MAX};
 
@@ -15,16 +15,16 @@ const SLOTS_MAX: usize = 65_000;
 
 /// An in-flight command.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct PendingCommand {
     pub(super) request_id: u64,
     /// How to handle the engine's reply.
     pub(super) call: Call,
     /// Set for blocking commands.
     pub(super) wait: Option<Wait>,
     /// Why the wait was cancelled, if it was.
-    pub(super) stopped: Option<Stop>,
+    pub(super) stopped: Option<CancelReason>,
     /// The command's permit and payload reservation, released on drop.
-    pub(super) claims: (Claim, Reserved),
+    pub(super) claims: (BudgetShare, Reserved),
 }
 
 /// The target of a blocking command.
@@ -38,7 +38,7 @@ pub(super) struct Wait {
 
 /// Why a blocking command was cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(super) enum CancelReason {
     /// The client cancelled it.
     Cancelled,
     /// The caller lost the permission.
@@ -52,11 +52,11 @@ pub(super) enum Stop {
 struct Slot {
     /// The slot's generation. It wraps too slowly for a late event to match.
     generation: u16,
-    entry: Option<Entry>,
+    entry: Option<PendingCommand>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Active {
+pub(crate) struct PendingCommands {
     slots: Vec<Slot>,
     free: Vec<u16>,
     by_id: BTreeMap<u64, u32>,
@@ -64,7 +64,7 @@ pub(crate) struct Active {
     held_bytes: usize,
 }
 
-impl Active {
+impl PendingCommands {
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -91,7 +91,7 @@ impl Active {
     }
 
     /// Allocates a slot and returns its token; `None` when full.
-    pub(super) fn insert(&mut self, entry: Entry) -> Option<u32> {
+    pub(super) fn insert(&mut self, entry: PendingCommand) -> Option<u32> {
         let index = match self.free.pop() {
             Some(index) => index,
             None if self.slots.len() < SLOTS_MAX => {
@@ -110,7 +110,7 @@ impl Active {
         Some(token)
     }
 
-    pub(super) fn entry(&mut self, token: u32) -> Option<&mut Entry> {
+    pub(super) fn entry(&mut self, token: u32) -> Option<&mut PendingCommand> {
         let slot = self.slot(token)?;
         slot.entry.as_mut()
     }
@@ -120,7 +120,7 @@ impl Active {
         slot.entry.as_ref().map(|it| &it.call)
     }
 
-    pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
+    pub(super) fn remove(&mut self, token: u32) -> Option<PendingCommand> {
         let slot = self.slot(token)?;
         let entry = slot.entry.take()?;
         slot.generation = slot.generation.wrapping_add(1);

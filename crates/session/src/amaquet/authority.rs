@@ -11,10 +11,10 @@ use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
 
-use super::active::Stop;
-use super::fields::Fields;
+use super::active::CancelReason;
+use super::fields::PayloadFields;
 use super::link::{Amaquet, Link};
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::login::{Authentication, STALE_NODE};
 
@@ -51,8 +51,8 @@ impl Link {
     /// # Errors
     /// The payload is malformed, the API key is invalid or cannot be checked, or a connection
     /// limit is reached.
-    pub(super) fn on_auth(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
-        let secret = Fields::read(payload)?.text("api_key")?;
+    pub(super) fn on_auth(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
+        let secret = PayloadFields::read(payload)?.text("api_key")?;
         if self.config.authentication == Authentication::Off {
             self.reply_login(asked, None);
             return Ok(());
@@ -71,7 +71,7 @@ impl Link {
         Ok(())
     }
 
-    fn reply_login(&mut self, asked: Asked, key: Option<&ApiKey>) {
+    fn reply_login(&mut self, asked: CallOrigin, key: Option<&ApiKey>) {
         let role = self.is_published().then(|| self.protocol.role());
         self.reply_object(asked, |out| {
             match key {
@@ -94,7 +94,7 @@ impl Link {
             .pending
             .waiting(|wait| !self.protocol.may(wait.permission, &wait.name));
         for token in tokens {
-            self.stop(token, Stop::Forbidden);
+            self.stop(token, CancelReason::Forbidden);
         }
         self.end_forbidden_subscriptions();
     }

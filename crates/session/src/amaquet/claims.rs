@@ -19,7 +19,7 @@ pub(super) enum Declarer {
 }
 
 /// A payload's reservation; `None` if it needs none.
-pub(super) type Reserved = Option<Claim>;
+pub(super) type Reserved = Option<BudgetShare>;
 
 /// Counters shared by all Amaquet connections.
 #[derive(Debug, Default)]
@@ -42,8 +42,8 @@ impl AmaquetShared {
     }
 
     /// Claims a command permit; `None` if `max` are in flight.
-    pub(super) fn begin(self: &Arc<Self>, max: usize) -> Option<Claim> {
-        Claim::new(self, |shared| &shared.active, 1, max as u64)
+    pub(super) fn begin(self: &Arc<Self>, max: usize) -> Option<BudgetShare> {
+        BudgetShare::new(self, |shared| &shared.active, 1, max as u64)
     }
 
     /// Reserves payload bytes; `None` if that would exceed `max`.
@@ -61,19 +61,19 @@ impl AmaquetShared {
             Declarer::Known => max,
             Declarer::Unauthenticated => max / UNAUTHENTICATED_SHARE,
         };
-        Claim::new(self, |shared| &shared.payload_bytes, bytes, max).map(Some)
+        BudgetShare::new(self, |shared| &shared.payload_bytes, bytes, max).map(Some)
     }
 }
 
 /// A share of a counter, released on drop.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct BudgetShare {
     shared: Arc<AmaquetShared>,
     counter: fn(&AmaquetShared) -> &AtomicU64,
     amount: u64,
 }
 
-impl Claim {
+impl BudgetShare {
     fn new(
         shared: &Arc<AmaquetShared>,
         counter: fn(&AmaquetShared) -> &AtomicU64,
@@ -90,7 +90,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for BudgetShare {
     fn drop(&mut self) {
         (self.counter)(&self.shared).fetch_sub(self.amount, Ordering::Relaxed);
     }

@@ -6,14 +6,14 @@ use tanda_model::{
 use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands};
 use tanda_wire::amaquet::envelope::Failure;
 
-use super::active::{Entry, Wait};
-use super::claims::{Claim, Reserved};
+use super::active::{PendingCommand, Wait};
+use super::claims::{BudgetShare, Reserved};
 use super::fields::refused;
 use super::key_ops::key_op;
 use super::link::Link;
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 use super::published::Suspended;
-use super::queue_replies::Named;
+use super::queue_replies::GivenId;
 
 /// How to handle the engine's reply to a command. Strings are queue names.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(super) enum Call {
     /// `queue.ack`, `queue.nack`, `queue.extend`.
     Settle {
         /// The message ids as the client gave them.
-        named: Vec<Named>,
+        named: Vec<GivenId>,
         /// True for `queue.extend`.
         extends: bool,
     },
@@ -83,12 +83,12 @@ impl Call {
 #[derive(Debug)]
 pub(super) struct Admitted {
     pub(super) request_id: u64,
-    pub(super) claims: (Claim, Reserved),
+    pub(super) claims: (BudgetShare, Reserved),
 }
 
 impl Admitted {
     /// Continues a command that needs another engine request.
-    pub(super) fn again(entry: Entry) -> Self {
+    pub(super) fn again(entry: PendingCommand) -> Self {
         Self {
             request_id: entry.request_id,
             claims: entry.claims,
@@ -127,12 +127,12 @@ impl Link {
     fn run(&mut self, admitted: Admitted, command: &Command<'_>) -> Result<(), Failure> {
         match command {
             Command::ServerPing(_) => {
-                let asked = Asked::command(admitted.request_id);
+                let asked = CallOrigin::command(admitted.request_id);
                 self.reply_object(asked, |out| out.key("pong").bool(true));
                 Ok(())
             }
             Command::ServerCommands(_) => {
-                let asked = Asked::command(admitted.request_id);
+                let asked = CallOrigin::command(admitted.request_id);
                 self.outbound.result(asked, write_commands);
                 Ok(())
             }
@@ -223,7 +223,7 @@ impl Link {
         // A command that may block releases its payload reservation, unless it keeps the payload.
         let is_kept = wait.is_none() || matches!(&call, Call::Published(it) if it.is_batch());
         let claims = (permit, reserved.filter(|_| is_kept));
-        let token = self.pending.insert(Entry {
+        let token = self.pending.insert(PendingCommand {
             request_id,
             call,
             wait,
@@ -237,7 +237,7 @@ impl Link {
     }
 
     /// Acquires a permit for an in-flight command.
-    pub(super) fn begin_command(&self) -> Result<Claim, Failure> {
+    pub(super) fn begin_command(&self) -> Result<BudgetShare, Failure> {
         let limits = &self.config.limits;
         let max = limits.active_per_connection;
         if self.pending.len() >= max || !self.pending.has_capacity() {

@@ -7,12 +7,12 @@ use tanda_model::{Event, KvReply, Outcome, QueueEvent, WatchEvent};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 
-use super::active::Entry;
+use super::active::PendingCommand;
 use super::command::Call;
-use super::link::{Link, VHOST_TOKEN, Vhost};
-use super::outbound::Asked;
+use super::link::{Link, VHOST_TOKEN, VhostLookup};
+use super::outbound::CallOrigin;
 use super::published;
-use super::undelivered::{Lot, is_peek};
+use super::undelivered::{Undelivered, is_peek};
 use crate::convert::Oversized;
 
 impl Link {
@@ -82,13 +82,13 @@ impl Link {
 
     /// Returns late grants newest first, so that list items regain their original order.
     fn return_granted_late(&mut self) {
-        while let Some(lot) = self.protocol.granted_late.pop() {
-            self.return_after_close(lot);
+        while let Some(undelivered) = self.protocol.granted_late.pop() {
+            self.return_after_close(undelivered);
         }
     }
 
     /// Answers a command.
-    fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
+    fn on_answer(&mut self, token: u32, entry: PendingCommand, event: Event) {
         match (&entry.call, event) {
             (Call::Published(_), event) => published::resume(self, token, entry, Ok(event)),
             (Call::Keys(spec) | Call::ManyKeys(spec), Event::Kv { vhost, result, .. }) => {
@@ -125,10 +125,10 @@ impl Link {
     }
 
     /// Reports an engine reply of the wrong type, which is a broker bug.
-    pub(super) fn reply_unexpected(&mut self, entry: &Entry) {
+    pub(super) fn reply_unexpected(&mut self, entry: &PendingCommand) {
         let text = "internal error: unexpected reply from the engine";
         let failure = Failure::new(ErrorCode::Internal, text.to_owned());
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         self.outbound.failure(asked, &failure);
     }
 
@@ -145,18 +145,18 @@ impl Link {
     }
 
     /// Fails the request that a command waits for. A batch continues with its next one.
-    fn fail(&mut self, token: u32, entry: Entry, failure: Failure) {
+    fn fail(&mut self, token: u32, entry: PendingCommand, failure: Failure) {
         if matches!(entry.call, Call::Published(_)) {
             return published::resume(self, token, entry, Err(failure));
         }
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         self.outbound.failure(asked, &failure);
     }
 
     /// Reports that the cluster could not answer a request.
     fn on_unavailable(&mut self, token: u32, outcome: Outcome) {
         if token == VHOST_TOKEN {
-            self.protocol.vhost = Vhost::Unavailable;
+            self.protocol.vhost = VhostLookup::Unavailable;
         } else if let Some(entry) = self.pending.remove(token) {
             let failure = match (&entry.call, outcome) {
                 // The first step of the command has taken effect.
@@ -193,7 +193,7 @@ impl Link {
                     && answer.is_taken()
                 {
                     let answer = Box::new(answer);
-                    self.return_after_close(Lot::Keys {
+                    self.return_after_close(Undelivered::Keys {
                         token,
                         vhost,
                         answer,
@@ -205,7 +205,7 @@ impl Link {
                     && let Some(batch) = got.batch
                     && !is_peek(&batch)
                 {
-                    self.return_after_close(Lot::popped(&batch));
+                    self.return_after_close(Undelivered::popped(&batch));
                 }
             }
             _ => {}
@@ -219,8 +219,8 @@ impl Link {
         }
         self.protocol.deferred_bytes = 0;
         self.return_granted_late();
-        for lot in self.outbound.unwritten_lots() {
-            self.return_after_close(lot);
+        for undelivered in self.outbound.take_undelivered() {
+            self.return_after_close(undelivered);
         }
     }
 }

@@ -7,9 +7,9 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::{Json, JsonKind};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Fields<'a>(Json<'a>);
+pub(super) struct PayloadFields<'a>(Json<'a>);
 
-impl<'a> Fields<'a> {
+impl<'a> PayloadFields<'a> {
     /// Parses a payload.
     ///
     /// # Errors

@@ -9,9 +9,9 @@ use tanda_wire::amaquet::json::Writer;
 use tanda_wire::base64;
 
 use super::config::AmaquetConfig;
-use super::fields::{Fields, mistyped, out_of_limits};
+use super::fields::{PayloadFields, mistyped, out_of_limits};
 use super::link::Link;
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 use crate::login::Authentication;
 
 /// The prefix that is signed together with the nonce.
@@ -22,7 +22,7 @@ impl Link {
     ///
     /// # Errors
     /// The payload is malformed.
-    pub(super) fn on_hello(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
+    pub(super) fn on_hello(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let nonce = nonce_of(payload)?;
         let config = &*self.config;
         let signature = nonce.map(|nonce| config.node.sign(&[SIGNED, &nonce].concat()));
@@ -72,7 +72,7 @@ fn nonce_of(payload: &[u8]) -> Result<Option<Vec<u8>>, Failure> {
     if payload.is_empty() {
         return Ok(None);
     }
-    let Some(nonce) = Fields::read(payload)?.optional("nonce") else {
+    let Some(nonce) = PayloadFields::read(payload)?.optional("nonce") else {
         return Ok(None);
     };
     let text: Option<Cow<'_, str>> = nonce.as_str();

@@ -9,8 +9,8 @@ use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{ErrorCode, FrameError, Header, Kind, Sender, Split, split_frame};
 
 use super::claims::{Declarer, Reserved};
-use super::link::{Amaquet, Link, Vhost};
-use super::outbound::Asked;
+use super::link::{Amaquet, Link, VhostLookup};
+use super::outbound::CallOrigin;
 use super::published;
 use crate::lifecycle::{CloseReason, PeerTimer, Protocol};
 use crate::login::Authentication;
@@ -20,7 +20,7 @@ const BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// A partially received frame.
 #[derive(Debug)]
-pub(crate) struct Partial {
+pub(crate) struct PartialFrame {
     /// The header, once complete, and the payload's reservation.
     declared: Option<(Header, Reserved)>,
     /// When the wait for the rest began; `None` while reading is paused.
@@ -30,7 +30,7 @@ pub(crate) struct Partial {
 }
 
 /// The timeout of the partial frame, if there is one.
-impl PeerTimer<Amaquet> for Option<Partial> {
+impl PeerTimer<Amaquet> for Option<PartialFrame> {
     #[inline]
     fn update(link: &mut Link, is_reading: bool) {
         if let Some(partial) = &mut link.timer {
@@ -96,7 +96,7 @@ fn on_frame(
     payload: &[u8],
     reserved: Reserved,
 ) -> ControlFlow<()> {
-    let asked = Asked {
+    let asked = CallOrigin {
         opcode: header.opcode,
         request_id: header.request_id,
     };
@@ -116,7 +116,7 @@ fn on_frame(
     if let Err(failure) = link.serve(asked, payload, reserved) {
         link.outbound.failure(asked, &failure);
     }
-    if link.protocol.vhost == Vhost::Unavailable {
+    if link.protocol.vhost == VhostLookup::Unavailable {
         link.ask_vhost();
     }
     Continue(())
@@ -143,7 +143,7 @@ fn on_partial(link: &mut Link, header: Option<Header>, have_bytes: usize) -> Con
         Some(header) => Some((header, reserve(link, header)?)),
         None => None,
     };
-    link.timer = Some(Partial {
+    link.timer = Some(PartialFrame {
         declared,
         since,
         have_bytes,
@@ -164,7 +164,7 @@ pub(super) fn report_truncated(link: &mut Link) {
 /// Reports a framing error, after which the stream cannot be trusted.
 fn refuse_stream(link: &mut Link, error: &FrameError) {
     if let Some(code) = error.code().filter(|_| !link.is_published()) {
-        let asked = Asked {
+        let asked = CallOrigin {
             opcode: error.opcode,
             request_id: error.request_id,
         };

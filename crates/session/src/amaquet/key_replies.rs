@@ -9,21 +9,21 @@ use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Payload};
 
-use super::active::{Entry, Stop};
+use super::active::{CancelReason, PendingCommand};
 use super::link::Link;
-use super::outbound::{Asked, too_large};
-use super::undelivered::Lot;
+use super::outbound::{CallOrigin, too_large};
+use super::undelivered::Undelivered;
 
 impl Link {
     pub(super) fn reply_keys(
         &mut self,
-        entry: &Entry,
+        entry: &PendingCommand,
         token: u32,
         vhost: VhostId,
         spec: &'static Spec,
         result: Result<KvReply, KvError>,
     ) {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let answer = match result {
             Ok(answer) => answer,
             Err(KvError::Cancelled) => return self.reply_stopped(entry),
@@ -46,19 +46,19 @@ impl Link {
     /// Replies with an item, a lock or a permit, which is returned if the reply is not written.
     pub(super) fn reply_taken(
         &mut self,
-        asked: Asked,
-        stopped: Option<Stop>,
+        asked: CallOrigin,
+        stopped: Option<CancelReason>,
         (token, vhost): (u32, VhostId),
         answer: KvReply,
         write: impl FnOnce(&mut Writer<'_>, &KvReply),
     ) {
-        let lot = |answer| Lot::Keys {
+        let undelivered = |answer| Undelivered::Keys {
             token,
             vhost,
             answer: Box::new(answer),
         };
-        if stopped == Some(Stop::Closing) {
-            self.protocol.granted_late.push(lot(answer));
+        if stopped == Some(CancelReason::Closing) {
+            self.protocol.granted_late.push(undelivered(answer));
             return self.outbound.failure(asked, &stop_failure(stopped));
         }
         let mut written = Ok(());
@@ -68,19 +68,19 @@ impl Link {
             });
         });
         match written {
-            Ok(()) => self.outbound.note_lot(lot(answer)),
+            Ok(()) => self.outbound.set_undelivered(undelivered(answer)),
             Err(error) => {
                 // The engine drops all waits of a connection that returns a result.
-                self.stop_all(Stop::Cancelled);
-                self.return_after_close(lot(answer));
+                self.stop_all(CancelReason::Cancelled);
+                self.return_after_close(undelivered(answer));
                 self.outbound.failure(asked, &too_large(error));
             }
         }
     }
 
     /// Replies to a cancelled blocking command.
-    pub(super) fn reply_stopped(&mut self, entry: &Entry) {
-        let asked = Asked::command(entry.request_id);
+    pub(super) fn reply_stopped(&mut self, entry: &PendingCommand) {
+        let asked = CallOrigin::command(entry.request_id);
         self.outbound.failure(asked, &stop_failure(entry.stopped));
     }
 
@@ -141,18 +141,18 @@ impl Link {
     }
 }
 
-pub(super) fn stop_failure(stopped: Option<Stop>) -> Failure {
+pub(super) fn stop_failure(stopped: Option<CancelReason>) -> Failure {
     let (code, text) = match stopped {
-        Some(Stop::Forbidden) => (
+        Some(CancelReason::Forbidden) => (
             ErrorCode::Forbidden,
             "the permission for this blocking command was revoked",
         ),
-        Some(Stop::KeyLost) => (
+        Some(CancelReason::KeyLost) => (
             ErrorCode::Unauthenticated,
             "the API key of this connection was revoked or has expired",
         ),
-        Some(Stop::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
-        Some(Stop::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),
+        Some(CancelReason::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
+        Some(CancelReason::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),
     };
     Failure::new(code, text.to_owned())
 }

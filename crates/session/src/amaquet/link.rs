@@ -10,15 +10,15 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Opcode};
 
-use super::active::Stop;
+use super::active::CancelReason;
 use super::claims::Reserved;
 use super::command::Call;
 use super::config::Dialect;
-use super::fields::Fields;
-use super::outbound::Asked;
+use super::fields::PayloadFields;
+use super::outbound::CallOrigin;
 use super::published;
 use super::subs::Subs;
-use super::undelivered::Lot;
+use super::undelivered::Undelivered;
 use crate::pending::CONSUMER_BIT;
 use crate::quota::RateRefusal;
 use crate::reasons::PendingReasons;
@@ -37,7 +37,7 @@ pub struct Amaquet {
     pub(super) caller: Option<Caller>,
     /// The cluster node cannot confirm that its API keys are current.
     pub(super) is_stale: bool,
-    pub(super) vhost: Vhost,
+    pub(super) vhost: VhostLookup,
     pub(super) subs: Subs,
     pub(super) uploads: published::Uploads,
     pub(super) own_claims: published::OwnClaims,
@@ -46,7 +46,7 @@ pub struct Amaquet {
     /// Approximate size of `deferred`.
     pub(super) deferred_bytes: usize,
     /// List items and locks that were granted after the connection began to close, oldest first.
-    pub(super) granted_late: Vec<Lot>,
+    pub(super) granted_late: Vec<Undelivered>,
     pub(super) reasons: PendingReasons,
     /// The error for the messages of a push that are over the publish rate.
     pub(super) rate_failure: Option<Failure>,
@@ -54,7 +54,7 @@ pub struct Amaquet {
 
 /// The state of the virtual host lookup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Vhost {
+pub(super) enum VhostLookup {
     Known(VhostId),
     /// The lookup is in flight.
     Asked,
@@ -101,14 +101,14 @@ impl Link {
         }
         self.register();
         if self.config.vhost == DEFAULT_VHOST {
-            self.protocol.vhost = Vhost::Known(VhostId::DEFAULT);
+            self.protocol.vhost = VhostLookup::Known(VhostId::DEFAULT);
         } else {
             self.ask_vhost();
         }
     }
 
     pub(super) fn ask_vhost(&mut self) {
-        self.protocol.vhost = Vhost::Asked;
+        self.protocol.vhost = VhostLookup::Asked;
         let name = self.config.vhost.clone();
         let reply = self.reply_to(VHOST_TOKEN);
         let request = AdminRequest::OpenVhost { name };
@@ -118,9 +118,9 @@ impl Link {
     /// Handles the result of the virtual host lookup.
     pub(super) fn on_vhost(&mut self, reply: &AdminReply) {
         self.protocol.vhost = if let AdminReply::Vhost(Ok(vhost)) = reply {
-            Vhost::Known(*vhost)
+            VhostLookup::Known(*vhost)
         } else {
-            Vhost::Missing
+            VhostLookup::Missing
         };
     }
 
@@ -130,9 +130,9 @@ impl Link {
     /// It does not exist, or the cluster could not look it up.
     pub(super) fn vhost(&self) -> Result<VhostId, Failure> {
         match self.protocol.vhost {
-            Vhost::Known(vhost) => Ok(vhost),
-            Vhost::Unavailable => Err(self.overloaded(Outcome::NotExecuted.to_string())),
-            Vhost::Asked | Vhost::Missing => {
+            VhostLookup::Known(vhost) => Ok(vhost),
+            VhostLookup::Unavailable => Err(self.overloaded(Outcome::NotExecuted.to_string())),
+            VhostLookup::Asked | VhostLookup::Missing => {
                 let name = &self.config.vhost;
                 let text = format!("the virtual host {name:?} of this listener does not exist");
                 Err(Failure::new(ErrorCode::NotFound, text))
@@ -146,7 +146,7 @@ impl Link {
     /// The failure to send to the peer.
     pub(super) fn serve(
         &mut self,
-        asked: Asked,
+        asked: CallOrigin,
         payload: &[u8],
         reserved: Reserved,
     ) -> Result<(), Failure> {
@@ -180,7 +180,7 @@ impl Link {
         }
     }
 
-    fn refuse_duplicate(&self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
+    fn refuse_duplicate(&self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let request_id = asked.request_id;
         // The published dialect tells responses from events by their kind.
         let may_clash = |opcode| !self.is_published() || asked.opcode == opcode;
@@ -195,11 +195,11 @@ impl Link {
     }
 
     /// Handles CANCEL.
-    fn on_cancel(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
-        let target = Fields::read(payload)?.u64("request_id")?;
+    fn on_cancel(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
+        let target = PayloadFields::read(payload)?.u64("request_id")?;
         let token = self.pending.token_of(target);
         if let Some(token) = token {
-            self.stop(token, Stop::Cancelled);
+            self.stop(token, CancelReason::Cancelled);
         }
         self.outbound.result(asked, |out| {
             out.object(|out| {
@@ -211,7 +211,7 @@ impl Link {
     }
 
     /// Cancels a command that blocks or searches. Other commands are unaffected.
-    pub(super) fn stop(&mut self, token: u32, reason: Stop) {
+    pub(super) fn stop(&mut self, token: u32, reason: CancelReason) {
         let Some(entry) = self.pending.entry(token) else {
             return;
         };
@@ -226,14 +226,14 @@ impl Link {
     }
 
     /// Cancels all blocking commands.
-    pub(super) fn stop_all(&mut self, reason: Stop) {
+    pub(super) fn stop_all(&mut self, reason: CancelReason) {
         for token in self.pending.waiting(|_| true) {
             self.stop(token, reason);
         }
     }
 
     /// Replies with a JSON object.
-    pub(super) fn reply_object(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
+    pub(super) fn reply_object(&mut self, asked: CallOrigin, write: impl FnOnce(&mut Writer<'_>)) {
         self.outbound.result(asked, |out| out.object(write));
     }
 

@@ -8,12 +8,12 @@ use tanda_model::{
 use tanda_wire::amaquet::command::{PubsubChannels, PubsubPublish, TextFields};
 use tanda_wire::amaquet::envelope::Failure;
 
-use super::active::Entry;
+use super::active::PendingCommand;
 use super::command::{Admitted, Call};
 use super::fields::refused;
 use super::link::Link;
 use super::message::{Address, write_message};
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 
 impl Link {
     /// Starts `pubsub.publish`.
@@ -73,11 +73,11 @@ impl Link {
 
     pub(super) fn reply_published(
         &mut self,
-        entry: &Entry,
+        entry: &PendingCommand,
         results: &[PublishResult],
         errors: &Reasons,
     ) {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let result = results.first().copied();
         let result = result.unwrap_or(PublishResult::Unroutable);
         let receivers = match result {
@@ -94,11 +94,11 @@ impl Link {
         self.reply_object(asked, |out| out.key("receivers").u64(receivers.into()));
     }
 
-    pub(super) fn reply_channels(&mut self, entry: &Entry, reply: AdminReply) {
+    pub(super) fn reply_channels(&mut self, entry: &PendingCommand, reply: AdminReply) {
         let AdminReply::Channels(result) = reply else {
             return self.reply_unexpected(entry);
         };
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         match result {
             Ok(channels) => self.reply_object(asked, |out| {
                 out.key("channels").array(|out| {

@@ -18,7 +18,7 @@ use super::command::{Admitted, Call, wait_of};
 use super::fields::refused_within;
 use super::link::Link;
 use super::message::{Address, append, write_message};
-use super::queue_replies::{Named, no_queue};
+use super::queue_replies::{GivenId, no_queue};
 use super::queue_settings;
 
 impl Link {
@@ -229,7 +229,7 @@ impl Link {
             let id = MessageId::parse(text);
             let text = (&**text).into();
             let is_id = id.is_some();
-            named.push(Named { text, is_id });
+            named.push(GivenId { text, is_id });
             items.extend(id.map(|id| SettleItem {
                 queue,
                 id,

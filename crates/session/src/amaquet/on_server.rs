@@ -2,16 +2,16 @@
 
 use tanda_model::AdminReply;
 
-use super::active::Entry;
+use super::active::PendingCommand;
 use super::link::Link;
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 
 impl Link {
-    pub(super) fn reply_info(&mut self, entry: &Entry, reply: &AdminReply) {
+    pub(super) fn reply_info(&mut self, entry: &PendingCommand, reply: &AdminReply) {
         let AdminReply::VhostCounts(counts) = reply else {
             return self.reply_unexpected(entry);
         };
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let facts = std::sync::Arc::clone(&self.config.facts);
         self.reply_object(asked, |out| {
             out.key("version").str(facts.version());

@@ -7,19 +7,19 @@ use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 
 use super::config::Dialect;
 use super::published::Refusal;
-use super::undelivered::Lot;
+use super::undelivered::Undelivered;
 use crate::outflow::Outflow;
 
-pub(super) type Outbound = Outflow<Lot, Dialect>;
+pub(super) type Outbound = Outflow<Undelivered, Dialect>;
 
 /// Identifies the request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct CallOrigin {
     pub(super) opcode: Opcode,
     pub(super) request_id: u64,
 }
 
-impl Asked {
+impl CallOrigin {
     pub(super) const fn command(request_id: u64) -> Self {
         let opcode = Opcode::Command;
         Self { opcode, request_id }
@@ -32,10 +32,10 @@ impl Asked {
 
 impl Outbound {
     /// Writes a success reply, or an error if it is too large.
-    pub(super) fn result(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
+    pub(super) fn result(&mut self, asked: CallOrigin, write: impl FnOnce(&mut Writer<'_>)) {
         let asked = match self.encoder {
             Dialect::Tanda => asked,
-            Dialect::Published => Asked::command(asked.request_id),
+            Dialect::Published => CallOrigin::command(asked.request_id),
         };
         let mut written = Ok(());
         self.raw(|out| written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, write));
@@ -45,7 +45,7 @@ impl Outbound {
     }
 
     /// Writes an error reply.
-    pub(super) fn failure(&mut self, asked: Asked, failure: &Failure) {
+    pub(super) fn failure(&mut self, asked: CallOrigin, failure: &Failure) {
         match self.encoder {
             Dialect::Tanda => self.raw(|out| write_failure(out, asked.header(), failure)),
             Dialect::Published => {

@@ -9,13 +9,13 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};
 use tanda_wire::amaquet::json::Writer;
 
-use super::active::{Entry, Stop};
+use super::active::{CancelReason, PendingCommand};
 use super::command::Admitted;
 use super::link::Link;
-use super::outbound::{Asked, too_large};
+use super::outbound::{CallOrigin, too_large};
 use super::payloads::{write_frame, write_payload};
 use super::queue_replies::no_queue;
-use super::undelivered::{Lot, is_peek};
+use super::undelivered::{Undelivered, is_peek};
 use crate::convert::Oversized;
 use crate::convert::to_amaquet::{headers, payload};
 use crate::outflow::Bodies;
@@ -31,14 +31,14 @@ impl Link {
     /// No message fits in a reply, so none was written.
     pub(super) fn reply_popped(
         &mut self,
-        entry: &Entry,
+        entry: &PendingCommand,
         queue: &str,
         got: Result<Got, GetError>,
     ) -> Result<(), Oversized> {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         match got.map(|got| got.batch) {
-            Ok(Some(batch)) if entry.stopped == Some(Stop::Closing) => {
-                self.return_after_close(Lot::popped(&batch));
+            Ok(Some(batch)) if entry.stopped == Some(CancelReason::Closing) => {
+                self.return_after_close(Undelivered::popped(&batch));
                 self.reply_stopped(entry);
             }
             Ok(Some(batch)) => return self.reply_leased(asked, &batch),
@@ -52,17 +52,17 @@ impl Link {
     }
 
     /// Repeats a pop whose messages were all oversized.
-    pub(super) fn pop_again(&mut self, mut entry: Entry, spec: GetSpec) {
+    pub(super) fn pop_again(&mut self, mut entry: PendingCommand, spec: GetSpec) {
         if entry.stopped.is_some() {
             return self.reply_stopped(&entry);
         }
-        let (asked, wait) = (Asked::command(entry.request_id), entry.wait.take());
+        let (asked, wait) = (CallOrigin::command(entry.request_id), entry.wait.take());
         if let Err(failure) = self.ask_pop(Admitted::again(entry), spec, wait) {
             self.outbound.failure(asked, &failure);
         }
     }
 
-    fn reply_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Oversized> {
+    fn reply_leased(&mut self, asked: CallOrigin, batch: &DeliveryBatch) -> Result<(), Oversized> {
         let mut written = Ok(Vec::new());
         self.outbound
             .deliveries(batch.budget_bytes(), |out, bodies| {
@@ -84,7 +84,8 @@ impl Link {
     /// Tracks the messages in the reply and requeues the rest.
     fn keep_lots(&mut self, batch: &DeliveryBatch, taken: &[(&DeliveryBatch, &DeliveryItem)]) {
         let items = taken.iter().map(|(_, item)| *item);
-        self.outbound.note_lot(Lot::popped_of(batch, items));
+        self.outbound
+            .set_undelivered(Undelivered::popped_of(batch, items));
         if taken.len() < batch.items.len() {
             let is_left = |item: &&DeliveryItem| taken.iter().all(|(_, it)| it.id != item.id);
             let left = batch.items.iter().filter(is_left);
@@ -92,8 +93,13 @@ impl Link {
         }
     }
 
-    pub(super) fn reply_peeked(&mut self, entry: &Entry, queue: &str, got: Result<Got, GetError>) {
-        let asked = Asked::command(entry.request_id);
+    pub(super) fn reply_peeked(
+        &mut self,
+        entry: &PendingCommand,
+        queue: &str,
+        got: Result<Got, GetError>,
+    ) {
+        let asked = CallOrigin::command(entry.request_id);
         let batch = match got {
             Ok(got) => got.batch.unwrap_or_default(),
             Err(error) => return self.reply_no_queue(asked, queue, error),
@@ -106,7 +112,7 @@ impl Link {
         }
     }
 
-    fn reply_no_queue(&mut self, asked: Asked, queue: &str, error: GetError) {
+    fn reply_no_queue(&mut self, asked: CallOrigin, queue: &str, error: GetError) {
         let failure = match error {
             GetError::NotFound => no_queue(queue),
             GetError::Topology(error) => Failure::new(ErrorCode::Conflict, error.text),
@@ -119,7 +125,7 @@ impl Link {
 fn write_fitting<'a>(
     out: &mut Vec<u8>,
     bodies: &mut Bodies,
-    asked: Asked,
+    asked: CallOrigin,
     batch: &'a DeliveryBatch,
 ) -> Result<Vec<(&'a DeliveryBatch, &'a DeliveryItem)>, PayloadTooLarge> {
     let mut write = |messages: &[(&DeliveryBatch, &DeliveryItem)]| {

@@ -12,12 +12,12 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{ErrorCode, Split};
 
-use super::active::{Active, Stop};
-use super::input::{self, Partial};
-use super::link::{Amaquet, Link, Vhost};
-use super::outbound::Asked;
+use super::active::{CancelReason, PendingCommands};
+use super::input::{self, PartialFrame};
+use super::link::{Amaquet, Link, VhostLookup};
+use super::outbound::CallOrigin;
 use super::subs::Subs;
-use super::undelivered::Lot;
+use super::undelivered::Undelivered;
 use super::{AmaquetConfig, Dialect, long_work, published};
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, OpenState, Protocol, Transition};
 use crate::session::FORCED_CLOSE_MS;
@@ -27,11 +27,11 @@ use crate::{Buffers, Work};
 impl Protocol for Amaquet {
     type Config = AmaquetConfig;
     type Access = KeyAccess;
-    type Pending = Active;
-    type Undelivered = Lot;
+    type Pending = PendingCommands;
+    type Undelivered = Undelivered;
     type Encoder = Dialect;
     type Fault = Infallible;
-    type Timer = Option<Partial>;
+    type Timer = Option<PartialFrame>;
     type Handshake = Infallible;
     type Open = Open;
     type Closing = Closing;
@@ -41,7 +41,7 @@ impl Protocol for Amaquet {
 
     #[inline]
     fn has_capacity(link: &Link) -> bool {
-        link.protocol.vhost != Vhost::Asked
+        link.protocol.vhost != VhostLookup::Asked
             && link.pending.may_read()
             && !link.protocol.subs.are_starting()
             && link.outbound.unwritten() <= link.config.limits.reply_bytes_max
@@ -63,7 +63,7 @@ impl Protocol for Amaquet {
         match token.and_then(|token| link.pending.remove(token)) {
             Some(entry) => {
                 let failure = link.overloaded("the broker has no room for more now");
-                let asked = Asked::command(entry.request_id);
+                let asked = CallOrigin::command(entry.request_id);
                 link.outbound.failure(asked, &failure);
             }
             None => link.requests.keep(link.now, request),
@@ -90,7 +90,7 @@ impl Protocol for Amaquet {
         if link.protocol.caller.is_some() {
             return link.enforce_permissions();
         }
-        link.stop_all(Stop::KeyLost);
+        link.stop_all(CancelReason::KeyLost);
         link.end_forbidden_subscriptions();
     }
 
@@ -104,7 +104,7 @@ impl Protocol for Amaquet {
             link.return_unwritten();
             published::abort_uploads(link);
         }
-        link.pending = Active::default();
+        link.pending = PendingCommands::default();
         link.protocol.subs = Subs::default();
     }
 
@@ -131,8 +131,8 @@ impl Protocol for Amaquet {
 
     fn vhost<'a>(link: &'a Link, _open: Option<&Open>) -> Option<(VhostId, &'a str)> {
         match link.protocol.vhost {
-            Vhost::Known(vhost) => Some((vhost, &link.config.vhost)),
-            Vhost::Asked | Vhost::Missing | Vhost::Unavailable => None,
+            VhostLookup::Known(vhost) => Some((vhost, &link.config.vhost)),
+            VhostLookup::Asked | VhostLookup::Missing | VhostLookup::Unavailable => None,
         }
     }
 
@@ -184,7 +184,7 @@ impl ClosingState<Amaquet> for Closing {
             input::report_truncated(link);
         }
         link.timer = None;
-        link.stop_all(Stop::Closing);
+        link.stop_all(CancelReason::Closing);
         link.end_subscriptions();
         Self { last_frame }
     }
@@ -202,7 +202,7 @@ impl ClosingState<Amaquet> for Closing {
 
     fn write_last_frame(&mut self, link: &mut Link) {
         if let Some(failure) = self.last_frame.take() {
-            link.outbound.failure(Asked::command(0), &failure);
+            link.outbound.failure(CallOrigin::command(0), &failure);
         }
     }
 }

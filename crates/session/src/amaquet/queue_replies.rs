@@ -9,14 +9,14 @@ use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 
-use super::active::Entry;
+use super::active::PendingCommand;
 use super::command::{Admitted, Call};
 use super::link::Link;
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 
 /// A message id as the client gave it.
 #[derive(Debug)]
-pub(super) struct Named {
+pub(super) struct GivenId {
     pub(super) text: Box<str>,
     /// Whether `text` is a well-formed id.
     pub(super) is_id: bool,
@@ -25,12 +25,12 @@ pub(super) struct Named {
 impl Link {
     pub(super) fn reply_pushed(
         &mut self,
-        entry: &Entry,
+        entry: &PendingCommand,
         queue: &str,
         results: &[PublishResult],
         errors: &Reasons,
     ) {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
             PublishResult::Refused(PublishError::Overloaded) => {
                 Some(self.overloaded("too many messages are waiting for a script or for routing"))
@@ -140,17 +140,17 @@ impl Link {
     /// Replies to `queue.ack`, `queue.nack` and `queue.extend`.
     pub(super) fn reply_settled(
         &mut self,
-        entry: &Entry,
-        named: &[Named],
+        entry: &PendingCommand,
+        named: &[GivenId],
         extends: bool,
         results: &[SettleResult],
     ) {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let mut results = results.iter();
         self.outbound.result(asked, |out| {
             out.object(|out| {
                 out.key("results").array(|out| {
-                    for Named { text, is_id } in named {
+                    for GivenId { text, is_id } in named {
                         let result = if *is_id { results.next() } else { None };
                         out.object(|out| write_settled(out, text, result, extends));
                     }
@@ -161,8 +161,8 @@ impl Link {
 
     /// Replies to `queue.create`, `queue.stats`, `queue.redrive` and `queue.delete`, or sends their
     /// follow-up request.
-    pub(super) fn on_queue_reply(&mut self, entry: Entry, reply: AdminReply) {
-        let asked = Asked::command(entry.request_id);
+    pub(super) fn on_queue_reply(&mut self, entry: PendingCommand, reply: AdminReply) {
+        let asked = CallOrigin::command(entry.request_id);
         let failure = match (&entry.call, reply) {
             (Call::Create(queue), AdminReply::Created(Ok(_))) => {
                 return self.reply_object(asked, |out| out.key("queue").str(queue));
@@ -228,7 +228,7 @@ impl Link {
     }
 
     /// Requests the oldest ready message, for its age.
-    fn ask_oldest(&mut self, entry: Entry, counts: QueueCounts) {
+    fn ask_oldest(&mut self, entry: PendingCommand, counts: QueueCounts) {
         let Call::Stats(queue) = &entry.call else {
             return;
         };
@@ -247,13 +247,13 @@ impl Link {
     }
 
     /// Requests the number of remaining dead letters.
-    fn ask_left(&mut self, entry: Entry, redriven: u64) {
+    fn ask_left(&mut self, entry: PendingCommand, redriven: u64) {
         let Call::Redrive(queue) = &entry.call else {
             return;
         };
         let name = String::from(queue.clone());
         let admitted = Admitted::again(entry);
-        let asked = Asked::command(admitted.request_id);
+        let asked = CallOrigin::command(admitted.request_id);
         let request = AdminRequest::InspectQueue {
             vhost: self.vhost().unwrap_or_default(),
             name,
@@ -265,11 +265,11 @@ impl Link {
 
     pub(super) fn reply_stats(
         &mut self,
-        entry: &Entry,
+        entry: &PendingCommand,
         counts: &QueueCounts,
         found: Result<Got, GetError>,
     ) {
-        let asked = Asked::command(entry.request_id);
+        let asked = CallOrigin::command(entry.request_id);
         let batch = found.ok().and_then(|got| got.batch);
         let oldest = batch.and_then(|batch| Some(batch.enqueued_at(batch.items.first()?)));
         let age_ms = oldest.map(|at| at.until(self.wall_now()));

@@ -13,9 +13,9 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 
-use super::fields::{Fields, mistyped, out_of_limits};
+use super::fields::{PayloadFields, mistyped, out_of_limits};
 use super::link::{Link, VHOST_TOKEN};
-use super::outbound::Asked;
+use super::outbound::CallOrigin;
 use super::payloads::{write_frame, write_payload};
 use super::published;
 use super::time::TimeText;
@@ -111,7 +111,7 @@ impl Subs {
 
 impl Link {
     /// Whether the request id belongs to a subscription that this request does not replace.
-    pub(super) fn is_subscription(&self, asked: Asked, payload: &[u8]) -> bool {
+    pub(super) fn is_subscription(&self, asked: CallOrigin, payload: &[u8]) -> bool {
         let Some((key, channel)) = self.protocol.subs.name_of(asked.request_id) else {
             return false;
         };
@@ -119,7 +119,7 @@ impl Link {
             return true;
         }
         let same = |name: &str, is: &str| {
-            let fields = Fields::read(payload);
+            let fields = PayloadFields::read(payload);
             fields.and_then(|it| it.text(name)).is_ok_and(|it| it == is)
         };
         !(same("key", key) && same("channel", channel))
@@ -129,8 +129,12 @@ impl Link {
     ///
     /// # Errors
     /// The request is invalid, forbidden or over the limit.
-    pub(super) fn on_subscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
-        let fields = Fields::read(payload)?;
+    pub(super) fn on_subscribe(
+        &mut self,
+        asked: CallOrigin,
+        payload: &[u8],
+    ) -> Result<(), Failure> {
+        let fields = PayloadFields::read(payload)?;
         let name = name_in(fields)?;
         let is_literal = self.is_published();
         let buffer = if is_literal {
@@ -216,8 +220,12 @@ impl Link {
     ///
     /// # Errors
     /// The payload is malformed.
-    pub(super) fn on_unsubscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
-        let name = name_in(Fields::read(payload)?)?;
+    pub(super) fn on_unsubscribe(
+        &mut self,
+        asked: CallOrigin,
+        payload: &[u8],
+    ) -> Result<(), Failure> {
+        let name = name_in(PayloadFields::read(payload)?)?;
         let token = self.protocol.subs.by_name.get(&name).copied();
         if let Some(token) = token {
             self.unwatch(token);
@@ -371,15 +379,15 @@ impl Link {
     }
 }
 
-fn asked_by(sub: &Sub) -> Asked {
-    Asked {
+fn asked_by(sub: &Sub) -> CallOrigin {
+    CallOrigin {
         opcode: Opcode::Subscribe,
         request_id: sub.request_id,
     }
 }
 
 /// The key and channel of a payload.
-fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
+fn name_in(fields: PayloadFields<'_>) -> Result<Name, Failure> {
     let text = |name: &str| {
         let text = fields.text(name)?;
         if text.len() > NAME_BYTES_MAX {
@@ -391,7 +399,7 @@ fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
     Ok((text("key")?, text("channel")?))
 }
 
-fn buffer_in(fields: Fields<'_>) -> Result<u64, Failure> {
+fn buffer_in(fields: PayloadFields<'_>) -> Result<u64, Failure> {
     let Some(value) = fields.optional("buffer") else {
         return Ok(BUFFER_DEFAULT);
     };

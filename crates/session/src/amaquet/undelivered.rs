@@ -10,7 +10,7 @@ use crate::pending::NO_ANSWER;
 
 /// What a reply acquired for its client.
 #[derive(Debug)]
-pub(crate) enum Lot {
+pub(crate) enum Undelivered {
     /// A list item, or a lock granted after a wait.
     Keys {
         token: u32,
@@ -21,7 +21,7 @@ pub(crate) enum Lot {
     Popped(Box<DeliveryBatch>),
 }
 
-impl Lot {
+impl Undelivered {
     pub(super) fn popped(batch: &DeliveryBatch) -> Self {
         Self::popped_of(batch, batch.items.iter())
     }
@@ -50,14 +50,16 @@ impl Link {
     }
 
     /// Returns a reply's acquisition to the engine.
-    pub(super) fn return_after_close(&mut self, lot: Lot) {
-        let request = match lot {
-            Lot::Keys {
+    pub(super) fn return_after_close(&mut self, undelivered: Undelivered) {
+        let request = match undelivered {
+            Undelivered::Keys {
                 token,
                 vhost,
                 answer,
             } => Request::Kv(self.reply_to(token), KvInput::Undelivered(vhost, answer)),
-            Lot::Popped(batch) => Request::Conn(self.conn, ConnRequest::GotUndelivered(batch)),
+            Undelivered::Popped(batch) => {
+                Request::Conn(self.conn, ConnRequest::GotUndelivered(batch))
+            }
         };
         self.requests.push(request);
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use tanda_model::{PublishItem, Settlement, Span};
 
 use super::barrier::PublishBarrier;
-use super::checks::Found;
+use super::checks::MessageMetadata;
 use super::confirms::Confirms;
 use crate::batch;
 use crate::batch::shifted;
@@ -59,7 +59,7 @@ pub(super) struct Channel {
     /// Prefetch limit shared by all consumers.
     pub(super) shared_prefetch: Option<u16>,
     pub(super) mode: Mode,
-    pub(super) partial: Partial,
+    pub(super) partial: PartialMessage,
     /// The last exchange that passed the write permission check.
     pub(super) written: Option<WritableExchange>,
 }
@@ -97,7 +97,7 @@ pub(super) enum Phase {
 
 /// A partially received message.
 #[derive(Debug, Default)]
-pub(super) struct Partial {
+pub(super) struct PartialMessage {
     pub(super) phase: Phase,
     /// The envelope's offset if it is being built at the end of the connection's batch; otherwise
     /// it is in `own`.
@@ -112,10 +112,10 @@ pub(super) struct Partial {
     pub(super) number_key: Option<String>,
 }
 
-impl Partial {
+impl PartialMessage {
     /// Takes what was found in the properties, which start `base` bytes into the envelope.
     #[inline]
-    pub(super) fn set_properties(&mut self, found: Found, base: u32) {
+    pub(super) fn set_properties(&mut self, found: MessageMetadata, base: u32) {
         self.item = found.item;
         self.item.fairness_key = shifted(found.item.fairness_key, base);
         self.item.idempotency_key = found.item.idempotency_key.map(|it| shifted(it, base));
@@ -145,7 +145,7 @@ impl Channel {
             prefetch: 0,
             shared_prefetch: None,
             mode: Mode::Plain,
-            partial: Partial::default(),
+            partial: PartialMessage::default(),
             written: None,
         }
     }

@@ -30,7 +30,7 @@ pub(super) struct Publisher<'a> {
 
 /// The metadata extracted from a message's properties.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct MessageMetadata {
     /// Spans are relative to the start of the properties.
     pub(super) item: PublishItem,
     /// `CC` routing keys, as spans in the properties.
@@ -50,8 +50,11 @@ pub(super) struct Found {
 /// # Errors
 /// Rejects what RabbitMQ rejects, with its reply texts.
 #[inline]
-pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Found, Fault> {
-    let mut found = Found {
+pub(super) fn check(
+    raw: Properties<'_>,
+    publisher: &Publisher<'_>,
+) -> Result<MessageMetadata, Fault> {
+    let mut found = MessageMetadata {
         item: PublishItem {
             target: PublishTarget::Route,
             form: Form::Amqp,
@@ -59,7 +62,7 @@ pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Fo
             transient: raw.delivery_mode() != Some(2),
             ..PublishItem::default()
         },
-        ..Found::default()
+        ..MessageMetadata::default()
     };
     // Most messages have none of these properties.
     if let Some(expiration) = raw.expiration() {
@@ -91,7 +94,7 @@ fn rewrite(
     raw: Properties<'_>,
     is_reply: bool,
     publisher: &Publisher<'_>,
-    found: &mut Found,
+    found: &mut MessageMetadata,
 ) -> Result<(), Fault> {
     let mut entries = Vec::new();
     let mut set = Vec::new();
@@ -136,7 +139,7 @@ fn rewrite(
 fn read_headers(
     headers: Table<'_>,
     properties: Properties<'_>,
-    found: &mut Found,
+    found: &mut MessageMetadata,
 ) -> Result<(), Fault> {
     let mut republish = Republish::default();
     for entry in headers {
@@ -181,7 +184,7 @@ fn read_extension(
     key: ShortStr<'_>,
     value: &Value<'_>,
     properties: Properties<'_>,
-    found: &mut Found,
+    found: &mut MessageMetadata,
 ) {
     let text = value.as_long_string();
     let text = text.filter(|text| core::str::from_utf8(text).is_ok());

@@ -45,7 +45,7 @@ impl Confirms {
             return;
         };
         self.open.remove(at);
-        let mut writer = Writer {
+        let mut writer = ConfirmWriter {
             channel,
             cumulative: at == 0 && !self.nacked,
             run: None,
@@ -67,7 +67,7 @@ impl Confirms {
     }
 }
 
-struct Writer<'a> {
+struct ConfirmWriter<'a> {
     channel: u16,
     cumulative: bool,
     /// First and last tag of the pending cumulative ack.
@@ -75,7 +75,7 @@ struct Writer<'a> {
     outbound: &'a mut Outbound,
 }
 
-impl Writer<'_> {
+impl ConfirmWriter<'_> {
     fn ack(&mut self, tag: u64) {
         if self.cumulative {
             let first = self.run.map_or(tag, |(first, _)| first);

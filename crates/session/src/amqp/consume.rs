@@ -12,7 +12,7 @@ use super::checks::REPLY_TO;
 use super::fault::Fault;
 use super::link::Link;
 use super::names;
-use super::open::{Caller, Open};
+use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
 use crate::amqp_family::topology;
 use crate::consumer_args;
@@ -254,7 +254,7 @@ impl Open {
             ..DeclareQueue::default()
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));
-        let to = Caller::new(number, basic::Consume::ID, consume.no_wait);
+        let to = CallOrigin::new(number, basic::Consume::ID, consume.no_wait);
         self.call_for(link, to, Call::CreateReplyQueue { tag }, request);
         Ok(())
     }
@@ -318,7 +318,7 @@ impl Open {
         // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
         let request = topology::find_queue(link, queue);
         let tag = tag.into();
-        let to = Caller::new(number, basic::Cancel::ID, cancel.no_wait);
+        let to = CallOrigin::new(number, basic::Cancel::ID, cancel.no_wait);
         self.call_for(link, to, Call::Cancel { token, tag }, request);
         Ok(())
     }
@@ -393,7 +393,7 @@ impl Open {
     /// Requests the next message not known to exceed the frame size.
     pub(super) fn ask_get(&mut self, link: &mut Link, number: u16, no_ack: bool, queue: String) {
         self.occupy(number);
-        let to = Caller::new(number, basic::Get::ID, false);
+        let to = CallOrigin::new(number, basic::Get::ID, false);
         let call = Call::Get {
             no_ack,
             queue: queue.clone(),

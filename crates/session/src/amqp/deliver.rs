@@ -19,7 +19,7 @@ const OVERHEAD: usize = 8;
 
 /// The channel and method fields of an outgoing message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Address<'a> {
+pub(super) struct DeliveryFraming<'a> {
     pub(super) channel: u16,
     /// The negotiated value; never 0.
     pub(super) frame_max: u32,
@@ -29,7 +29,7 @@ pub(super) struct Address<'a> {
     pub(super) end: &'a [u8],
 }
 
-impl Address<'_> {
+impl DeliveryFraming<'_> {
     /// The largest payload of a body frame.
     fn part_max(&self) -> usize {
         (self.frame_max as usize).saturating_sub(OVERHEAD).max(1)
@@ -41,7 +41,7 @@ impl Address<'_> {
 pub(super) fn write_delivery(
     out: &mut Vec<u8>,
     bodies: &mut Bodies,
-    address: &Address<'_>,
+    address: &DeliveryFraming<'_>,
     message: &Message<'_>,
     shared: Option<Bytes>,
 ) {
@@ -56,7 +56,7 @@ pub(super) fn write_delivery(
 
 /// Appends method, header and bodies.
 #[inline]
-pub(super) fn write(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<'_>) {
+pub(super) fn write(out: &mut Vec<u8>, address: &DeliveryFraming<'_>, message: &Message<'_>) {
     let part_max = address.part_max();
     let parts = message.body.len().div_ceil(part_max);
     let variable = address.start.len()
@@ -78,7 +78,7 @@ pub(super) fn write(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<
 
 /// Appends the method and header frames.
 #[inline]
-fn write_head(out: &mut Vec<u8>, address: &Address<'_>, message: &Message<'_>) {
+fn write_head(out: &mut Vec<u8>, address: &DeliveryFraming<'_>, message: &Message<'_>) {
     let [c0, c1] = address.channel.to_be_bytes();
     let method = address.start.len() + message.names.len() + address.end.len();
     let [s0, s1, s2, s3] = size(method);

@@ -8,7 +8,7 @@ use tanda_wire::amqp::{Arguments, MethodId, ReplyCode, ShortStr, basic};
 use super::Amqp;
 use super::channel::ChannelState;
 use super::consume::Stage;
-use super::deliver::{self, Address, DeliverStart};
+use super::deliver::{self, DeliverStart, DeliveryFraming};
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
@@ -236,7 +236,7 @@ impl Open {
                         let held = HeldMessage::new(batch, item, token);
                         channel.unacked.push(tag, held);
                     }
-                    let address = Address {
+                    let address = DeliveryFraming {
                         channel: number,
                         frame_max,
                         start: start.with(tag, item.deliveries > 1),
@@ -318,7 +318,7 @@ impl Open {
         }
         let start = deliver::get_ok_start(tag, item.deliveries > 1);
         let remaining = u32::try_from(remaining).unwrap_or(u32::MAX);
-        let address = Address {
+        let address = DeliveryFraming {
             channel: number,
             frame_max: link.frame_max,
             start: &start,

@@ -34,7 +34,7 @@ type Transition = lifecycle::Transition<Amqp>;
 
 /// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum HandshakeStep {
     /// `connection.start-ok`.
     StartOk,
     /// The authentication result.
@@ -50,7 +50,7 @@ enum Step {
 /// A connection that is not open yet.
 #[derive(Debug)]
 pub(crate) struct Handshake {
-    step: Step,
+    step: HandshakeStep,
     /// The claimed user name.
     account: String,
 }
@@ -69,7 +69,7 @@ impl Handshake {
         };
         link.outbound.method(0, start);
         Self {
-            step: Step::StartOk,
+            step: HandshakeStep::StartOk,
             account: String::new(),
         }
     }
@@ -95,7 +95,7 @@ impl Handshake {
                 link.access.mechanism = login.mechanism;
                 self.account = login.account();
                 link.access.login = Some(login);
-                self.step = Step::Login;
+                self.step = HandshakeStep::Login;
                 Transition::Stay
             }
             Err(sasl::SaslError::UnknownMechanism) => Transition::END,
@@ -142,7 +142,7 @@ impl Handshake {
             max => max,
         };
         link.timer = Heartbeat::new(link.now, u64::from(tune_ok.heartbeat) * 1_000);
-        self.step = Step::Open;
+        self.step = HandshakeStep::Open;
         Transition::Stay
     }
 
@@ -152,7 +152,7 @@ impl Handshake {
             Err(fault) => return Transition::fail(fault),
         };
         link.connect();
-        self.step = Step::Vhost;
+        self.step = HandshakeStep::Vhost;
         Transition::Stay
     }
 }
@@ -182,16 +182,16 @@ impl Negotiation<Amqp> for Handshake {
 
     fn takes_frames(&self) -> bool {
         match self.step {
-            Step::StartOk | Step::TuneOk | Step::Open => true,
-            Step::Login | Step::Vhost => false,
+            HandshakeStep::StartOk | HandshakeStep::TuneOk | HandshakeStep::Open => true,
+            HandshakeStep::Login | HandshakeStep::Vhost => false,
         }
     }
 
     /// Unauthenticated peers get no error details.
     fn reports_errors(&self) -> bool {
         match self.step {
-            Step::StartOk | Step::Login => false,
-            Step::TuneOk | Step::Open | Step::Vhost => true,
+            HandshakeStep::StartOk | HandshakeStep::Login => false,
+            HandshakeStep::TuneOk | HandshakeStep::Open | HandshakeStep::Vhost => true,
         }
     }
 
@@ -214,15 +214,17 @@ impl Negotiation<Amqp> for Handshake {
         };
         match (self.step, method) {
             (_, connection::Method::Close(_)) => Transition::Close(CloseReason::ByPeer),
-            (Step::StartOk, connection::Method::StartOk(it)) => self.on_start_ok(link, &it),
-            (Step::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
-            (Step::Open, connection::Method::Open(it)) => self.on_open(link, it),
+            (HandshakeStep::StartOk, connection::Method::StartOk(it)) => {
+                self.on_start_ok(link, &it)
+            }
+            (HandshakeStep::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
+            (HandshakeStep::Open, connection::Method::Open(it)) => self.on_open(link, it),
             (_, method) => self.fail(unexpected(method.id())),
         }
     }
 
     fn on_login(&mut self, link: &mut Link, answer: LoginResult) -> Transition {
-        if self.step != Step::Login {
+        if self.step != HandshakeStep::Login {
             return Transition::Stay;
         }
         match answer {
@@ -242,7 +244,7 @@ impl Negotiation<Amqp> for Handshake {
             heartbeat: link.config.heartbeat_s,
         };
         link.outbound.method(0, tune);
-        self.step = Step::TuneOk;
+        self.step = HandshakeStep::TuneOk;
         Transition::Stay
     }
 

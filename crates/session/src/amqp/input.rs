@@ -1,11 +1,11 @@
-//! Reads frames from the input and closes the connection on framing errors.
+//! Reads the frames of an open connection until one has to wait.
 
 use tanda_wire::amqp::{Arguments, FrameType, basic};
 
 use super::channel::Channel;
 use super::fault::Fault;
 use super::link::Link;
-use super::open::{self, Next, Open};
+use super::open::{self, FrameEffect, Open};
 use super::{Amqp, alarm};
 use crate::amqp_family::AmqpFamily;
 use crate::lifecycle::{CloseReason, Stall, Transition};
@@ -49,14 +49,14 @@ pub(super) fn read_frames(
         }
         *at += consumed;
         match open.on_frame(link, frame) {
-            Ok(Next::Stay) => {
+            Ok(FrameEffect::Stay) => {
                 let bytes = rest.get(..consumed).unwrap_or_default();
                 if let (Some(method), FrameType::Header) = (method, frame.frame_type) {
                     open.keep_repeat(frame.channel, method, bytes);
                 }
                 method = open::is_publish(&frame).then_some(bytes);
             }
-            Ok(Next::Closed) => return Ok(on_close(open, link)),
+            Ok(FrameEffect::Closed) => return Ok(on_close(open, link)),
             Err(fault) if fault.ends_channel_only() => {
                 let fault = fault.by(basic::Publish::ID);
                 open.fail_channel(link, frame.channel, &fault);

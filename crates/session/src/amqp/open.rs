@@ -19,7 +19,7 @@ use crate::reasons::PendingReasons;
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum FrameEffect {
     Stay,
     /// The peer sent `connection.close`.
     Closed,
@@ -27,13 +27,13 @@ pub(super) enum Next {
 
 /// The method that an engine request was sent for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Caller {
+pub(crate) struct CallOrigin {
     pub(super) channel: u16,
     pub(super) method: MethodId,
     pub(super) no_wait: bool,
 }
 
-impl Caller {
+impl CallOrigin {
     pub(super) const fn new(channel: u16, method: MethodId, no_wait: bool) -> Self {
         Self {
             channel,
@@ -70,7 +70,11 @@ pub(crate) struct Open {
 
 impl Open {
     #[inline]
-    pub(super) fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
+    pub(super) fn on_frame(
+        &mut self,
+        link: &mut Link,
+        frame: Frame<'_>,
+    ) -> Result<FrameEffect, Fault> {
         let number = frame.channel;
         if number == 0 {
             return on_connection_frame(link, frame);
@@ -85,7 +89,7 @@ impl Open {
             if frame.frame_type == FrameType::Method {
                 self.on_closing_method(link, number, frame.payload);
             }
-            return Ok(Next::Stay);
+            return Ok(FrameEffect::Stay);
         }
         match frame.frame_type {
             FrameType::Body => self.on_body(link, number, frame.payload)?,
@@ -100,7 +104,7 @@ impl Open {
             }
             FrameType::Heartbeat => {}
         }
-        Ok(Next::Stay)
+        Ok(FrameEffect::Stay)
     }
 
     /// Dispatches a method, with fast paths for `basic.publish` and `basic.ack`.
@@ -184,7 +188,7 @@ impl Open {
     }
 
     /// An unopened channel accepts only `channel.open`.
-    fn on_unopened(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
+    fn on_unopened(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<FrameEffect, Fault> {
         if frame.frame_type != FrameType::Method {
             return Err(unexpected(
                 "expected method frame, got non method frame instead",
@@ -209,10 +213,10 @@ impl Open {
                 })?;
                 self.channels.open(frame.channel);
                 link.outbound.method(frame.channel, channel::OpenOk {});
-                Ok(Next::Stay)
+                Ok(FrameEffect::Stay)
             }
             // The reply to a server close that crossed the peer's own.
-            Method::Channel(channel::Method::CloseOk(_)) => Ok(Next::Stay),
+            Method::Channel(channel::Method::CloseOk(_)) => Ok(FrameEffect::Stay),
             Method::Connection(_)
             | Method::Channel(_)
             | Method::Access(_)
@@ -291,7 +295,7 @@ impl Open {
     pub(super) fn call_for(
         &mut self,
         link: &mut Link,
-        caller: Caller,
+        caller: CallOrigin,
         call: Call,
         request: AdminRequest,
     ) {
@@ -346,9 +350,9 @@ const fn configures_channel(method: &Method<'_>) -> bool {
 }
 
 /// Handles a frame on channel 0.
-fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
+fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<FrameEffect, Fault> {
     match frame.frame_type {
-        FrameType::Heartbeat => return Ok(Next::Stay),
+        FrameType::Heartbeat => return Ok(FrameEffect::Stay),
         FrameType::Method => {}
         FrameType::Header | FrameType::Body => {
             return Err(unexpected("content belongs to a channel"));
@@ -356,7 +360,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault>
     }
     let method = Method::decode(frame.payload).map_err(|error| bad_method(&error))?;
     match method {
-        Method::Connection(connection::Method::Close(_)) => Ok(Next::Closed),
+        Method::Connection(connection::Method::Close(_)) => Ok(FrameEffect::Closed),
         Method::Connection(connection::Method::UpdateSecret(it)) => {
             if core::mem::replace(&mut link.protocol.is_renewing, true) {
                 let text = "a new secret is being checked already";
@@ -364,7 +368,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault>
                 return Err(fault.by(connection::UpdateSecret::ID));
             }
             link.access.login = Some(sasl::renewal(link.access.identity.name(), it.new_secret));
-            Ok(Next::Stay)
+            Ok(FrameEffect::Stay)
         }
         Method::Connection(_)
         | Method::Channel(_)

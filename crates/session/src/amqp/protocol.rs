@@ -9,7 +9,7 @@ use super::channel::{Channel, ChannelEpoch, Mode, Phase};
 use super::fault::Fault;
 use super::handshake::Handshake;
 use super::link::Link;
-use super::open::{Caller, Open};
+use super::open::{CallOrigin, Open};
 use super::outbound::Encoder;
 use super::pending::{Call, Waiting};
 use super::{Amqp, AmqpConfig, input};
@@ -110,7 +110,7 @@ impl Protocol for Amqp {
 impl AmqpFamily for Amqp {
     type Frame<'a> = Frame<'a>;
     type SegmentKind = ChannelEpoch;
-    type Origin = Caller;
+    type Origin = CallOrigin;
     type Call = Call;
 
     const AWAITS_UNCONFIRMED: bool = false;

@@ -8,10 +8,10 @@ use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
 
 use super::barrier;
 use super::channel::{Batch, Channel, Mode, Phase, Segment, Tx};
-use super::checks::{self, Found, Publisher};
+use super::checks::{self, MessageMetadata, Publisher};
 use super::fault::Fault;
 use super::link::Link;
-use super::open::{Caller, Open};
+use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
 use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
@@ -33,7 +33,7 @@ const GROWTH_FACTOR: usize = 16;
 pub(super) fn authorize_extra_keys(
     permits: Permits<'_>,
     channel: &Channel,
-    found: &Found,
+    found: &MessageMetadata,
     properties: &[u8],
 ) -> Result<(), Fault> {
     if found.cc.is_empty() && found.bcc.is_empty() {
@@ -324,7 +324,7 @@ impl Open {
                 ..ExchangeSpec::default()
             };
             let request = AdminRequest::DeclareExchange(Box::new(spec));
-            let to = Caller::new(number, basic::Publish::ID, true);
+            let to = CallOrigin::new(number, basic::Publish::ID, true);
             self.call_for(link, to, Call::FindExchange { exchange }, request);
         }
         Ok(())

@@ -5,7 +5,7 @@ use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
 use super::barrier;
 use super::channel::{ChannelState, Mode, Published, Segment};
-use super::deliver::{self, Address};
+use super::deliver::{self, DeliveryFraming};
 use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
@@ -89,7 +89,7 @@ impl Open {
             return;
         }
         let start = deliver::return_start();
-        let address = Address {
+        let address = DeliveryFraming {
             channel: segment.kind.0,
             frame_max: link.frame_max,
             start: &start,

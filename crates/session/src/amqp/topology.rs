@@ -9,7 +9,7 @@ use super::checks::REPLY_TO;
 use super::fault::Fault;
 use super::link::Link;
 use super::names;
-use super::open::{Caller, Open};
+use super::open::{CallOrigin, Open};
 use super::pending::Call;
 use crate::amqp_family::{AmqpFamily, topology};
 use crate::login::Permission;
@@ -34,7 +34,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        let to = Caller::new(number, exchange::Declare::ID, declare.no_wait);
+        let to = CallOrigin::new(number, exchange::Declare::ID, declare.no_wait);
         let request = topology::declare_exchange(link, spec)?;
         self.call_for(link, to, Call::DeclareExchange, request);
         Ok(())
@@ -53,7 +53,7 @@ impl Open {
             name,
             if_unused: delete.if_unused,
         };
-        let to = Caller::new(number, exchange::Delete::ID, delete.no_wait);
+        let to = CallOrigin::new(number, exchange::Delete::ID, delete.no_wait);
         self.call_for(link, to, Call::DeleteExchange, request);
         Ok(())
     }
@@ -64,13 +64,13 @@ impl Open {
         number: u16,
         bind: &exchange::Bind<'_>,
     ) -> Result<(), Fault> {
-        let ends = Ends {
+        let ends = BindingEnds {
             source: names::name(bind.source)?,
             destination: Destination::Exchange(names::name(bind.destination)?),
             key: names::text(bind.routing_key)?.to_owned(),
         };
         let request = AdminRequest::Bind(ends.check(link, bind.arguments)?);
-        let to = Caller::new(number, exchange::Bind::ID, bind.no_wait);
+        let to = CallOrigin::new(number, exchange::Bind::ID, bind.no_wait);
         self.call_for(link, to, Call::BindExchange, request);
         Ok(())
     }
@@ -81,13 +81,13 @@ impl Open {
         number: u16,
         unbind: &exchange::Unbind<'_>,
     ) -> Result<(), Fault> {
-        let ends = Ends {
+        let ends = BindingEnds {
             source: names::name(unbind.source)?,
             destination: Destination::Exchange(names::name(unbind.destination)?),
             key: names::text(unbind.routing_key)?.to_owned(),
         };
         let request = AdminRequest::Unbind(ends.check(link, unbind.arguments)?);
-        let to = Caller::new(number, exchange::Unbind::ID, unbind.no_wait);
+        let to = CallOrigin::new(number, exchange::Unbind::ID, unbind.no_wait);
         self.call_for(link, to, Call::UnbindExchange, request);
         Ok(())
     }
@@ -116,7 +116,7 @@ impl Open {
             args,
             creator: link.access.identity.subject(),
         };
-        let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
+        let to = CallOrigin::new(number, queue::Declare::ID, declare.no_wait);
         let request = topology::declare_queue(link, spec)?;
         self.call_for(link, to, Call::DeclareQueue, request);
         Ok(())
@@ -134,7 +134,7 @@ impl Open {
             send_reply_queue_ok(link, number, declare.no_wait, &name);
             return Ok(());
         }
-        let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
+        let to = CallOrigin::new(number, queue::Declare::ID, declare.no_wait);
         let request = topology::find_queue(link, name.clone());
         self.call_for(link, to, Call::FindReplyQueue { name }, request);
         Ok(())
@@ -148,7 +148,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let ends = self.queue_ends(number, bind.queue, bind.exchange, bind.routing_key)?;
         let request = AdminRequest::Bind(ends.check(link, bind.arguments)?);
-        let to = Caller::new(number, queue::Bind::ID, bind.no_wait);
+        let to = CallOrigin::new(number, queue::Bind::ID, bind.no_wait);
         self.call_for(link, to, Call::BindQueue, request);
         Ok(())
     }
@@ -161,7 +161,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let ends = self.queue_ends(number, unbind.queue, unbind.exchange, unbind.routing_key)?;
         let request = AdminRequest::Unbind(ends.check(link, unbind.arguments)?);
-        let to = Caller::new(number, queue::Unbind::ID, false);
+        let to = CallOrigin::new(number, queue::Unbind::ID, false);
         self.call_for(link, to, Call::UnbindQueue, request);
         Ok(())
     }
@@ -175,7 +175,7 @@ impl Open {
         let name = self.queue_name(number, purge.queue)?;
         link.authorize(Permission::Read, "queue", &name)?;
         let vhost = link.access.vhost;
-        let to = Caller::new(number, queue::Purge::ID, purge.no_wait);
+        let to = CallOrigin::new(number, queue::Purge::ID, purge.no_wait);
         let request = AdminRequest::Purge { vhost, name };
         self.call_for(link, to, Call::Purge, request);
         Ok(())
@@ -195,7 +195,7 @@ impl Open {
             if_unused: delete.if_unused,
             if_empty: delete.if_empty,
         };
-        let to = Caller::new(number, queue::Delete::ID, delete.no_wait);
+        let to = CallOrigin::new(number, queue::Delete::ID, delete.no_wait);
         self.call_for(link, to, Call::DeleteQueue, request);
         Ok(())
     }
@@ -218,14 +218,14 @@ impl Open {
         queue: ShortStr<'_>,
         exchange: ShortStr<'_>,
         key: ShortStr<'_>,
-    ) -> Result<Ends, Fault> {
+    ) -> Result<BindingEnds, Fault> {
         let name = self.queue_name(number, queue)?;
         let key = if queue.is_empty() && key.is_empty() {
             name.clone()
         } else {
             names::text(key)?.to_owned()
         };
-        Ok(Ends {
+        Ok(BindingEnds {
             source: names::name(exchange)?,
             destination: Destination::Queue(name),
             key,
@@ -245,13 +245,13 @@ pub(super) fn send_reply_queue_ok(link: &mut Link, number: u16, no_wait: bool, n
     }
 }
 
-struct Ends {
+struct BindingEnds {
     source: String,
     destination: Destination,
     key: String,
 }
 
-impl Ends {
+impl BindingEnds {
     /// Checks read permission on the source and write permission on the destination.
     fn check(self, link: &Link, arguments: Table<'_>) -> Result<Box<BindingSpec>, Fault> {
         let args: Bytes = names::arguments(arguments)?;

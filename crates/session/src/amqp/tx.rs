@@ -9,7 +9,7 @@ use tanda_wire::amqp::{Arguments, tx};
 use super::channel::{Batch, Channel, Mode, Published, Tx};
 use super::fault::Fault;
 use super::link::Link;
-use super::open::{Caller, Open};
+use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
 use crate::unacked::HeldMessage;
 
@@ -90,7 +90,7 @@ impl Open {
             ..SettleBatch::default()
         };
         channel.is_busy = true;
-        let to = Caller::new(number, tx::Commit::ID, false);
+        let to = CallOrigin::new(number, tx::Commit::ID, false);
         let call = Call::Commit { published, settled };
         let token = link.pending.insert(Waiting::Call(to, call));
         let reply = link.reply_to(token);

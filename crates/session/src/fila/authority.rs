@@ -13,8 +13,8 @@ use tanda_wire::fila::ErrorCode;
 
 use super::cluster::Cluster;
 use super::config::Authentication;
-use super::link::{Call, Link};
-use super::unsent::Lot;
+use super::link::{Link, RawRequest};
+use super::unsent::Undelivered;
 use crate::audit::{AuditEvent, AuditOutcome};
 
 /// How long a connection with an invalidated key waits for a request before closing.
@@ -22,7 +22,7 @@ const LOST_KEY_MS: u64 = 2_000;
 
 /// An invalidated API key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lost {
+pub(super) struct LostKey {
     pub(super) error: CredentialError,
     /// When the connection closes if no request arrives.
     pub(super) close_at: Millis,
@@ -60,7 +60,7 @@ impl Link {
     pub(super) fn lose_key(&mut self, error: CredentialError) {
         self.note_outcome("connection", "", AuditOutcome::Denied(error));
         let close_at = self.now.after_ms(LOST_KEY_MS);
-        self.protocol.lost = Some(Lost { error, close_at });
+        self.protocol.lost = Some(LostKey { error, close_at });
         for request_id in self.pending.subscribed_ids() {
             self.end_subscription(request_id, ErrorCode::Unauthorized, &error.to_string());
         }
@@ -79,9 +79,10 @@ impl Link {
             self.end_subscription(request_id, ErrorCode::Forbidden, &text);
         }
         let caller = &self.protocol.caller;
-        let may_send = |lot: &Lot| caller.may(Permission::Consume, &lot.queue);
-        for lot in &self.outbound.withdraw(may_send) {
-            self.requeue_lot(lot);
+        let may_send =
+            |undelivered: &Undelivered| caller.may(Permission::Consume, &undelivered.queue);
+        for undelivered in &self.outbound.withdraw(may_send) {
+            self.requeue_undelivered(undelivered);
         }
     }
 
@@ -98,7 +99,7 @@ impl Link {
     }
 
     /// Marks forbidden publishes, which the engine skips.
-    pub(super) fn refuse_publishes(&mut self, call: &Call, items: &mut [PublishItem]) {
+    pub(super) fn refuse_publishes(&mut self, call: &RawRequest, items: &mut [PublishItem]) {
         if self.protocol.caller.is_superadmin() {
             return;
         }
@@ -116,7 +117,7 @@ impl Link {
     }
 
     /// Marks forbidden settlements, which the engine skips.
-    pub(super) fn refuse_settlements(&mut self, call: &Call, items: &mut [SettleItem]) {
+    pub(super) fn refuse_settlements(&mut self, call: &RawRequest, items: &mut [SettleItem]) {
         if self.protocol.caller.is_superadmin() {
             return;
         }

@@ -22,7 +22,7 @@ pub(super) struct Cluster {
 
 /// Why this node does not serve a request.
 #[derive(Debug)]
-pub(super) enum Refusal {
+pub(super) enum ClusterRefusal {
     /// Another node leads. The address is empty if it lacks the listener.
     NotLeader(NodeId, String),
     Unavailable(Outcome),
@@ -45,8 +45,8 @@ impl Cluster {
         self.view.node(id).map_or("", |node| self.address(node))
     }
 
-    pub(super) fn not_leader(&self, leader: NodeId) -> Refusal {
-        Refusal::NotLeader(leader, self.address_of(leader).to_owned())
+    pub(super) fn not_leader(&self, leader: NodeId) -> ClusterRefusal {
+        ClusterRefusal::NotLeader(leader, self.address_of(leader).to_owned())
     }
 
     /// The number of a group's replicas.
@@ -61,25 +61,25 @@ impl Cluster {
     }
 
     /// Why API keys cannot be checked now.
-    pub(super) fn key_refusal(&self) -> Option<Refusal> {
+    pub(super) fn key_refusal(&self) -> Option<ClusterRefusal> {
         match self.view.own_state {
             OwnState::Current => None,
             OwnState::Stale if self.view.leader.is_none() => {
-                Some(Refusal::Unavailable(Outcome::NotExecuted))
+                Some(ClusterRefusal::Unavailable(Outcome::NotExecuted))
             }
             OwnState::Stale
             | OwnState::Joining(_)
             | OwnState::CatchingUp
-            | OwnState::Stopped(_) => Some(Refusal::AuthStateStale),
+            | OwnState::Stopped(_) => Some(ClusterRefusal::AuthStateStale),
         }
     }
 
     /// Why no subscription can start on this node.
-    pub(super) fn consume_refusal(&self) -> Option<Refusal> {
+    pub(super) fn consume_refusal(&self) -> Option<ClusterRefusal> {
         match self.view.leader {
             // The node finds the leader of the queue's own group.
             _ if !self.view.groups.is_empty() && self.view.own_state == OwnState::Current => None,
-            None => Some(Refusal::Unavailable(Outcome::NotExecuted)),
+            None => Some(ClusterRefusal::Unavailable(Outcome::NotExecuted)),
             Some(_) if self.view.is_leader() => None,
             Some(id) => Some(self.not_leader(id)),
         }
@@ -87,13 +87,13 @@ impl Cluster {
 
     /// Why live subscriptions must end. They outlast a short election, which this node may win, but
     /// not its lease: by then the other nodes may have a leader that this one cannot name.
-    pub(super) fn subscription_end(&self) -> Option<Refusal> {
+    pub(super) fn subscription_end(&self) -> Option<ClusterRefusal> {
         let is_electing = self.view.leader.is_none() && self.view.own_state == OwnState::Current;
         self.consume_refusal().filter(|_| !is_electing)
     }
 }
 
-impl Refusal {
+impl ClusterRefusal {
     /// Answers a request with an `Error`.
     pub(super) fn send(&self, outbound: &mut Outbound, request_id: u32) {
         let (code, text, metadata) = match self {

@@ -7,10 +7,10 @@ use tanda_wire::fila::cluster::{
     NodeState, QueueRoute, RebalancingMode,
 };
 
-use super::cluster::{Cluster, Refusal};
+use super::cluster::{Cluster, ClusterRefusal};
 use super::link::Link;
 use super::on_cluster::RouteNames;
-use super::slots::{Entry, Kind};
+use super::slots::{PendingRequest, RequestKind};
 use std::sync::Arc;
 use tanda_model::{GroupId, GroupRequest};
 
@@ -26,7 +26,7 @@ pub(super) fn routes(
     let mut homes: Vec<(&str, Option<GroupId>)> = match (names.is_all(), queues) {
         (true, Some(queues)) => queues.iter().map(|it| (&*it.0, Some(it.1))).collect(),
         (true, None) => {
-            return Refusal::Unavailable(Outcome::NotExecuted).send(&mut link.outbound, id);
+            return ClusterRefusal::Unavailable(Outcome::NotExecuted).send(&mut link.outbound, id);
         }
         (false, None) => names
             .filter_map(Result::ok)
@@ -115,10 +115,10 @@ fn member<'a>(cluster: &Cluster, node: &'a NodeView, queues: &[u32]) -> NodeInfo
 }
 
 /// Continues `MoveQueueLeader` once its queue has been looked up.
-pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) {
+pub(super) fn move_leader(link: &mut Link, entry: &PendingRequest, queue: Option<&str>) {
     let error_code = if queue.is_none() {
         ErrorCode::QueueNotFound
-    } else if let (Kind::MoveLeader(target), Some(_), Some(name)) =
+    } else if let (RequestKind::MoveLeader(target), Some(_), Some(name)) =
         (&entry.kind, &link.protocol.cluster, queue)
     {
         let request = GroupRequest::Move {
@@ -127,7 +127,7 @@ pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) {
             to: *target,
         }
         .into();
-        return link.ask(entry.request_id, Kind::MoveLeader(*target), request);
+        return link.ask(entry.request_id, RequestKind::MoveLeader(*target), request);
     } else {
         // A single node has no ID.
         ErrorCode::NodeNotFound
@@ -137,7 +137,11 @@ pub(super) fn move_leader(link: &mut Link, entry: &Entry, queue: Option<&str>) {
 }
 
 /// Answers `DrainNode` or `MoveQueueLeader`.
-pub(super) fn changed(link: &mut Link, entry: &Entry, result: &Result<(), ClusterChangeError>) {
+pub(super) fn changed(
+    link: &mut Link,
+    entry: &PendingRequest,
+    result: &Result<(), ClusterChangeError>,
+) {
     let (id, out) = (entry.request_id, &mut link.outbound);
     let error_code = match result {
         Ok(()) => ErrorCode::Ok,
@@ -147,7 +151,7 @@ pub(super) fn changed(link: &mut Link, entry: &Entry, result: &Result<(), Cluste
             return out.error(id, ErrorCode::InvalidConfigValue, text, &[]);
         }
     };
-    if matches!(entry.kind, Kind::MoveLeader(_)) {
+    if matches!(entry.kind, RequestKind::MoveLeader(_)) {
         out.body(id, &MoveQueueLeaderResult { error_code });
     } else {
         out.body(id, &DrainNodeResult { error_code });

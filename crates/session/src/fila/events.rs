@@ -11,13 +11,13 @@ use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::cluster::{Cluster, Refusal};
+use super::cluster::{Cluster, ClusterRefusal};
 use super::cluster_replies;
 use super::errors;
 use super::link::Link;
 use super::replies;
-use super::slots::Kind;
-use super::unsent::Lot;
+use super::slots::RequestKind;
+use super::unsent::Undelivered;
 use crate::convert::to_fila;
 use std::sync::Arc;
 use tanda_model::GroupId;
@@ -147,19 +147,19 @@ fn settled(link: &mut Link, token: u32, results: &[SettleResult]) {
         return;
     };
     let opcode = match entry.kind {
-        Kind::Extend => return extended(link, entry.request_id, results),
-        Kind::Nack => Opcode::NackResult,
-        Kind::Ack
-        | Kind::Publish
-        | Kind::Subscribing
-        | Kind::Cancelled
-        | Kind::Denied(_)
-        | Kind::Subscribed
-        | Kind::Admin
-        | Kind::Routes(_)
-        | Kind::MoveLeader(_)
-        | Kind::ClusterStatus
-        | Kind::Keys(_) => Opcode::AckResult,
+        RequestKind::Extend => return extended(link, entry.request_id, results),
+        RequestKind::Nack => Opcode::NackResult,
+        RequestKind::Ack
+        | RequestKind::Publish
+        | RequestKind::Subscribing
+        | RequestKind::Cancelled
+        | RequestKind::Denied(_)
+        | RequestKind::Subscribed
+        | RequestKind::Admin
+        | RequestKind::Routes(_)
+        | RequestKind::MoveLeader(_)
+        | RequestKind::ClusterStatus
+        | RequestKind::Keys(_) => Opcode::AckResult,
     };
     link.outbound.frame(opcode, entry.request_id, |out| {
         out.reserve(4 + results.len());
@@ -190,7 +190,7 @@ fn extended(link: &mut Link, request_id: u32, results: &[SettleResult]) {
 
 fn subscribed(link: &mut Link, token: u32, consumer: u64) {
     if let Some(entry) = link.pending.entry(token)
-        && let Kind::Denied(code) = entry.kind
+        && let RequestKind::Denied(code) = entry.kind
     {
         let request_id = entry.request_id;
         link.pending.remove(token);
@@ -227,7 +227,7 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
             SubscriptionEnd::QueueDeleted => (ErrorCode::QueueNotFound, "the queue was deleted"),
             SubscriptionEnd::NotLeader(id) => {
                 let refusal = link.protocol.cluster.as_ref().map(|it| it.not_leader(id));
-                let refusal = refusal.unwrap_or(Refusal::Unavailable(Outcome::NotExecuted));
+                let refusal = refusal.unwrap_or(ClusterRefusal::Unavailable(Outcome::NotExecuted));
                 return refusal.send(&mut link.outbound, entry.request_id);
             }
             // Unreachable: Fila subscriptions set no ack timeout.
@@ -261,21 +261,21 @@ fn unavailable(link: &mut Link, token: u32, mut outcome: Outcome) {
         outcome = Outcome::NotExecuted;
     }
     match link.pending.remove(token).map(|entry| entry.kind) {
-        Some(Kind::Routes(body)) => cluster_replies::routes(link, id, &body, None),
-        Some(Kind::ClusterStatus) => cluster_replies::status(link, id, None),
-        Some(_) | None => Refusal::Unavailable(outcome).send(&mut link.outbound, id),
+        Some(RequestKind::Routes(body)) => cluster_replies::routes(link, id, &body, None),
+        Some(RequestKind::ClusterStatus) => cluster_replies::status(link, id, None),
+        Some(_) | None => ClusterRefusal::Unavailable(outcome).send(&mut link.outbound, id),
     }
 }
 
 fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
     let entry = link.pending.entry(token);
     let Some(request_id) = entry
-        .filter(|entry| matches!(entry.kind, Kind::Subscribed))
+        .filter(|entry| matches!(entry.kind, RequestKind::Subscribed))
         .map(|entry| entry.request_id)
     else {
         // The subscription was cancelled in the meantime.
         link.outbound.count_drained(batch.budget_bytes());
-        return link.requeue_lot(&Lot::of(batch, &batch.items));
+        return link.requeue_undelivered(&Undelivered::of(batch, &batch.items));
     };
     link.outbound.reserve_for(batch);
     let are_copied = |a: &Item, b: &Item| !a.is_shared() && !b.is_shared();
@@ -298,7 +298,7 @@ fn shared_delivery(link: &mut Link, request_id: u32, batch: &DeliveryBatch, item
         .shared_delivery(request_id, &start, shared, item.budget_bytes());
     if link.protocol.caller.key().is_some() {
         link.outbound
-            .note_lot(Lot::of(batch, core::slice::from_ref(item)));
+            .set_undelivered(Undelivered::of(batch, core::slice::from_ref(item)));
     }
 }
 
@@ -322,7 +322,7 @@ fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, al
             .outbound
             .delivery_frame(request_id, items, body_bytes_max);
         if may_lose_key && let Some(items) = rest.get(..taken) {
-            link.outbound.note_lot(Lot::of(batch, items));
+            link.outbound.set_undelivered(Undelivered::of(batch, items));
         }
         rest = rest.get(taken.max(1)..).unwrap_or_default();
     }

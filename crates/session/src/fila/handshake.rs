@@ -7,7 +7,7 @@ use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Capabilities, ErrorCode, Opcode, PROTOCOL_VERSION};
 
 use super::input::take_frame;
-use super::link::{Call, Fila, Link};
+use super::link::{Fila, Link, RawRequest};
 use crate::lifecycle::{HandshakeState, Protocol, Transition};
 
 const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
@@ -26,7 +26,7 @@ impl HandshakeState<Fila> for AwaitHandshake {
         let Ok((header, body)) = take_frame(link, input, Self::accepts).transpose()? else {
             return Some(Transition::END);
         };
-        let accepted = Self::on_handshake(link, &Call::new(header, body));
+        let accepted = Self::on_handshake(link, &RawRequest::new(header, body));
         Some(accepted.map_or(Transition::END, |()| Transition::Open))
     }
 }
@@ -55,7 +55,7 @@ impl AwaitHandshake {
     }
 
     /// Handles the handshake. Returns `None` after sending an error; the caller must close.
-    fn on_handshake(link: &mut Link, call: &Call) -> Option<()> {
+    fn on_handshake(link: &mut Link, call: &RawRequest) -> Option<()> {
         let handshake: Handshake<'_> = link.decode(call)?;
         let Some(negotiated_version) = negotiate(handshake.protocol_version) else {
             refuse_version(link, handshake.protocol_version);

@@ -9,17 +9,25 @@ use tanda_wire::fila::keys::{
 use super::errors::{self, code_of};
 use super::link::Link;
 use super::on_keys::{KeysCall, name_of};
-use super::slots::{Entry, Kind};
+use super::slots::{PendingRequest, RequestKind};
 use crate::audit::AuditOutcome;
 
-pub(super) fn revoked(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo, ApiKeyNotFound>) {
+pub(super) fn revoked(
+    link: &mut Link,
+    entry: &PendingRequest,
+    result: &Result<ApiKeyInfo, ApiKeyNotFound>,
+) {
     let error_code = code_of(result.as_ref(), |_| ErrorCode::ApiKeyNotFound);
     let (id, key) = (entry.request_id, result.as_ref().ok());
     note_change(link, entry, "RevokeApiKey", key, error_code);
     link.outbound.body(id, &RevokeApiKeyResult { error_code });
 }
 
-pub(super) fn acl_set(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo, SetAclError>) {
+pub(super) fn acl_set(
+    link: &mut Link,
+    entry: &PendingRequest,
+    result: &Result<ApiKeyInfo, SetAclError>,
+) {
     let error_code = code_of(result.as_ref(), errors::set_acl);
     let (id, key) = (entry.request_id, result.as_ref().ok());
     note_change(link, entry, "SetAcl", key, error_code);
@@ -28,11 +36,11 @@ pub(super) fn acl_set(link: &mut Link, entry: &Entry, result: &Result<ApiKeyInfo
 
 pub(super) fn created(
     link: &mut Link,
-    entry: &Entry,
+    entry: &PendingRequest,
     result: &Result<ApiKeyInfo, CreateApiKeyError>,
 ) {
     let id = entry.request_id;
-    let (Kind::Keys(KeysCall::Create(secret)), Ok(key)) = (&entry.kind, result) else {
+    let (RequestKind::Keys(KeysCall::Create(secret)), Ok(key)) = (&entry.kind, result) else {
         let error_code = match result {
             Err(error) => errors::create_key(error),
             Ok(_) => ErrorCode::InternalError,
@@ -60,14 +68,14 @@ pub(super) fn created(
 
 fn note_change(
     link: &mut Link,
-    entry: &Entry,
+    entry: &PendingRequest,
     action: &str,
     key: Option<&ApiKeyInfo>,
     error_code: ErrorCode,
 ) {
     let (object, outcome) = match (key, &entry.kind) {
         (Some(key), _) => (format!("{} {}", key.id, key.name), AuditOutcome::Done),
-        (None, Kind::Keys(KeysCall::Change(id))) => {
+        (None, RequestKind::Keys(KeysCall::Change(id))) => {
             (id.clone(), AuditOutcome::Refused(error_code.name()))
         }
         (None, _) => (String::new(), AuditOutcome::Refused(error_code.name())),

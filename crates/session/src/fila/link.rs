@@ -7,20 +7,20 @@ use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Body, ErrorCode, Opcode};
 
-use super::authority::Lost;
-use super::cluster::{Cluster, Refusal};
-use super::slots::Kind;
+use super::authority::LostKey;
+use super::cluster::{Cluster, ClusterRefusal};
+use super::slots::RequestKind;
 use crate::reasons::PendingReasons;
 
 /// A complete, undecoded request.
 #[derive(Debug)]
-pub(super) struct Call {
+pub(super) struct RawRequest {
     pub(super) opcode: Opcode,
     pub(super) request_id: u32,
     pub(super) body: Bytes,
 }
 
-impl Call {
+impl RawRequest {
     pub(super) const fn new(header: FrameHeader, body: Bytes) -> Self {
         Self {
             opcode: header.opcode,
@@ -40,7 +40,7 @@ pub struct Fila {
     /// `Anyone` before the handshake, when no request is accepted yet.
     pub(super) caller: Caller,
     /// Set once the key is revoked or expired.
-    pub(super) lost: Option<Lost>,
+    pub(super) lost: Option<LostKey>,
     /// `None` on a single node.
     pub(super) cluster: Option<Cluster>,
     pub(super) reasons: PendingReasons,
@@ -73,7 +73,7 @@ impl Link {
     pub(super) fn refuses(
         &mut self,
         request_id: u32,
-        check: fn(&Cluster) -> Option<Refusal>,
+        check: fn(&Cluster) -> Option<ClusterRefusal>,
     ) -> bool {
         let refusal = self.protocol.cluster.as_ref().and_then(check);
         refusal
@@ -111,7 +111,7 @@ impl Link {
         }
     }
 
-    pub(super) fn refuse_subscriptions(&mut self, refusal: &Refusal) {
+    pub(super) fn refuse_subscriptions(&mut self, refusal: &ClusterRefusal) {
         for request_id in self.pending.subscribed_ids() {
             // A pending subscription is checked when the engine answers it.
             if self.pending.is_live(request_id) {
@@ -122,7 +122,7 @@ impl Link {
     }
 
     /// Decodes a call's body, or replies with the error.
-    pub(super) fn decode<'a, B: Body<'a>>(&mut self, call: &'a Call) -> Option<B> {
+    pub(super) fn decode<'a, B: Body<'a>>(&mut self, call: &'a RawRequest) -> Option<B> {
         match B::read(&mut Reader::new(&call.body)) {
             Ok(body) => Some(body),
             Err(error) => {
@@ -133,13 +133,13 @@ impl Link {
     }
 
     /// Replies that a body is malformed.
-    pub(super) fn bad_body(&mut self, call: &Call, error: DecodeError) {
+    pub(super) fn bad_body(&mut self, call: &RawRequest, error: DecodeError) {
         let problem = format!("{}: {error}", call.opcode);
         self.invalid_frame(call.request_id, &problem);
     }
 
     /// Allocates a slot for a call, or replies `ChannelFull`.
-    pub(super) fn slot(&mut self, request_id: u32, kind: Kind) -> Option<u32> {
+    pub(super) fn slot(&mut self, request_id: u32, kind: RequestKind) -> Option<u32> {
         let token = self.pending.insert(request_id, kind);
         if token.is_none() {
             self.channel_full(request_id);
@@ -148,7 +148,7 @@ impl Link {
     }
 
     /// Sends an admin request to the engine.
-    pub(super) fn ask(&mut self, request_id: u32, kind: Kind, request: AdminRequest) {
+    pub(super) fn ask(&mut self, request_id: u32, kind: RequestKind, request: AdminRequest) {
         if let Some(token) = self.slot(request_id, kind) {
             let reply = self.reply_to(token);
             self.requests.push(Request::Admin { reply, request });

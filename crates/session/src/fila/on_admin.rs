@@ -9,11 +9,11 @@ use tanda_wire::fila::queue_admin::{
 use tanda_wire::fila::redrive::{Reclassify, Redrive, RedriveResult};
 use tanda_wire::fila::stats::GetStats;
 
-use super::link::{Call, Link};
+use super::link::{Link, RawRequest};
 use super::queue_settings;
-use super::slots::Kind;
+use super::slots::RequestKind;
 
-pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
+pub(super) fn on_create_queue(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<CreateQueue<'_>>(call) else {
         return;
     };
@@ -21,7 +21,7 @@ pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
         Ok(mut spec) => {
             spec.creator = link.protocol.caller.subject();
             let request = AdminRequest::CreateQueue(Box::new(spec));
-            link.ask(call.request_id, Kind::Admin, request);
+            link.ask(call.request_id, RequestKind::Admin, request);
         }
         Err(queue_settings::InvalidSetting) => {
             let error_code = ErrorCode::InvalidConfigValue;
@@ -34,7 +34,7 @@ pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
     }
 }
 
-pub(super) fn on_update_queue(link: &mut Link, call: &Call) {
+pub(super) fn on_update_queue(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<UpdateQueue<'_>>(call) else {
         return;
     };
@@ -43,7 +43,7 @@ pub(super) fn on_update_queue(link: &mut Link, call: &Call) {
             let (name, changes) = (frame.queue.to_owned(), Box::new(changes));
             link.ask(
                 call.request_id,
-                Kind::Admin,
+                RequestKind::Admin,
                 AdminRequest::UpdateQueue {
                     vhost: link.config.vhost,
                     name,
@@ -59,14 +59,14 @@ pub(super) fn on_update_queue(link: &mut Link, call: &Call) {
     }
 }
 
-pub(super) fn on_delete_queue(link: &mut Link, call: &Call) {
+pub(super) fn on_delete_queue(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<DeleteQueue<'_>>(call) else {
         return;
     };
     let name = frame.queue.to_owned();
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::DeleteQueue {
             vhost: link.config.vhost,
             name,
@@ -74,24 +74,24 @@ pub(super) fn on_delete_queue(link: &mut Link, call: &Call) {
     );
 }
 
-pub(super) fn on_list_queues(link: &mut Link, call: &Call) {
+pub(super) fn on_list_queues(link: &mut Link, call: &RawRequest) {
     if link.decode::<ListQueues>(call).is_some() {
         link.ask(
             call.request_id,
-            Kind::Admin,
+            RequestKind::Admin,
             AdminRequest::ListQueues(link.config.vhost),
         );
     }
 }
 
-pub(super) fn on_stats(link: &mut Link, call: &Call) {
+pub(super) fn on_stats(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetStats<'_>>(call) else {
         return;
     };
     let name = frame.queue.to_owned();
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::QueueStats {
             vhost: link.config.vhost,
             name,
@@ -99,7 +99,7 @@ pub(super) fn on_stats(link: &mut Link, call: &Call) {
     );
 }
 
-pub(super) fn on_redrive(link: &mut Link, call: &Call) {
+pub(super) fn on_redrive(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<Redrive<'_>>(call) else {
         return;
     };
@@ -119,7 +119,7 @@ pub(super) fn on_redrive(link: &mut Link, call: &Call) {
     let (name, count) = (frame.dlq_queue.to_owned(), frame.count);
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::Redrive {
             vhost: link.config.vhost,
             name,
@@ -129,38 +129,38 @@ pub(super) fn on_redrive(link: &mut Link, call: &Call) {
     );
 }
 
-pub(super) fn on_set_config(link: &mut Link, call: &Call) {
+pub(super) fn on_set_config(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<SetConfig<'_>>(call) else {
         return;
     };
     let (key, value) = (frame.key.to_owned(), frame.value.to_owned());
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::SetConfig { key, value },
     );
 }
 
-pub(super) fn on_get_config(link: &mut Link, call: &Call) {
+pub(super) fn on_get_config(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetConfig<'_>>(call) else {
         return;
     };
     let key = frame.key.to_owned();
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::GetConfig { key },
     );
 }
 
-pub(super) fn on_list_config(link: &mut Link, call: &Call) {
+pub(super) fn on_list_config(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<ListConfig<'_>>(call) else {
         return;
     };
     let prefix = frame.prefix.to_owned();
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::ListConfig { prefix },
     );
 }

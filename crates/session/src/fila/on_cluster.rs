@@ -9,13 +9,13 @@ use tanda_wire::fila::cluster::{
 };
 
 use super::cluster_replies;
-use super::link::{Call, Link};
-use super::slots::Kind;
+use super::link::{Link, RawRequest};
+use super::slots::RequestKind;
 use tanda_model::GroupRequest;
 
 /// Validates the names now and parses them again when the engine's list arrives, so that millions
 /// of names need no memory beyond their frame.
-pub(super) fn on_routes(link: &mut Link, call: Call) {
+pub(super) fn on_routes(link: &mut Link, call: RawRequest) {
     for name in RouteNames::new(&call.body) {
         if let Err(error) = name {
             return link.bad_body(&call, error);
@@ -26,7 +26,7 @@ pub(super) fn on_routes(link: &mut Link, call: Call) {
     }
     link.ask(
         call.request_id,
-        Kind::Routes(call.body),
+        RequestKind::Routes(call.body),
         GroupRequest::ListHomes(link.config.vhost).into(),
     );
 }
@@ -71,7 +71,7 @@ impl<'a> Iterator for RouteNames<'a> {
     }
 }
 
-pub(super) fn on_drain_node(link: &mut Link, call: &Call) {
+pub(super) fn on_drain_node(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<DrainNode>(call) else {
         return;
     };
@@ -89,20 +89,20 @@ pub(super) fn on_drain_node(link: &mut Link, call: &Call) {
     };
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::ChangeCluster(change),
     );
 }
 
 /// Looks up the queue first, because a missing queue is the more useful error.
-pub(super) fn on_move_leader(link: &mut Link, call: &Call) {
+pub(super) fn on_move_leader(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<MoveQueueLeader<'_>>(call) else {
         return;
     };
     let name = frame.queue.to_owned();
     link.ask(
         call.request_id,
-        Kind::MoveLeader(NodeId(frame.target_node_id)),
+        RequestKind::MoveLeader(NodeId(frame.target_node_id)),
         AdminRequest::InspectQueue {
             vhost: link.config.vhost,
             name,
@@ -110,7 +110,7 @@ pub(super) fn on_move_leader(link: &mut Link, call: &Call) {
     );
 }
 
-pub(super) fn on_set_rebalancing(link: &mut Link, call: &Call) {
+pub(super) fn on_set_rebalancing(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<SetRebalancing>(call) else {
         return;
     };
@@ -129,12 +129,12 @@ pub(super) fn on_set_rebalancing(link: &mut Link, call: &Call) {
     };
     link.ask(
         call.request_id,
-        Kind::Admin,
+        RequestKind::Admin,
         AdminRequest::SetRebalancing(rebalancing),
     );
 }
 
-pub(super) fn on_cluster_status(link: &mut Link, call: &Call) {
+pub(super) fn on_cluster_status(link: &mut Link, call: &RawRequest) {
     if link.decode::<GetClusterStatus>(call).is_none() {
         return;
     }
@@ -143,7 +143,7 @@ pub(super) fn on_cluster_status(link: &mut Link, call: &Call) {
     }
     link.ask(
         call.request_id,
-        Kind::ClusterStatus,
+        RequestKind::ClusterStatus,
         AdminRequest::ClusterStatus,
     );
 }

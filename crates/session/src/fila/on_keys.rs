@@ -7,8 +7,8 @@ use tanda_wire::fila::keys::{
     RevokeApiKey, SetAcl, SetAclResult,
 };
 
-use super::link::{Call, Link};
-use super::slots::Kind;
+use super::link::{Link, RawRequest};
+use super::slots::RequestKind;
 use crate::secret::Secret;
 
 /// Request state that the engine's reply lacks.
@@ -20,7 +20,7 @@ pub(super) enum KeysCall {
     Change(String),
 }
 
-pub(super) fn on_create_key(link: &mut Link, call: &Call) {
+pub(super) fn on_create_key(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<CreateApiKey<'_>>(call) else {
         return;
     };
@@ -40,27 +40,31 @@ pub(super) fn on_create_key(link: &mut Link, call: &Call) {
     };
     link.ask(
         call.request_id,
-        Kind::Keys(KeysCall::Create(secret)),
+        RequestKind::Keys(KeysCall::Create(secret)),
         AdminRequest::CreateApiKey(Box::new(new)),
     );
 }
 
-pub(super) fn on_revoke_key(link: &mut Link, call: &Call) {
+pub(super) fn on_revoke_key(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<RevokeApiKey<'_>>(call) else {
         return;
     };
     let id = frame.key_id.to_owned();
-    let kind = Kind::Keys(KeysCall::Change(id.clone()));
+    let kind = RequestKind::Keys(KeysCall::Change(id.clone()));
     link.ask(call.request_id, kind, AdminRequest::RevokeApiKey { id });
 }
 
-pub(super) fn on_list_keys(link: &mut Link, call: &Call) {
+pub(super) fn on_list_keys(link: &mut Link, call: &RawRequest) {
     if link.decode::<ListApiKeys>(call).is_some() {
-        link.ask(call.request_id, Kind::Admin, AdminRequest::ListApiKeys);
+        link.ask(
+            call.request_id,
+            RequestKind::Admin,
+            AdminRequest::ListApiKeys,
+        );
     }
 }
 
-pub(super) fn on_set_acl(link: &mut Link, call: &Call) {
+pub(super) fn on_set_acl(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<SetAcl<'_>>(call) else {
         return;
     };
@@ -77,16 +81,20 @@ pub(super) fn on_set_acl(link: &mut Link, call: &Call) {
             .body(call.request_id, &SetAclResult { error_code });
     };
     let id = frame.key_id.to_owned();
-    let kind = Kind::Keys(KeysCall::Change(id.clone()));
+    let kind = RequestKind::Keys(KeysCall::Change(id.clone()));
     link.ask(call.request_id, kind, AdminRequest::SetAcl { id, grants });
 }
 
-pub(super) fn on_get_acl(link: &mut Link, call: &Call) {
+pub(super) fn on_get_acl(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetAcl<'_>>(call) else {
         return;
     };
     let id = frame.key_id.to_owned();
-    link.ask(call.request_id, Kind::Admin, AdminRequest::GetAcl { id });
+    link.ask(
+        call.request_id,
+        RequestKind::Admin,
+        AdminRequest::GetAcl { id },
+    );
 }
 
 fn permission_of(kind: &str) -> Option<Permission> {

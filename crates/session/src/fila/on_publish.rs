@@ -11,12 +11,12 @@ use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueMessage};
 
 use super::SessionConfig;
-use super::link::{Call, Link};
-use super::slots::Kind;
+use super::link::{Link, RawRequest};
+use super::slots::RequestKind;
 use std::sync::Arc;
 use tanda_model::GroupId;
 
-pub(super) fn on_enqueue(link: &mut Link, call: Call) {
+pub(super) fn on_enqueue(link: &mut Link, call: RawRequest) {
     let items = match EnqueueBatch::decode_header(&call.body) {
         Ok(batch) if too_many(link, &call, batch.item_count()) => return,
         Ok(batch) => decode_items(batch, &link.config),
@@ -31,7 +31,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         let text = refusal.error.to_string();
         return link.retry_later(call.request_id, &text, Some(refusal.retry_after_ms));
     }
-    let Some(token) = link.slot(call.request_id, Kind::Publish) else {
+    let Some(token) = link.slot(call.request_id, RequestKind::Publish) else {
         return;
     };
     link.pending.note_published(token, call.body.len());
@@ -72,7 +72,7 @@ fn queues_of(items: &[PublishItem], body: &[u8]) -> Vec<(Arc<str>, GroupId)> {
 }
 
 /// Rejects a batch over the item limit. Returns true if it did.
-pub(super) fn too_many(link: &mut Link, call: &Call, count: u32) -> bool {
+pub(super) fn too_many(link: &mut Link, call: &RawRequest, count: u32) -> bool {
     let max = link.config.batch_items_max;
     let is_over = count as usize > max;
     if is_over {

@@ -8,20 +8,20 @@ use tanda_wire::fila::batch::Batch;
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::{AckItem, ExtendItem, NackItem};
 
-use super::link::{Call, Link};
+use super::link::{Link, RawRequest};
 use super::on_publish::{span, too_many};
-use super::slots::Kind;
+use super::slots::RequestKind;
 
-pub(super) fn on_ack(link: &mut Link, call: Call) {
+pub(super) fn on_ack(link: &mut Link, call: RawRequest) {
     let items = decode_items(link, &call, |item: &AckItem<'_>| SettleItem {
         queue: SettleQueue::Name(span(item.queue_start, item.queue.len())),
         id: MessageId::from_bytes(item.message_id),
         settlement: Settlement::Ack,
     });
-    settle(link, call, items, Kind::Ack);
+    settle(link, call, items, RequestKind::Ack);
 }
 
-pub(super) fn on_nack(link: &mut Link, call: Call) {
+pub(super) fn on_nack(link: &mut Link, call: RawRequest) {
     let items = decode_items(link, &call, |item: &NackItem<'_>| SettleItem {
         queue: SettleQueue::Name(span(item.queue_start, item.queue.len())),
         id: MessageId::from_bytes(item.message_id),
@@ -33,10 +33,10 @@ pub(super) fn on_nack(link: &mut Link, call: Call) {
             },
         },
     });
-    settle(link, call, items, Kind::Nack);
+    settle(link, call, items, RequestKind::Nack);
 }
 
-pub(super) fn on_extend(link: &mut Link, call: Call) {
+pub(super) fn on_extend(link: &mut Link, call: RawRequest) {
     let items = decode_items(link, &call, |item: &ExtendItem<'_>| SettleItem {
         queue: SettleQueue::Name(span(item.queue_start, item.queue.len())),
         id: MessageId::from_bytes(item.message_id),
@@ -44,13 +44,13 @@ pub(super) fn on_extend(link: &mut Link, call: Call) {
             by_ms: item.extend_by_ms,
         },
     });
-    settle(link, call, items, Kind::Extend);
+    settle(link, call, items, RequestKind::Extend);
 }
 
 /// Decodes a batch's items. Returns `None` after replying with an error.
 fn decode_items<'a, T: Field<'a>>(
     link: &mut Link,
-    call: &'a Call,
+    call: &'a RawRequest,
     convert: impl Fn(&T) -> SettleItem,
 ) -> Option<Vec<SettleItem>> {
     let batch = match Batch::<'a, T>::decode_header(&call.body) {
@@ -75,7 +75,7 @@ fn decode_items<'a, T: Field<'a>>(
     Some(items)
 }
 
-fn settle(link: &mut Link, call: Call, items: Option<Vec<SettleItem>>, kind: Kind) {
+fn settle(link: &mut Link, call: RawRequest, items: Option<Vec<SettleItem>>, kind: RequestKind) {
     let Some(mut items) = items else { return };
     link.refuse_settlements(&call, &mut items);
     let Some(token) = link.slot(call.request_id, kind) else {

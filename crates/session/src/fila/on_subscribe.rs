@@ -5,12 +5,12 @@ use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 
 use super::cluster::Cluster;
-use super::link::{Call, Link};
-use super::slots::Kind;
+use super::link::{Link, RawRequest};
+use super::slots::RequestKind;
 use super::throttles;
 
 /// Credit is ignored unless `has_credit`, meaning both sides support `CREDIT_FLOW_CONTROL`.
-pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
+pub(super) fn on_consume(link: &mut Link, call: &RawRequest, has_credit: bool) {
     let Some(consume) = link.decode::<Consume<'_>>(call) else {
         return;
     };
@@ -35,7 +35,7 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
         throttles,
         ..SubscribeSpec::default()
     };
-    let Some(token) = link.slot(call.request_id, Kind::Subscribing) else {
+    let Some(token) = link.slot(call.request_id, RequestKind::Subscribing) else {
         return;
     };
     if link.protocol.caller.key().is_some() {
@@ -47,7 +47,7 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
 }
 
 /// The specification requires ignoring credit for an unknown subscription.
-pub(super) fn on_credit(link: &mut Link, call: &Call) {
+pub(super) fn on_credit(link: &mut Link, call: &RawRequest) {
     let Some(credit) = link.decode::<Credit>(call) else {
         return;
     };
@@ -63,7 +63,7 @@ pub(super) fn on_credit(link: &mut Link, call: &Call) {
     }
 }
 
-pub(super) fn on_cancel(link: &mut Link, call: &Call) {
+pub(super) fn on_cancel(link: &mut Link, call: &RawRequest) {
     if link.decode::<CancelConsume>(call).is_some() {
         link.cancel(call.request_id);
     }

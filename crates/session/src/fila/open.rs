@@ -9,10 +9,10 @@ use tanda_wire::fila::control::{Ping, Pong};
 use tanda_wire::fila::frame::{FrameHeader, RequestIdClass, request_id_class};
 use tanda_wire::fila::{Direction, Opcode};
 
-use super::authority::Lost;
+use super::authority::LostKey;
 use super::cluster::Cluster;
 use super::input::{InvalidStream, take_frame};
-use super::link::{Call, Fila, Link};
+use super::link::{Fila, Link, RawRequest};
 use super::{
     events, on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions,
     throttles,
@@ -21,7 +21,7 @@ use crate::lifecycle::{OpenState, Protocol, Transition};
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum FrameEffect {
     Stay,
     /// Close once the in-flight replies are sent.
     Close,
@@ -47,9 +47,9 @@ impl OpenState<Fila> for Open {
             let next = match take_frame(link, input, |_, _| true) {
                 Ok(Some((header, part))) => self.on_frame(link, header, part),
                 Ok(None) => break,
-                Err(InvalidStream) => Next::Close,
+                Err(InvalidStream) => FrameEffect::Close,
             };
-            if next == Next::Close {
+            if next == FrameEffect::Close {
                 return Transition::END;
             }
         }
@@ -70,47 +70,47 @@ impl Open {
     }
 
     /// Handles a frame; `part` is what follows its header.
-    fn on_frame(&mut self, link: &mut Link, header: FrameHeader, part: Bytes) -> Next {
+    fn on_frame(&mut self, link: &mut Link, header: FrameHeader, part: Bytes) -> FrameEffect {
         if let Some(lost) = link.protocol.lost {
             return on_lost_key(link, header, lost);
         }
         if let Some(problem) = problem_of(link, header) {
             link.invalid_frame(header.request_id, &problem);
             self.reassembler.discard(header.request_id);
-            return Next::Stay;
+            return FrameEffect::Stay;
         }
         let body = if header.is_continued() || self.reassembler.unfinished() > 0 {
             match self.reassembler.push(header, &part) {
-                Ok(None) => return Next::Stay,
+                Ok(None) => return FrameEffect::Stay,
                 // Only a reassembled body is copied.
                 Ok(Some(std::borrow::Cow::Owned(whole))) => Bytes::from(whole),
                 Ok(Some(std::borrow::Cow::Borrowed(_))) => part,
                 Err(error) => {
                     link.invalid_frame(error.request_id(), &error.to_string());
                     return if error.is_over_limit() {
-                        Next::Close
+                        FrameEffect::Close
                     } else {
-                        Next::Stay
+                        FrameEffect::Stay
                     };
                 }
             }
         } else {
             part
         };
-        Self::on_call(link, Call::new(header, body))
+        Self::on_call(link, RawRequest::new(header, body))
     }
 
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "on_admin_call handles the rest"
     )]
-    fn on_call(link: &mut Link, call: Call) -> Next {
+    fn on_call(link: &mut Link, call: RawRequest) -> FrameEffect {
         if link.protocol.cluster.is_some()
             && link.protocol.caller.key().is_some()
             && needs_current_keys(call.opcode)
             && link.refuses(call.request_id, Cluster::key_refusal)
         {
-            return Next::Stay;
+            return FrameEffect::Stay;
         }
         match call.opcode {
             Opcode::Ping => {
@@ -119,7 +119,7 @@ impl Open {
                 }
             }
             Opcode::Pong => link.timer.on_pong(call.request_id),
-            Opcode::Disconnect => return Next::Close,
+            Opcode::Disconnect => return FrameEffect::Close,
             Opcode::Enqueue => on_publish::on_enqueue(link, call),
             Opcode::Consume if permissions::refuses(link, &call) => {}
             Opcode::Consume => on_subscribe::on_consume(link, &call, link.protocol.has_credit),
@@ -130,19 +130,19 @@ impl Open {
             Opcode::ExtendLease => on_settle::on_extend(link, call),
             _ => on_admin_call(link, call),
         }
-        Next::Stay
+        FrameEffect::Stay
     }
 }
 
 /// Rejects the first request after the API key was revoked or expired, and closes.
-fn on_lost_key(link: &mut Link, header: FrameHeader, lost: Lost) -> Next {
+fn on_lost_key(link: &mut Link, header: FrameHeader, lost: LostKey) -> FrameEffect {
     if header.opcode == Opcode::Pong {
-        return Next::Stay;
+        return FrameEffect::Stay;
     }
     if header.opcode != Opcode::Disconnect {
         link.unauthorized(header.request_id, lost.error);
     }
-    Next::Close
+    FrameEffect::Close
 }
 
 /// Dispatches everything but the hot path. Non-request opcodes were rejected earlier.
@@ -150,7 +150,7 @@ fn on_lost_key(link: &mut Link, header: FrameHeader, lost: Lost) -> Next {
     clippy::wildcard_enum_match_arm,
     reason = "the rest are replies, which problem_of rejects"
 )]
-fn on_admin_call(link: &mut Link, call: Call) {
+fn on_admin_call(link: &mut Link, call: RawRequest) {
     if permissions::refuses(link, &call) {
         return;
     }

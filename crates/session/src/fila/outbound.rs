@@ -8,7 +8,7 @@ use tanda_wire::fila::frame::{
 };
 use tanda_wire::fila::{Body, EncodeError, ErrorCode, Opcode};
 
-use super::unsent::Lot;
+use super::unsent::Undelivered;
 use crate::outflow::{self, Encoding, Outflow};
 
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(crate) struct Encoder {
     pub(super) max_frame_size: u32,
 }
 
-pub(super) type Outbound = Outflow<Lot, Encoder>;
+pub(super) type Outbound = Outflow<Undelivered, Encoder>;
 
 impl Outbound {
     /// The maximum frame size, as the protocol's length field counts it.

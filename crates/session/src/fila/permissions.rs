@@ -18,10 +18,10 @@ use tanda_wire::fila::stats::GetStatsResult;
 use tanda_wire::fila::throttle::{GetThrottleBucketResult, GetThrottleStatsResult};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::link::{Call, Link};
+use super::link::{Link, RawRequest};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
+enum RequiredPermission {
     Nothing,
     /// This permission on the queue named at the start of the body.
     Queue(Permission),
@@ -31,20 +31,20 @@ enum Need {
 }
 
 /// Returns true, after replying and auditing, if the request is forbidden.
-pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
+pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
     let caller = &link.protocol.caller;
     let queue = first_string(&call.body).unwrap_or_default();
     let (is_allowed, object) = match need_of(call.opcode) {
-        Need::Nothing => (true, ""),
+        RequiredPermission::Nothing => (true, ""),
         // All queues share one leader, so moving it affects every tenant.
-        Need::Queue(_)
+        RequiredPermission::Queue(_)
             if call.opcode == Opcode::MoveQueueLeader && link.protocol.cluster.is_some() =>
         {
             (caller.may_administer_all(), queue)
         }
-        Need::Queue(permission) => (caller.may(permission, queue), queue),
-        Need::WholeBroker => (caller.may_administer_all(), ""),
-        Need::Superadmin => (caller.is_superadmin(), ""),
+        RequiredPermission::Queue(permission) => (caller.may(permission, queue), queue),
+        RequiredPermission::WholeBroker => (caller.may_administer_all(), ""),
+        RequiredPermission::Superadmin => (caller.is_superadmin(), ""),
     };
     if is_allowed {
         return false;
@@ -59,16 +59,16 @@ pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
     clippy::wildcard_enum_match_arm,
     reason = "a request that was forgotten here is refused, not allowed"
 )]
-const fn need_of(opcode: Opcode) -> Need {
+const fn need_of(opcode: Opcode) -> RequiredPermission {
     match opcode {
-        Opcode::Consume => Need::Queue(Permission::Consume),
+        Opcode::Consume => RequiredPermission::Queue(Permission::Consume),
         Opcode::CreateQueue
         | Opcode::UpdateQueue
         | Opcode::DeleteQueue
         | Opcode::GetStats
         | Opcode::Redrive
-        | Opcode::MoveQueueLeader => Need::Queue(Permission::Admin),
-        Opcode::ListQueues | Opcode::GetRoutes => Need::Nothing,
+        | Opcode::MoveQueueLeader => RequiredPermission::Queue(Permission::Admin),
+        Opcode::ListQueues | Opcode::GetRoutes => RequiredPermission::Nothing,
         Opcode::SetConfig
         | Opcode::GetConfig
         | Opcode::ListConfig
@@ -76,8 +76,8 @@ const fn need_of(opcode: Opcode) -> Need {
         | Opcode::GetThrottleBucket
         | Opcode::DrainNode
         | Opcode::SetRebalancing
-        | Opcode::GetClusterStatus => Need::WholeBroker,
-        _ => Need::Superadmin,
+        | Opcode::GetClusterStatus => RequiredPermission::WholeBroker,
+        _ => RequiredPermission::Superadmin,
     }
 }
 
@@ -94,7 +94,7 @@ fn first_string(body: &[u8]) -> Option<&str> {
     clippy::wildcard_enum_match_arm,
     reason = "all others have no result frame with a code"
 )]
-fn answer(link: &mut Link, call: &Call) {
+fn answer(link: &mut Link, call: &RawRequest) {
     let id = call.request_id;
     let out = &mut link.outbound;
     let error_code = ErrorCode::Forbidden;

@@ -8,14 +8,14 @@ use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
-use super::cluster::{Cluster, Refusal};
+use super::cluster::{Cluster, ClusterRefusal};
 use super::handshake::AwaitHandshake;
 use super::keepalive::Keepalive;
 use super::link::{Fila, Link};
 use super::open::Open;
 use super::outbound::Encoder;
 use super::slots::Slots;
-use super::unsent::Lot;
+use super::unsent::Undelivered;
 use super::{SessionConfig, events, input};
 use crate::Buffers;
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, Protocol};
@@ -25,7 +25,7 @@ impl Protocol for Fila {
     type Config = SessionConfig;
     type Access = KeyAccess;
     type Pending = Slots;
-    type Undelivered = Lot;
+    type Undelivered = Undelivered;
     type Encoder = Encoder;
     type Fault = Infallible;
     type Timer = Keepalive;
@@ -81,7 +81,7 @@ impl Protocol for Fila {
 
     fn withdraw_deliveries(link: &mut Link) {
         // A subscription that continued would have lost the credit of its deliveries.
-        link.refuse_subscriptions(&Refusal::Unavailable(Outcome::NotExecuted));
+        link.refuse_subscriptions(&ClusterRefusal::Unavailable(Outcome::NotExecuted));
         link.requeue_unwritten();
     }
 

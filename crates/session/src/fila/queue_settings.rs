@@ -16,9 +16,9 @@ use tanda_wire::fila::queue_admin::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InvalidSetting;
 
-type Checked<T> = Result<T, InvalidSetting>;
+type SettingResult<T> = Result<T, InvalidSetting>;
 
-pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec> {
+pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> SettingResult<QueueSpec> {
     Ok(QueueSpec {
         vhost,
         name: frame.name.to_owned(),
@@ -44,7 +44,7 @@ pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec
     })
 }
 
-pub(super) fn changes(frame: &UpdateQueue<'_>) -> Checked<QueueChanges> {
+pub(super) fn changes(frame: &UpdateQueue<'_>) -> SettingResult<QueueChanges> {
     Ok(QueueChanges {
         on_enqueue: script_change(frame.on_enqueue_change, frame.on_enqueue_script)?,
         on_failure: script_change(frame.on_failure_change, frame.on_failure_script)?,
@@ -60,7 +60,7 @@ pub(super) fn changes(frame: &UpdateQueue<'_>) -> Checked<QueueChanges> {
     })
 }
 
-fn ordering(frame: &CreateQueue<'_>) -> Checked<Ordering> {
+fn ordering(frame: &CreateQueue<'_>) -> SettingResult<Ordering> {
     let ordering = QueueOrdering::from_wire(frame.ordering).ok_or(InvalidSetting)?;
     // An invalid value is rejected even if the field is unused.
     let missing = match WhenOrderingKeyMissing::from_wire(frame.when_ordering_key_missing) {
@@ -81,14 +81,14 @@ fn ordering(frame: &CreateQueue<'_>) -> Checked<Ordering> {
     }
 }
 
-pub(super) fn key(key: &PropertyKey<'_>, for_dedup: bool) -> Checked<Vec<KeyPart>> {
+pub(super) fn key(key: &PropertyKey<'_>, for_dedup: bool) -> SettingResult<Vec<KeyPart>> {
     key.parts
         .iter()
         .map(|part| key_part(part, for_dedup))
         .collect()
 }
 
-fn key_part(part: &property_key::KeyPart<'_>, for_dedup: bool) -> Checked<KeyPart> {
+fn key_part(part: &property_key::KeyPart<'_>, for_dedup: bool) -> SettingResult<KeyPart> {
     let (kind, is_named, dedup_only) = match KeyPartKind::from_wire(part.kind) {
         Some(KeyPartKind::Header) => (KeyKind::Header, true, false),
         Some(KeyPartKind::FairnessKey) => (KeyKind::FairnessKey, false, false),
@@ -108,7 +108,7 @@ fn key_part(part: &property_key::KeyPart<'_>, for_dedup: bool) -> Checked<KeyPar
     })
 }
 
-fn script_failure(value: u8) -> Checked<ScriptFailure> {
+fn script_failure(value: u8) -> SettingResult<ScriptFailure> {
     match wire::ScriptFailure::from_wire(value) {
         Some(wire::ScriptFailure::Reject) => Ok(ScriptFailure::Reject),
         Some(wire::ScriptFailure::Park) => Ok(ScriptFailure::Park),
@@ -116,7 +116,7 @@ fn script_failure(value: u8) -> Checked<ScriptFailure> {
     }
 }
 
-fn backoff(value: u8) -> Checked<Option<Backoff>> {
+fn backoff(value: u8) -> SettingResult<Option<Backoff>> {
     match wire::Backoff::from_wire(value) {
         Some(wire::Backoff::ServerDefault) => Ok(None),
         Some(wire::Backoff::None) => Ok(Some(Backoff::None)),
@@ -126,7 +126,7 @@ fn backoff(value: u8) -> Checked<Option<Backoff>> {
     }
 }
 
-fn durability(value: u8) -> Checked<DeliveryDurability> {
+fn durability(value: u8) -> SettingResult<DeliveryDurability> {
     match wire::DeliveryDurability::from_wire(value) {
         Some(wire::DeliveryDurability::Committed) => Ok(DeliveryDurability::Committed),
         Some(wire::DeliveryDurability::Fast) => Ok(DeliveryDurability::Fast),
@@ -135,7 +135,7 @@ fn durability(value: u8) -> Checked<DeliveryDurability> {
 }
 
 /// Rejects a script that accompanies "unchanged" or "remove".
-fn script_change(change: u8, script: &str) -> Checked<Option<Option<String>>> {
+fn script_change(change: u8, script: &str) -> SettingResult<Option<Option<String>>> {
     match (ScriptChange::from_wire(change), script.is_empty()) {
         (Some(ScriptChange::Unchanged), true) => Ok(None),
         (Some(ScriptChange::Set), _) => Ok(Some(Some(script.to_owned()))),

@@ -14,12 +14,12 @@ use super::cluster_replies;
 use super::errors::{self, code_of};
 use super::key_replies;
 use super::link::Link;
-use super::slots::{Entry, Kind};
+use super::slots::{PendingRequest, RequestKind};
 use super::throttles;
 use tanda_model::GroupReply;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each kind of reply")]
-pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
+pub(super) fn on_reply(link: &mut Link, entry: &PendingRequest, reply: &AdminReply) {
     let id = entry.request_id;
     match reply {
         AdminReply::Created(result) => created(link, id, result),
@@ -36,7 +36,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         AdminReply::ThrottleBucket(result) => throttles::bucket(link, id, result),
         AdminReply::Queues(queues) => list_queues(link, id, queues),
         AdminReply::Group(reply) => {
-            if let (Kind::Routes(body), GroupReply::Homes(homes)) = (&entry.kind, &**reply) {
+            if let (RequestKind::Routes(body), GroupReply::Homes(homes)) = (&entry.kind, &**reply) {
                 cluster_replies::routes(link, id, body, Some(homes));
             }
         }

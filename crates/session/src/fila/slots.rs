@@ -15,9 +15,9 @@ use tanda_model::GroupId;
 
 /// The request or subscription behind a token.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct PendingRequest {
     pub(super) request_id: u32,
-    pub(super) kind: Kind,
+    pub(super) kind: RequestKind,
     /// A subscription's queue, recorded if its permission can be revoked.
     queue: Option<Box<str>>,
     /// The size of an `Enqueue`.
@@ -27,7 +27,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Debug)]
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     /// `Enqueue`.
     Publish,
     /// `Ack`.
@@ -56,7 +56,7 @@ pub(super) enum Kind {
     Keys(KeysCall),
 }
 
-impl Kind {
+impl RequestKind {
     const fn is_waiting(&self) -> bool {
         !matches!(self, Self::Subscribed)
     }
@@ -77,7 +77,7 @@ impl Kind {
 struct Slot {
     /// The slot's generation. It wraps too slowly for a late event to match.
     generation: u16,
-    entry: Option<Entry>,
+    entry: Option<PendingRequest>,
 }
 
 #[derive(Debug, Default)]
@@ -120,7 +120,7 @@ impl Slots {
     }
 
     /// Allocates a slot and returns its token; `None` when all 65,535 are in use.
-    pub(super) fn insert(&mut self, request_id: u32, kind: Kind) -> Option<u32> {
+    pub(super) fn insert(&mut self, request_id: u32, kind: RequestKind) -> Option<u32> {
         let index = match self.free.pop() {
             Some(index) => index,
             None => {
@@ -133,8 +133,8 @@ impl Slots {
         let slot = self.slots.get_mut(usize::from(index))?;
         self.waiting += usize::from(kind.is_waiting());
         self.admin_waiting += usize::from(kind.is_admin());
-        let subscribing = matches!(kind, Kind::Subscribing);
-        slot.entry = Some(Entry {
+        let subscribing = matches!(kind, RequestKind::Subscribing);
+        slot.entry = Some(PendingRequest {
             request_id,
             kind,
             queue: None,
@@ -149,14 +149,14 @@ impl Slots {
     }
 
     /// A token's entry, unless the slot was reused.
-    pub(super) fn entry(&self, token: u32) -> Option<&Entry> {
+    pub(super) fn entry(&self, token: u32) -> Option<&PendingRequest> {
         let slot = self.slots.get(index_of(token))?;
         slot.entry
             .as_ref()
             .filter(|_| slot.generation == generation_of(token))
     }
 
-    pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
+    pub(super) fn remove(&mut self, token: u32) -> Option<PendingRequest> {
         let slot = self.slots.get_mut(index_of(token))?;
         if slot.generation != generation_of(token) {
             return None;
@@ -180,11 +180,11 @@ impl Slots {
             .entry
             .as_mut()
             .filter(|_| slot.generation == generation_of(token))?;
-        if !matches!(entry.kind, Kind::Subscribing) {
+        if !matches!(entry.kind, RequestKind::Subscribing) {
             // It was cancelled in the meantime, so this reply completes it.
             return self.remove(token).map(|entry| entry.request_id);
         }
-        entry.kind = Kind::Subscribed;
+        entry.kind = RequestKind::Subscribed;
         self.waiting -= 1;
         Some(entry.request_id)
     }
@@ -204,8 +204,8 @@ impl Slots {
     pub(super) fn cancel(&mut self, request_id: u32) -> Option<u32> {
         let token = self.subscriptions.remove(&request_id)?;
         let entry = self.slots.get_mut(index_of(token))?.entry.as_mut()?;
-        if matches!(entry.kind, Kind::Subscribing) {
-            entry.kind = Kind::Cancelled;
+        if matches!(entry.kind, RequestKind::Subscribing) {
+            entry.kind = RequestKind::Cancelled;
         } else {
             self.remove(token);
         }
@@ -234,15 +234,15 @@ impl Slots {
     pub(super) fn deny(&mut self, token: u32, code: ErrorCode) -> bool {
         let cancelled = self
             .entry_mut(token)
-            .filter(|entry| matches!(entry.kind, Kind::Cancelled));
+            .filter(|entry| matches!(entry.kind, RequestKind::Cancelled));
         let Some(entry) = cancelled else {
             return false;
         };
-        entry.kind = Kind::Denied(code);
+        entry.kind = RequestKind::Denied(code);
         true
     }
 
-    fn entry_mut(&mut self, token: u32) -> Option<&mut Entry> {
+    fn entry_mut(&mut self, token: u32) -> Option<&mut PendingRequest> {
         let slot = self.slots.get_mut(index_of(token))?;
         slot.entry
             .as_mut()
@@ -295,10 +295,10 @@ mod tests {
     #[test]
     fn a_stale_token_finds_nothing() {
         let mut slots = Slots::default();
-        let old = slots.insert(7, Kind::Subscribing).unwrap();
+        let old = slots.insert(7, RequestKind::Subscribing).unwrap();
         assert_eq!(slots.on_subscribed(old), Some(7));
         assert_eq!(slots.cancel(7), Some(old));
-        let new = slots.insert(7, Kind::Subscribing).unwrap();
+        let new = slots.insert(7, RequestKind::Subscribing).unwrap();
         assert_ne!(old, new);
         assert!(slots.entry(old).is_none());
         assert!(slots.remove(old).is_none());
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn a_subscription_cancelled_before_its_answer_is_still_owed_one() {
         let mut slots = Slots::default();
-        let token = slots.insert(7, Kind::Subscribing).unwrap();
+        let token = slots.insert(7, RequestKind::Subscribing).unwrap();
         slots.cancel(7).unwrap();
         assert_eq!(slots.subscription(7), None);
         assert_eq!(slots.waiting(), 1);
@@ -322,13 +322,13 @@ mod tests {
     fn slots_run_out_instead_of_tokens_repeating() {
         let mut slots = Slots::default();
         for id in 0..u32::from(u16::MAX) {
-            let token = slots.insert(id, Kind::Admin).unwrap();
+            let token = slots.insert(id, RequestKind::Admin).unwrap();
             assert_ne!(token, Slots::NO_ANSWER);
         }
-        assert_eq!(slots.insert(1, Kind::Publish), None);
+        assert_eq!(slots.insert(1, RequestKind::Publish), None);
         assert_eq!(slots.admin_waiting(), 65_535);
         slots.remove(3).unwrap();
-        assert!(slots.insert(1, Kind::Publish).is_some());
+        assert!(slots.insert(1, RequestKind::Publish).is_some());
         assert_eq!(slots.waiting(), 65_535);
     }
 }

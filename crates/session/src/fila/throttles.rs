@@ -12,9 +12,9 @@ use tanda_wire::fila::throttle::{
 };
 use tanda_wire::fila::{ErrorCode, stats as wire};
 
-use super::link::{Call, Link};
+use super::link::{Link, RawRequest};
 use super::queue_settings;
-use super::slots::Kind;
+use super::slots::RequestKind;
 
 /// A declaration with an invalid enum value or key part.
 pub(super) struct InvalidThrottle<'a> {
@@ -60,16 +60,16 @@ fn spec<'a>(declaration: &ThrottleDeclaration<'a>) -> Result<ThrottleSpec, Inval
     })
 }
 
-pub(super) fn on_throttle_stats(link: &mut Link, call: &Call) {
+pub(super) fn on_throttle_stats(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetThrottleStats<'_>>(call) else {
         return;
     };
     let (name, top_buckets) = (frame.name.to_owned(), frame.top_buckets);
     let request = AdminRequest::ThrottleStats { name, top_buckets };
-    link.ask(call.request_id, Kind::Admin, request);
+    link.ask(call.request_id, RequestKind::Admin, request);
 }
 
-pub(super) fn on_throttle_bucket(link: &mut Link, call: &Call) {
+pub(super) fn on_throttle_bucket(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetThrottleBucket<'_>>(call) else {
         return;
     };
@@ -89,7 +89,7 @@ pub(super) fn on_throttle_bucket(link: &mut Link, call: &Call) {
         shared,
         values: frame.values.iter().map(|it| (*it).to_owned()).collect(),
     };
-    link.ask(call.request_id, Kind::Admin, request);
+    link.ask(call.request_id, RequestKind::Admin, request);
 }
 
 pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, ThrottleNotFound>) {

@@ -15,7 +15,7 @@ const REQUEUE_MARGIN_MS: u64 = 1_000;
 
 /// Messages that were leased together.
 #[derive(Debug)]
-pub(crate) struct Lot {
+pub(crate) struct Undelivered {
     pub(super) queue: Arc<str>,
     queue_id: QueueId,
     consumer: u64,
@@ -30,7 +30,7 @@ struct Leased {
     redrives: u32,
 }
 
-impl Lot {
+impl Undelivered {
     pub(super) fn of(batch: &DeliveryBatch, items: &[DeliveryItem]) -> Self {
         let items = items.iter().map(|item| Leased {
             id: item.id,
@@ -50,21 +50,21 @@ impl Lot {
 impl Link {
     /// Requeues all deliveries whose first byte is unwritten.
     pub(super) fn requeue_unwritten(&mut self) {
-        for lot in &self.outbound.withdraw(|_| false) {
-            self.requeue_lot(lot);
+        for undelivered in &self.outbound.withdraw(|_| false) {
+            self.requeue_undelivered(undelivered);
         }
     }
 
     /// Requeues messages whose subscription or permission has ended.
-    pub(super) fn requeue_lot(&mut self, lot: &Lot) {
-        if self.wall_now().after_ms(REQUEUE_MARGIN_MS) >= lot.lease_expires_at {
+    pub(super) fn requeue_undelivered(&mut self, undelivered: &Undelivered) {
+        if self.wall_now().after_ms(REQUEUE_MARGIN_MS) >= undelivered.lease_expires_at {
             return;
         }
-        let items = lot.items.iter().map(|item| SettleItem {
-            queue: SettleQueue::Id(lot.queue_id),
+        let items = undelivered.items.iter().map(|item| SettleItem {
+            queue: SettleQueue::Id(undelivered.queue_id),
             id: item.id,
             settlement: Settlement::Unsent {
-                consumer: lot.consumer,
+                consumer: undelivered.consumer,
                 deliveries: item.deliveries,
                 redrives: item.redrives,
             },

@@ -12,7 +12,7 @@ use super::outbound::{Outbound, clip};
 
 /// Consecutive publishes that the engine answers together.
 #[derive(Clone, Copy, Debug)]
-struct Run {
+struct PublishRange {
     first: u64,
     last: u64,
     is_answered: bool,
@@ -25,7 +25,7 @@ pub(super) struct Confirms {
     /// The last sequence number assigned.
     last_seq: u64,
     /// Runs in order, starting at the first unanswered one.
-    runs: VecDeque<Run>,
+    runs: VecDeque<PublishRange>,
     /// The highest accepted number whose predecessors all have a result.
     accepted: u64,
     /// The last number confirmed to the peer.
@@ -55,7 +55,7 @@ impl Confirms {
                 first
             }
             _ => {
-                self.runs.push_back(Run {
+                self.runs.push_back(PublishRange {
                     first: self.last_seq,
                     last: self.last_seq,
                     is_answered: false,
@@ -105,7 +105,7 @@ impl Confirms {
 
     /// Memory held for unconfirmed runs.
     pub(super) fn held_bytes(&self) -> usize {
-        self.runs.len() * size_of::<Run>()
+        self.runs.len() * size_of::<PublishRange>()
     }
 
     /// Panics if the runs are inconsistent.

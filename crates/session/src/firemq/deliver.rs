@@ -21,7 +21,7 @@ use crate::unacked::HeldMessage;
 
 /// The addressing fields of a delivery.
 #[derive(Clone, Copy, Debug)]
-struct To {
+struct DeliveryFraming {
     /// The subscription id or request id.
     number: u64,
     tag: u64,
@@ -42,7 +42,7 @@ impl Open {
             .deliveries(batch.budget_bytes(), |out, bodies| {
                 let mut scratch = FireScratch::default();
                 for item in &batch.items {
-                    let to = To {
+                    let to = DeliveryFraming {
                         number: id,
                         tag: self.last_tag + 1,
                         frame_max: frame_max_of(item, frame_max, no_ack),
@@ -114,7 +114,7 @@ impl Open {
         let Some(item) = batch.items.first() else {
             return Ok(());
         };
-        let to = To {
+        let to = DeliveryFraming {
             number: rid,
             tag: self.last_tag + 1,
             frame_max: frame_max_of(item, link.frame_max, no_ack),
@@ -168,7 +168,7 @@ fn write_body(out: &mut Vec<u8>, bodies: &mut Bodies, body: &[u8], shared: Optio
 #[inline]
 fn write_deliver(
     out: &mut Vec<u8>,
-    to: To,
+    to: DeliveryFraming,
     item: &DeliveryItem,
     message: &FireForm<'_>,
 ) -> Result<(), Oversized> {
@@ -190,7 +190,7 @@ fn write_deliver(
 /// Appends the frame up to its body.
 fn write_got(
     out: &mut Vec<u8>,
-    to: To,
+    to: DeliveryFraming,
     item: &DeliveryItem,
     remaining: u64,
     message: &FireForm<'_>,
@@ -215,7 +215,7 @@ fn write_got(
 #[inline]
 fn headers_of<'a>(
     message: &FireForm<'a>,
-    to: To,
+    to: DeliveryFraming,
     scratch: &'a mut Vec<u8>,
 ) -> Result<RawMap<'a>, Oversized> {
     let bytes_max = to.frame_max as usize;

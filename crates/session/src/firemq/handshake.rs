@@ -38,7 +38,7 @@ type Transition = lifecycle::Transition<Fire>;
 
 /// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum HandshakeStep {
     /// `hello`.
     Hello,
     /// The authentication result.
@@ -50,7 +50,7 @@ enum Step {
 /// A connection that is not open yet.
 #[derive(Debug)]
 pub(crate) struct Handshake {
-    step: Step,
+    step: HandshakeStep,
     /// The claimed user name.
     account: String,
     heartbeat_s: u64,
@@ -59,7 +59,7 @@ pub(crate) struct Handshake {
 impl Handshake {
     pub(super) const fn new() -> Self {
         Self {
-            step: Step::Hello,
+            step: HandshakeStep::Hello,
             account: String::new(),
             heartbeat_s: 0,
         }
@@ -85,7 +85,7 @@ impl Handshake {
             client_properties(Table::new(&properties).unwrap_or_default());
         link.access.login = Some(login);
         self.heartbeat_s = heartbeat_s(hello.heartbeat, link.config.heartbeat_s.into());
-        self.step = Step::Login;
+        self.step = HandshakeStep::Login;
         Ok(())
     }
 
@@ -124,7 +124,7 @@ impl Negotiation<Fire> for Handshake {
     }
 
     fn takes_frames(&self) -> bool {
-        self.step == Step::Hello
+        self.step == HandshakeStep::Hello
     }
 
     /// Handles a frame. Requests before `hello` fail with 503.
@@ -145,14 +145,14 @@ impl Negotiation<Fire> for Handshake {
     }
 
     fn on_login(&mut self, link: &mut Link, answer: LoginResult) -> Transition {
-        if self.step != Step::Login {
+        if self.step != HandshakeStep::Login {
             return Transition::Stay;
         }
         match answer {
             Ok(identity) => {
                 link.access.identity = identity;
                 link.connect();
-                self.step = Step::Vhost;
+                self.step = HandshakeStep::Vhost;
                 Transition::Stay
             }
             // Clients retry after this code, but not after a refused password.

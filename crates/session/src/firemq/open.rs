@@ -18,7 +18,7 @@ use crate::unacked::Unacked;
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum FrameEffect {
     Stay,
     /// The frame was not consumed; it must wait for an unsubscribe to finish.
     Wait,
@@ -57,22 +57,26 @@ impl Open {
     /// # Errors
     /// The fault to send to the peer; a fatal one closes the connection.
     #[inline]
-    pub(super) fn on_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
+    pub(super) fn on_frame(
+        &mut self,
+        link: &mut Link,
+        frame: &Frame<'_>,
+    ) -> Result<FrameEffect, Fault> {
         // Fast paths for `publish` and `ack`.
         if frame.op == Op::Publish {
-            return self.on_publish(link, frame).map(|()| Next::Stay);
+            return self.on_publish(link, frame).map(|()| FrameEffect::Stay);
         }
         if frame.op == Op::Ack {
             let ack = Ack::decode(frame.header).map_err(|error| Fault::of_header(&error))?;
-            return self.on_ack(link, &ack).map(|()| Next::Stay);
+            return self.on_ack(link, &ack).map(|()| FrameEffect::Stay);
         }
         self.on_other_frame(link, frame)
     }
 
-    fn on_other_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
+    fn on_other_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<FrameEffect, Fault> {
         if frame.op == Op::Close {
             // Honour a `close` even if its header is malformed.
-            return Ok(Next::Closed);
+            return Ok(FrameEffect::Closed);
         }
         let rid = || peek_uint(frame.header, "rid").unwrap_or(0);
         let decoded = ToServer::decode(frame.op, frame.header);
@@ -93,29 +97,35 @@ impl Open {
         self.on_message(link, &message)
     }
 
-    fn on_message(&mut self, link: &mut Link, message: &ToServer<'_>) -> Result<Next, Fault> {
+    fn on_message(
+        &mut self,
+        link: &mut Link,
+        message: &ToServer<'_>,
+    ) -> Result<FrameEffect, Fault> {
         let (rid, done) = match message {
             ToServer::Ping(_) => {
                 link.outbound.frame(&Pong {});
-                return Ok(Next::Stay);
+                return Ok(FrameEffect::Stay);
             }
-            ToServer::Close(_) => return Ok(Next::Closed),
+            ToServer::Close(_) => return Ok(FrameEffect::Closed),
             ToServer::Hello(_) => {
                 let text = "hello was already received";
                 return Err(Fault::new(ReplyCode::CommandInvalid, text));
             }
             ToServer::Credit(it) => {
                 self.on_credit(link, *it);
-                return Ok(Next::Stay);
+                return Ok(FrameEffect::Stay);
             }
-            ToServer::Nack(it) => return self.on_nack(link, it).map(|()| Next::Stay),
+            ToServer::Nack(it) => return self.on_nack(link, it).map(|()| FrameEffect::Stay),
             ToServer::Subscribe(it) => {
                 let next = self.on_subscribe(link, it);
                 return next.map_err(|fault| fault.of(it.rid));
             }
             ToServer::Unsubscribe(it) => return Ok(self.on_unsubscribe(link, *it)),
             // `publish` and `ack` were handled by the fast path.
-            ToServer::Publish(_) | ToServer::Ack(_) | ToServer::Pong(_) => return Ok(Next::Stay),
+            ToServer::Publish(_) | ToServer::Ack(_) | ToServer::Pong(_) => {
+                return Ok(FrameEffect::Stay);
+            }
             ToServer::DeclareExchange(it) => (it.rid, self.on_declare_exchange(link, it)),
             ToServer::DeleteExchange(it) => (it.rid, self.on_delete_exchange(link, it)),
             ToServer::DeclareQueue(it) => (it.rid, self.on_declare_queue(link, it)),
@@ -125,6 +135,7 @@ impl Open {
             ToServer::Unbind(it) => (it.rid, self.on_unbind(link, it)),
             ToServer::Get(it) => (it.rid, self.on_get(link, it)),
         };
-        done.map(|()| Next::Stay).map_err(|fault| fault.of(rid))
+        done.map(|()| FrameEffect::Stay)
+            .map_err(|fault| fault.of(rid))
     }
 }

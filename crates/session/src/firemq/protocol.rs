@@ -9,7 +9,7 @@ use tanda_wire::firemq::{Op, ReplyCode};
 use super::fault::Fault;
 use super::handshake::Handshake;
 use super::link::Link;
-use super::open::{Next, Open};
+use super::open::{FrameEffect, Open};
 use super::outbound::Encoder;
 use super::pending::{Call, Confirmed, Waiting};
 use super::{Fire, FireConfig};
@@ -208,9 +208,9 @@ fn read_frames(open: &mut Open, link: &mut Link, input: &[u8], at: &mut usize) -
             }
         }
         match open.on_frame(link, &frame) {
-            Ok(Next::Stay) => {}
-            Ok(Next::Wait) => return Transition::Stall(Stall::Engine(Blocker::Unsubscribe)),
-            Ok(Next::Closed) => {
+            Ok(FrameEffect::Stay) => {}
+            Ok(FrameEffect::Wait) => return Transition::Stall(Stall::Engine(Blocker::Unsubscribe)),
+            Ok(FrameEffect::Closed) => {
                 *at += consumed;
                 return Transition::Drain;
             }

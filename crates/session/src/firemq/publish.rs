@@ -63,7 +63,7 @@ impl Open {
         link: &Link,
         publish: &Publish<'_>,
         body_bytes: usize,
-    ) -> Result<Checked, Fault> {
+    ) -> Result<MessageMetadata, Fault> {
         if publish.exchange.len() > NAME_BYTES_MAX || publish.key.len() > NAME_BYTES_MAX {
             let text = format!("an exchange or key has more than {NAME_BYTES_MAX} bytes");
             return Err(Fault::precondition(text));
@@ -87,11 +87,11 @@ impl Open {
         }
         delivery_size::check(publish, body_bytes, link.frame_max)?;
         if publish.props.is_empty() {
-            return Ok(Checked::default());
+            return Ok(MessageMetadata::default());
         }
         let props = publish.props.fields();
         check_user(&props, &*link.access.identity)?;
-        Ok(Checked {
+        Ok(MessageMetadata {
             priority: props.priority,
             ttl_ms: (props.expiration_ms != 0).then_some(props.expiration_ms),
         })
@@ -103,7 +103,7 @@ impl Open {
         link: &mut Link,
         publish: &Publish<'_>,
         body: &[u8],
-        checked: Checked,
+        checked: MessageMetadata,
     ) -> Result<(), Fault> {
         let is_confirmed = publish.seq != 0;
         let joined = self.batch.joins(is_confirmed, publish.mandatory);
@@ -211,7 +211,7 @@ impl Open {
 
 /// The properties that the engine needs.
 #[derive(Clone, Copy, Debug, Default)]
-struct Checked {
+struct MessageMetadata {
     priority: u8,
     ttl_ms: Option<u64>,
 }

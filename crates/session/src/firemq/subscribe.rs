@@ -12,7 +12,7 @@ use tanda_wire::firemq::consume::{Credit, Get, Subscribe, Unsubscribe};
 
 use super::fault::Fault;
 use super::link::Link;
-use super::open::{Next, Open};
+use super::open::{FrameEffect, Open};
 use super::pending::{Call, Waiting};
 use super::topology::{NAME_BYTES_MAX, arguments, name};
 use crate::amqp_family::topology;
@@ -107,11 +107,11 @@ impl Open {
         &mut self,
         link: &mut Link,
         subscribe: &Subscribe<'_>,
-    ) -> Result<Next, Fault> {
+    ) -> Result<FrameEffect, Fault> {
         let refused = |code, text: String| Err(Fault::new(code, text));
         let id = subscribe.sub;
         match self.subs.find(id) {
-            Some((_, sub)) if sub.is_ending => return Ok(Next::Wait),
+            Some((_, sub)) if sub.is_ending => return Ok(FrameEffect::Wait),
             Some(_) => {
                 let text = format!("subscription {id} is in use");
                 return refused(ReplyCode::NotAllowed, text);
@@ -177,7 +177,7 @@ impl Open {
         let sub = link.sub_id(token);
         link.requests
             .push(Request::Sub(sub, SubRequest::Subscribe(spec)));
-        Ok(Next::Stay)
+        Ok(FrameEffect::Stay)
     }
 
     /// Sets the connection's unacked limit, once.
@@ -190,14 +190,14 @@ impl Open {
         }
     }
 
-    pub(super) fn on_unsubscribe(&mut self, link: &mut Link, it: Unsubscribe) -> Next {
+    pub(super) fn on_unsubscribe(&mut self, link: &mut Link, it: Unsubscribe) -> FrameEffect {
         let Unsubscribe { rid, sub } = it;
         let Some((token, sub)) = self.subs.find(sub) else {
             link.outbound.ok(rid);
-            return Next::Stay;
+            return FrameEffect::Stay;
         };
         if sub.is_ending {
-            return Next::Wait;
+            return FrameEffect::Wait;
         }
         let queue = sub.queue.to_string();
         self.subs.end(token);
@@ -207,7 +207,7 @@ impl Open {
         let call = Call::Unsubscribe { token };
         let request = topology::find_queue(link, queue);
         link.ask(Waiting::Call(rid, call), request);
-        Next::Stay
+        FrameEffect::Stay
     }
 
     pub(super) fn on_credit(&mut self, link: &mut Link, it: Credit) {

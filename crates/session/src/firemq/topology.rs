@@ -127,7 +127,7 @@ impl Open {
     }
 
     pub(super) fn on_bind(&mut self, link: &mut Link, bind: &Bind<'_>) -> Result<(), Fault> {
-        let ends = Ends {
+        let ends = BindingEnds {
             exchange: bind.exchange,
             queue: bind.queue,
             to_exchange: bind.to_exchange,
@@ -139,7 +139,7 @@ impl Open {
     }
 
     pub(super) fn on_unbind(&mut self, link: &mut Link, unbind: &Unbind<'_>) -> Result<(), Fault> {
-        let ends = Ends {
+        let ends = BindingEnds {
             exchange: unbind.exchange,
             queue: unbind.queue,
             to_exchange: unbind.to_exchange,
@@ -158,14 +158,14 @@ impl Open {
 }
 
 /// A binding as requested.
-struct Ends<'a> {
+struct BindingEnds<'a> {
     exchange: &'a str,
     queue: &'a str,
     to_exchange: &'a str,
     key: &'a str,
 }
 
-impl Ends<'_> {
+impl BindingEnds<'_> {
     fn check(&self, link: &Link, args: RawMap<'_>) -> Result<Box<BindingSpec>, Fault> {
         let destination = match (self.queue, self.to_exchange) {
             (queue, "") if !queue.is_empty() => Destination::Queue(name(queue)?),

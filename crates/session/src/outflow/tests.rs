@@ -53,7 +53,7 @@ fn a_delivery_with_a_shared_body_is_withdrawn_whole_unless_it_has_begun() {
             out.extend_from_slice(b"<>");
             bodies.insert(out.len() - 1, Body::new(body(name), Encoding::Plain));
         });
-        flow.note_lot(name);
+        flow.set_undelivered(name);
         flow.raw(|out| out.push(b'.'));
     }
     assert_eq!(flow.held_bytes(), 9);

@@ -6,7 +6,7 @@ use tanda_model::{
     Limit, Millis, PublishError, PublishItem, PublishTarget, QuotaExceeded, Subject,
 };
 
-use super::ledger::{Allowance, Ledger, RateRefusal, Refusal, Share};
+use super::ledger::{AdmissionError, Allowance, Ledger, RateRefusal, Share};
 
 /// How often a paused publisher checks whether its limit has changed.
 const RECHECK_MS: u64 = 250;
@@ -47,7 +47,11 @@ impl Admission {
     ///
     /// # Errors
     /// A limit is reached, and nothing has changed.
-    pub(crate) fn admit(&mut self, vhost: &str, principal: Option<Subject>) -> Result<(), Refusal> {
+    pub(crate) fn admit(
+        &mut self,
+        vhost: &str,
+        principal: Option<Subject>,
+    ) -> Result<(), AdmissionError> {
         let Some(ledger) = &self.ledger else {
             return Ok(());
         };
@@ -74,7 +78,7 @@ impl Admission {
     ///
     /// # Errors
     /// A limit is reached.
-    pub(crate) fn open_channel(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn open_channel(&mut self) -> Result<(), AdmissionError> {
         if let Some(ledger) = &self.ledger {
             ledger.acquire(&self.subjects, Share::CHANNEL)?;
         }

@@ -18,7 +18,7 @@ pub struct Ledger {
     /// Counts the changes of the limits, so that a connection notices one without the lock.
     version: AtomicU64,
     vhost_count: AtomicUsize,
-    state: Mutex<State>,
+    state: Mutex<LedgerState>,
 }
 
 /// The part of a batch that the publish rate admits.
@@ -41,7 +41,7 @@ pub struct RateRefusal {
 
 /// Why a connection or channel cannot open.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct AdmissionError {
     pub(crate) subject: Subject,
     cause: Cause,
 }
@@ -52,7 +52,7 @@ enum Cause {
     Connections { reached: LimitReached, max: usize },
 }
 
-impl core::fmt::Display for Refusal {
+impl core::fmt::Display for AdmissionError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match &self.cause {
             Cause::Quota(error) => error.fmt(f),
@@ -86,7 +86,7 @@ impl Share {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct LedgerState {
     table: Arc<QuotaTable>,
     /// Only of subjects that have a connection or a quota.
     accounts: BTreeMap<Subject, Account>,
@@ -212,7 +212,7 @@ impl Ledger {
     ///
     /// # Errors
     /// The first limit that it would exceed.
-    pub(super) fn acquire(&self, subjects: &[Subject], share: Share) -> Result<(), Refusal> {
+    pub(super) fn acquire(&self, subjects: &[Subject], share: Share) -> Result<(), AdmissionError> {
         let mut state = self.lock();
         for subject in subjects {
             state.check(subject, Resource::Connections, share.connections)?;
@@ -225,7 +225,7 @@ impl Ledger {
                     vhosts: self.vhost_count(),
                 };
                 let checked = limit.check(&state.connections, vhost, 1);
-                checked.map_err(|reached| Refusal {
+                checked.map_err(|reached| AdmissionError {
                     subject: Subject::Vhost(Arc::clone(vhost)),
                     cause: Cause::Connections { reached, max },
                 })?;
@@ -266,17 +266,22 @@ impl Ledger {
         subjects.iter().any(|subject| rate(subject).is_some())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LedgerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl LedgerState {
     fn max(&self, subject: &Subject, resource: Resource) -> Option<u64> {
         self.table.get(subject)?.max(resource)
     }
 
-    fn check(&mut self, subject: &Subject, resource: Resource, more: u64) -> Result<(), Refusal> {
+    fn check(
+        &mut self,
+        subject: &Subject,
+        resource: Resource,
+        more: u64,
+    ) -> Result<(), AdmissionError> {
         let Some(limit) = self.max(subject, resource).filter(|_| more > 0) else {
             return Ok(());
         };
@@ -296,7 +301,7 @@ impl State {
             used: usage.used,
         });
         let subject = subject.clone();
-        Err(Refusal { subject, cause })
+        Err(AdmissionError { subject, cause })
     }
 
     /// The account of a subject with a rate limit, its bucket refilled.

@@ -11,7 +11,9 @@ use tanda_model::typed::{
 use tanda_model::{Datum, Grant, KeyScan, KvReply, Millis, Permission, object};
 use tanda_wire::amaquet::{Json, PROTOCOL_VERSION};
 
-use super::flow::{Command, Flow, Run, ask_admin, ask_keys, done, finish, unexpected};
+use super::flow::{
+    Command, StepContext, StepResult, ask_admin, ask_keys, done, finish, unexpected,
+};
 use super::refusal::Refusal;
 use super::values::{self, Fields};
 use super::{objects, queue_reads, queues, uploads};
@@ -85,7 +87,7 @@ impl<'a> Parsed<'a> {
         self.name("key").ok().filter(|_| may_wait)
     }
 
-    pub(super) fn start(&self, run: &mut Run<'_>) -> Flow {
+    pub(super) fn start(&self, run: &mut StepContext<'_>) -> StepResult {
         run.caller()?;
         match &*self.command {
             "PING" => done("PONG"),
@@ -166,7 +168,7 @@ impl<'a> Parsed<'a> {
         values::data_type(self.arguments.text("type")?).map_err(|it| bad_argument("type", &it))
     }
 
-    fn inspect(&self, run: &mut Run<'_>, inspection: Inspection) -> Flow {
+    fn inspect(&self, run: &mut StepContext<'_>, inspection: Inspection) -> StepResult {
         let key = self.name("key")?;
         run.require(&self.command, &key, &[Right::Consume])?;
         let (name, action) = (key.clone(), Action::Inspect(inspection));
@@ -191,7 +193,7 @@ impl<'a> Parsed<'a> {
         Ok(Inspection::BlobRead { offset, length })
     }
 
-    fn set(&self, run: &mut Run<'_>, precondition: Precondition) -> Flow {
+    fn set(&self, run: &mut StepContext<'_>, precondition: Precondition) -> StepResult {
         let key = self.name("key")?;
         let rights = run.require(&self.command, &key, &[Right::Produce])?;
         let value = values::value(self.data_type()?, self.fields.raw("value"));
@@ -204,7 +206,7 @@ impl<'a> Parsed<'a> {
         ask_keys(Command::Key { key, action }, finish)
     }
 
-    fn create(&self, run: &mut Run<'_>) -> Flow {
+    fn create(&self, run: &mut StepContext<'_>) -> StepResult {
         let key = self.name("key")?;
         let rights = run.require(&self.command, &key, &[Right::Produce])?;
         let data_type = self.data_type()?;
@@ -232,7 +234,7 @@ impl<'a> Parsed<'a> {
         })
     }
 
-    fn delete(&self, run: &mut Run<'_>) -> Flow {
+    fn delete(&self, run: &mut StepContext<'_>) -> StepResult {
         let mut keys = Vec::new();
         for key in self.fields.items("keys", NAMES_MAX)? {
             let key = key.as_str();
@@ -249,7 +251,7 @@ impl<'a> Parsed<'a> {
         })
     }
 
-    fn expire(&self, run: &mut Run<'_>, expiry: Expiry) -> Flow {
+    fn expire(&self, run: &mut StepContext<'_>, expiry: Expiry) -> StepResult {
         let (key, action) = (self.name("key")?, Action::Expire(expiry));
         run.require(&self.command, &key, &[Right::Produce, Right::Admin])?;
         ask_keys(Command::Key { key, action }, finish)
@@ -265,7 +267,7 @@ impl<'a> Parsed<'a> {
         given.unwrap_or(default).min(NAMES_MAX)
     }
 
-    fn scan(&self, run: &Run<'_>) -> Flow {
+    fn scan(&self, run: &StepContext<'_>) -> StepResult {
         let cursor = self.arguments.text("cursor").ok().map(Into::into);
         scan(
             run,
@@ -278,7 +280,7 @@ impl<'a> Parsed<'a> {
         )
     }
 
-    fn operate(&self, run: &mut Run<'_>) -> Flow {
+    fn operate(&self, run: &mut StepContext<'_>) -> StepResult {
         let key = self.name("key")?;
         let operation: Box<str> = self
             .arguments
@@ -347,12 +349,12 @@ type Names = Vec<Box<str>>;
 
 /// Scans until `found` has `limit` names, because one scan visits only so many keys.
 fn list(
-    run: &Run<'_>,
+    run: &StepContext<'_>,
     prefix: Box<str>,
     limit: usize,
     mut found: Names,
     at: Option<Box<str>>,
-) -> Flow {
+) -> StepResult {
     scan(
         run,
         prefix.clone(),
@@ -371,13 +373,16 @@ fn list(
     )
 }
 
-fn scan(
-    run: &Run<'_>,
+fn scan<F>(
+    run: &StepContext<'_>,
     prefix: Box<str>,
     limit: usize,
     cursor: Option<Box<str>>,
-    then: impl FnOnce(&Run<'_>, Names, Option<Box<str>>) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: F,
+) -> StepResult
+where
+    F: FnOnce(&StepContext<'_>, Names, Option<Box<str>>) -> StepResult + Send + Sync + 'static,
+{
     let scan = KeyScan {
         caller: run.caller()?.clone(),
         glob: None,
@@ -396,7 +401,7 @@ fn names(keys: &[Box<str>]) -> Document {
     Document::array(keys.iter().map(|it| (&**it).into()))
 }
 
-fn info(run: &mut Run<'_>) -> Flow {
+fn info(run: &mut StepContext<'_>) -> StepResult {
     let grants = run
         .caller()?
         .key()

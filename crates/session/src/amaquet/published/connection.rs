@@ -9,7 +9,7 @@ use tanda_wire::amaquet::{
 };
 
 use crate::amaquet::link::Link;
-use crate::amaquet::outbound::Asked;
+use crate::amaquet::outbound::CallOrigin;
 use crate::login::Authentication;
 
 const CAPABILITIES: [&str; 6] = ["cancel", "batch", "cas", "scan", "chunked_blob", "pubsub"];
@@ -51,7 +51,7 @@ pub(in crate::amaquet) fn split_frame(
 /// Handles HELLO. An unreadable payload counts as an empty one.
 pub(in crate::amaquet) fn on_hello(
     link: &mut Link,
-    asked: Asked,
+    asked: CallOrigin,
     payload: &[u8],
 ) -> Result<(), Failure> {
     let object = Json::parse_with_any_numbers(payload).ok();

@@ -10,17 +10,19 @@ use super::refusal::{Code, Refusal};
 use crate::amaquet::active::Wait;
 use crate::amaquet::link::Link;
 
-pub(super) type Flow = Result<Next, Refusal>;
+pub(super) type StepResult = Result<StepEffect, Refusal>;
 
 /// Continues a command with the engine's reply.
-pub(super) type Then = Box<dyn FnOnce(&mut Run<'_>, Event) -> Flow + Send + Sync>;
+pub(super) type Continuation =
+    Box<dyn FnOnce(&mut StepContext<'_>, Event) -> StepResult + Send + Sync>;
 
 /// Continues a command whose request got no reply, with the reason.
-pub(super) type Fallback = Box<dyn FnOnce(&mut Run<'_>, Refusal) -> Flow + Send + Sync>;
+pub(super) type Fallback =
+    Box<dyn FnOnce(&mut StepContext<'_>, Refusal) -> StepResult + Send + Sync>;
 
 pub(super) type Command = typed::Command<Caller>;
 
-pub(super) enum Next {
+pub(super) enum StepEffect {
     Done(Document),
     /// An item or a permit, which returns to its key if the reply is not written.
     Taken(KvReply),
@@ -28,22 +30,22 @@ pub(super) enum Next {
 }
 
 pub(super) struct Step {
-    pub(super) question: Question,
-    pub(super) then: Then,
+    pub(super) question: EngineRequest,
+    pub(super) then: Continuation,
     /// Set if the request may block.
     pub(super) wait: Option<Wait>,
     /// See [`after_effect`].
     pub(super) fallback: Option<Fallback>,
 }
 
-pub(super) enum Question {
+pub(super) enum EngineRequest {
     Keys(Command),
     Queue(QueueRequest),
     Admin(AdminRequest),
 }
 
 /// What a step may use.
-pub(super) struct Run<'a> {
+pub(super) struct StepContext<'a> {
     pub(super) link: &'a mut Link,
     pub(super) vhost: VhostId,
     /// The token of the request that was answered last.
@@ -56,7 +58,7 @@ pub(super) struct Run<'a> {
     pub(super) search_deadline: Option<Millis>,
 }
 
-impl Run<'_> {
+impl StepContext<'_> {
     /// Fails unless a search, whose number of steps depends on the stored data, may take another.
     pub(super) fn check_search(&self, advice: &str) -> Result<(), Refusal> {
         let reason = match self.search_deadline {
@@ -102,17 +104,17 @@ impl Run<'_> {
     }
 }
 
-pub(super) fn done(result: impl Into<Document>) -> Flow {
-    Ok(Next::Done(result.into()))
+pub(super) fn done(result: impl Into<Document>) -> StepResult {
+    Ok(StepEffect::Done(result.into()))
 }
 
 /// Ends a command with the store's reply.
-pub(super) fn finish(_: &mut Run<'_>, reply: KvReply) -> Flow {
+pub(super) fn finish(_: &mut StepContext<'_>, reply: KvReply) -> StepResult {
     if let KvReply::Document(document) = reply {
         return done(document);
     }
     match reply.is_taken() {
-        true => Ok(Next::Taken(reply)),
+        true => Ok(StepEffect::Taken(reply)),
         false => document_of(&reply).map_or_else(|| Err(unexpected()), done),
     }
 }
@@ -135,10 +137,10 @@ pub(super) fn document_of(reply: &KvReply) -> Option<Document> {
 /// Marks a step that follows the command's effect. If the engine does not answer it, the command
 /// continues with `fallback`, because BUSY tells the client that nothing has happened.
 pub(super) fn after_effect(
-    mut flow: Flow,
-    fallback: impl FnOnce(&mut Run<'_>, Refusal) -> Flow + Send + Sync + 'static,
-) -> Flow {
-    if let Ok(Next::Ask(step)) = &mut flow {
+    mut flow: StepResult,
+    fallback: impl FnOnce(&mut StepContext<'_>, Refusal) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
+    if let Ok(StepEffect::Ask(step)) = &mut flow {
         step.fallback = Some(Box::new(fallback));
     }
     flow
@@ -150,8 +152,8 @@ pub(super) fn unexpected() -> Refusal {
 
 pub(super) fn ask_keys(
     command: Command,
-    then: impl FnOnce(&mut Run<'_>, KvReply) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(&mut StepContext<'_>, KvReply) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let wait = command
         .key()
         .filter(|_| command.may_wait())
@@ -159,7 +161,7 @@ pub(super) fn ask_keys(
             name: name.into(),
             permission: Permission::Produce,
         });
-    ask(Question::Keys(command), wait, |run, event| {
+    ask(EngineRequest::Keys(command), wait, |run, event| {
         let Event::Kv { result, .. } = event else {
             return Err(unexpected());
         };
@@ -174,9 +176,9 @@ pub(super) fn ask_keys(
 
 pub(super) fn ask_queue(
     request: QueueRequest,
-    then: impl FnOnce(&mut Run<'_>, QueueEvent) -> Flow + Send + Sync + 'static,
-) -> Flow {
-    ask(Question::Queue(request), None, |run, event| {
+    then: impl FnOnce(&mut StepContext<'_>, QueueEvent) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
+    ask(EngineRequest::Queue(request), None, |run, event| {
         let Event::Queue(_, event) = event else {
             return Err(unexpected());
         };
@@ -186,23 +188,27 @@ pub(super) fn ask_queue(
 
 pub(super) fn ask_admin<C: AdminCall>(
     call: C,
-    then: impl FnOnce(&mut Run<'_>, C::Reply) -> Flow + Send + Sync + 'static,
-) -> Flow {
-    ask(Question::Admin(call.into_request()), None, |run, event| {
-        let Event::Admin { reply, .. } = event else {
-            return Err(unexpected());
-        };
-        then(run, C::from_reply(*reply).ok_or_else(unexpected)?)
-    })
+    then: impl FnOnce(&mut StepContext<'_>, C::Reply) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
+    ask(
+        EngineRequest::Admin(call.into_request()),
+        None,
+        |run, event| {
+            let Event::Admin { reply, .. } = event else {
+                return Err(unexpected());
+            };
+            then(run, C::from_reply(*reply).ok_or_else(unexpected)?)
+        },
+    )
 }
 
 fn ask(
-    question: Question,
+    question: EngineRequest,
     wait: Option<Wait>,
-    then: impl FnOnce(&mut Run<'_>, Event) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(&mut StepContext<'_>, Event) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let then = Box::new(then);
-    Ok(Next::Ask(Box::new(Step {
+    Ok(StepEffect::Ask(Box::new(Step {
         question,
         then,
         wait,

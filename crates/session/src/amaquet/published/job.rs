@@ -11,17 +11,20 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 
 use super::commands::{Parsed, REQUESTS_MAX};
-use super::flow::{Fallback, Flow, Next, Question, Run, Step, Then, document_of, unexpected};
+use super::flow::{
+    Continuation, EngineRequest, Fallback, Step, StepContext, StepEffect, StepResult, document_of,
+    unexpected,
+};
 use super::refusal::Refusal;
 use super::render;
-use crate::amaquet::active::{Entry, Stop, Wait};
+use crate::amaquet::active::{CancelReason, PendingCommand, Wait};
 use crate::amaquet::claims::Reserved;
 use crate::amaquet::command::{Admitted, Call};
 use crate::amaquet::events::memory_bytes;
 use crate::amaquet::key_replies::stop_failure;
 use crate::amaquet::link::Link;
-use crate::amaquet::outbound::Asked;
-use crate::amaquet::undelivered::Lot;
+use crate::amaquet::outbound::CallOrigin;
+use crate::amaquet::undelivered::Undelivered;
 
 /// The longest time for which a command waits or searches, in all.
 const DEADLINE_MS: u64 = 30_000;
@@ -33,7 +36,7 @@ const SLACK_BYTES: usize = 64 << 10;
 /// A command that waits for the engine.
 pub(in crate::amaquet) struct Suspended {
     job: Job,
-    then: Then,
+    then: Continuation,
     fallback: Option<Fallback>,
 }
 
@@ -45,13 +48,13 @@ struct Job {
     is_large_read: bool,
     /// The size of the request and of the replies so far, which any later step may use.
     received_bytes: usize,
-    batch: Option<Batch>,
+    batch: Option<CommandBatch>,
     /// Why the command was cancelled during one of its steps, if it was.
-    stopped: Option<Stop>,
+    stopped: Option<CancelReason>,
 }
 
 #[derive(Debug)]
-struct Batch {
+struct CommandBatch {
     /// The requests that have not started.
     requests: VecDeque<Box<str>>,
     results: Vec<Document>,
@@ -86,7 +89,7 @@ pub(in crate::amaquet) fn on_command(
         if !request.is_batch() {
             return request.start(&mut job.run(link, 0));
         }
-        job.batch = Some(Batch::of(&request)?);
+        job.batch = Some(CommandBatch::of(&request)?);
         job.next_request(link)
     });
     job.advance(link, Admitted { request_id, claims }, 0, flow);
@@ -97,10 +100,10 @@ pub(in crate::amaquet) fn on_command(
 pub(in crate::amaquet) fn resume(
     link: &mut Link,
     token: u32,
-    entry: Entry,
+    entry: PendingCommand,
     reply: Result<Event, Failure>,
 ) {
-    let Entry {
+    let PendingCommand {
         request_id,
         call: Call::Published(suspended),
         stopped,
@@ -132,9 +135,9 @@ pub(in crate::amaquet) fn resume(
 }
 
 impl Job {
-    fn run<'a>(&self, link: &'a mut Link, token: u32) -> Run<'a> {
+    fn run<'a>(&self, link: &'a mut Link, token: u32) -> StepContext<'a> {
         let used = self.batch.as_ref().map_or(0, |it| it.result_bytes);
-        Run {
+        StepContext {
             link,
             vhost: self.vhost,
             token,
@@ -145,16 +148,16 @@ impl Job {
     }
 
     /// Sends the next request to the engine, or the response to the client.
-    fn advance(mut self, link: &mut Link, admitted: Admitted, token: u32, mut flow: Flow) {
-        let (asked, stopped) = (Asked::command(admitted.request_id), self.stopped);
+    fn advance(mut self, link: &mut Link, admitted: Admitted, token: u32, mut flow: StepResult) {
+        let (asked, stopped) = (CallOrigin::command(admitted.request_id), self.stopped);
         loop {
             let result = match flow {
-                Ok(Next::Ask(step)) => return self.suspend(link, admitted, *step),
-                Ok(Next::Taken(reply)) if self.batch.is_none() => {
+                Ok(StepEffect::Ask(step)) => return self.suspend(link, admitted, *step),
+                Ok(StepEffect::Taken(reply)) if self.batch.is_none() => {
                     return reply_taken(link, asked, stopped, (token, self.vhost), reply);
                 }
-                Ok(Next::Taken(reply)) => self.keep_taken(link, token, reply),
-                Ok(Next::Done(document)) => Ok(document),
+                Ok(StepEffect::Taken(reply)) => self.keep_taken(link, token, reply),
+                Ok(StepEffect::Done(document)) => Ok(document),
                 Err(refusal) => Err(refusal),
             };
             let Some(batch) = &mut self.batch else {
@@ -172,22 +175,22 @@ impl Job {
     /// carry returns to its key.
     fn keep_taken(&self, link: &mut Link, token: u32, reply: KvReply) -> Result<Document, Refusal> {
         let document = document_of(&reply).ok_or_else(unexpected)?;
-        let is_closing = self.stopped == Some(Stop::Closing);
+        let is_closing = self.stopped == Some(CancelReason::Closing);
         if !is_closing && document.json_bytes() <= self.run(link, token).room {
             return Ok(document);
         }
-        let lot = Lot::Keys {
+        let undelivered = Undelivered::Keys {
             token,
             vhost: self.vhost,
             answer: Box::new(reply),
         };
         if is_closing {
-            link.protocol.granted_late.push(lot);
+            link.protocol.granted_late.push(undelivered);
             return Err(stop_failure(self.stopped).into());
         }
         // The engine drops all waits of a connection that returns a result.
-        link.stop_all(Stop::Cancelled);
-        link.return_after_close(lot);
+        link.stop_all(CancelReason::Cancelled);
+        link.return_after_close(undelivered);
         Err(Refusal::error(format!(
             "the results of this batch would exceed {RESULT_BYTES_MAX} bytes, so the request took \
              nothing; send it again"
@@ -195,10 +198,12 @@ impl Job {
     }
 
     /// Starts the next request of the batch, or ends the batch with its results.
-    fn next_request(&mut self, link: &mut Link) -> Flow {
+    fn next_request(&mut self, link: &mut Link) -> StepResult {
         let Some(request) = self.batch.as_mut().and_then(|it| it.requests.pop_front()) else {
             let results = self.batch.take().map(|it| it.results);
-            return Ok(Next::Done(Document::array(results.unwrap_or_default())));
+            return Ok(StepEffect::Done(Document::array(
+                results.unwrap_or_default(),
+            )));
         };
         let mut run = self.run(link, 0);
         if run.room == 0 {
@@ -210,7 +215,7 @@ impl Job {
 
     fn suspend(self, link: &mut Link, admitted: Admitted, step: Step) {
         let (vhost, room) = (self.vhost, self.run(link, 0).room);
-        let asked = Asked::command(admitted.request_id);
+        let asked = CallOrigin::command(admitted.request_id);
         let wait = step.wait.or_else(|| {
             Some(Wait {
                 name: self.batch.as_ref()?.awaited.clone()?,
@@ -227,9 +232,9 @@ impl Job {
             Err(failure) => return link.outbound.failure(asked, &failure),
         };
         link.requests.push(match step.question {
-            Question::Queue(request) => Request::Queue(reply, request),
-            Question::Admin(request) => Request::Admin { reply, request },
-            Question::Keys(command) => {
+            EngineRequest::Queue(request) => Request::Queue(reply, request),
+            EngineRequest::Admin(request) => Request::Admin { reply, request },
+            EngineRequest::Keys(command) => {
                 let request = KvRequest {
                     vhost,
                     answer_bytes_max: room.min(link.config.limits.max_payload as usize),
@@ -241,7 +246,7 @@ impl Job {
     }
 }
 
-impl Batch {
+impl CommandBatch {
     fn of(request: &Parsed<'_>) -> Result<Self, Refusal> {
         let requests = request.fields.items("requests", REQUESTS_MAX)?;
         let awaited = requests
@@ -278,7 +283,7 @@ impl Batch {
     }
 
     /// Fails the next request of a cancelled batch, and drops the rest.
-    fn stop(&mut self, refusal: Refusal) -> Flow {
+    fn stop(&mut self, refusal: Refusal) -> StepResult {
         self.requests.clear();
         Err(refusal)
     }
@@ -316,7 +321,7 @@ impl fmt::Debug for Suspended {
     }
 }
 
-fn reply(link: &mut Link, asked: Asked, result: Result<Document, Refusal>) {
+fn reply(link: &mut Link, asked: CallOrigin, result: Result<Document, Refusal>) {
     match result {
         Ok(document) => (link.outbound).result(asked, |out| render::write(out, &document)),
         Err(refusal) => (link.outbound).raw(|out| refusal.write(out, asked.request_id)),
@@ -325,8 +330,8 @@ fn reply(link: &mut Link, asked: Asked, result: Result<Document, Refusal>) {
 
 fn reply_taken(
     link: &mut Link,
-    asked: Asked,
-    stopped: Option<Stop>,
+    asked: CallOrigin,
+    stopped: Option<CancelReason>,
     origin: (u32, VhostId),
     reply: KvReply,
 ) {

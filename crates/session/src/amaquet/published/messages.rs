@@ -13,7 +13,7 @@ use tanda_wire::amaquet::command::TextFields;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{Json, Payload};
 
-use super::flow::{Flow, Run, ask_queue, unexpected};
+use super::flow::{StepContext, StepResult, ask_queue, unexpected};
 use super::refusal::{Code, Refusal};
 use super::{render, values};
 use crate::amaquet::fields::refused;
@@ -47,9 +47,9 @@ impl Outgoing<'_> {
     /// Publishes the message. `then` gets the number of its receivers.
     pub(super) fn publish(
         mut self,
-        run: &mut Run<'_>,
-        then: impl FnOnce(&mut Run<'_>, u32) -> Flow + Send + Sync + 'static,
-    ) -> Flow {
+        run: &mut StepContext<'_>,
+        then: impl FnOnce(&mut StepContext<'_>, u32) -> StepResult + Send + Sync + 'static,
+    ) -> StepResult {
         let value = self.value;
         if value.bytes.len() as u64 > run.link.config.limits.max_message_bytes {
             return Err(refusal(run, PublishError::TooLarge, &Reasons::default()));
@@ -99,7 +99,7 @@ impl Outgoing<'_> {
     }
 }
 
-fn refusal(run: &Run<'_>, error: PublishError, reasons: &Reasons) -> Refusal {
+fn refusal(run: &StepContext<'_>, error: PublishError, reasons: &Reasons) -> Refusal {
     let failure = (run.link).push_failure(PublishResult::Refused(error), reasons, 0);
     let mut refusal = failure.map_or_else(unexpected, Refusal::from);
     if let PublishError::Storage

@@ -13,7 +13,9 @@ use tanda_model::{
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
 use super::commands::bad_argument;
-use super::flow::{Command, Flow, Run, after_effect, ask_admin, ask_keys, done, unexpected};
+use super::flow::{
+    Command, StepContext, StepResult, after_effect, ask_admin, ask_keys, done, unexpected,
+};
 use super::refusal::{Code, Refusal};
 
 const ATTEMPTS_DEFAULT: u32 = 5;
@@ -28,7 +30,7 @@ pub(super) struct Creation {
 }
 
 impl Creation {
-    pub(super) fn complete(self, run: &Run<'_>, object: &Object) -> Flow {
+    pub(super) fn complete(self, run: &StepContext<'_>, object: &Object) -> StepResult {
         if self.key.len() > NAME_BYTES_MAX && object.id == 0 {
             let problem = format!("of a queue or an exchange has at most {NAME_BYTES_MAX} bytes");
             return Err(bad_argument("key", &problem));
@@ -46,7 +48,7 @@ impl Creation {
         given.map_or(ATTEMPTS_DEFAULT, |it| u32::try_from(it).unwrap_or(u32::MAX))
     }
 
-    fn create_queue(self, run: &Run<'_>, data_type: DataType) -> Flow {
+    fn create_queue(self, run: &StepContext<'_>, data_type: DataType) -> StepResult {
         let spec = QueueSpec {
             vhost: run.vhost,
             name: self.key.to_string(),
@@ -70,7 +72,7 @@ impl Creation {
         })
     }
 
-    fn create_exchange(self, run: &Run<'_>) -> Flow {
+    fn create_exchange(self, run: &StepContext<'_>) -> StepResult {
         let spec = ExchangeSpec {
             vhost: run.vhost,
             name: self.key.to_string(),
@@ -93,7 +95,7 @@ impl Creation {
 
     /// With `nx`, a key that was written meanwhile keeps the name. The object stays behind it,
     /// because another protocol may already use it.
-    fn on_created(self, data_type: DataType) -> Flow {
+    fn on_created(self, data_type: DataType) -> StepResult {
         if !self.is_exclusive {
             return self.mark(data_type);
         }
@@ -108,7 +110,7 @@ impl Creation {
     }
 
     /// Binds the marker to the new object, and removes a key that has the name.
-    fn mark(self, data_type: DataType) -> Flow {
+    fn mark(self, data_type: DataType) -> StepResult {
         let action = Action::Put {
             content: Content::New(data_type, Arguments::default()),
             expiry: Expiry::Never,
@@ -134,7 +136,7 @@ impl Creation {
         after_effect(mark, interrupted_creation)
     }
 
-    fn update_queue(self, run: &Run<'_>) -> Flow {
+    fn update_queue(self, run: &StepContext<'_>) -> StepResult {
         let changes = Box::new(QueueChanges {
             max_attempts: Some(self.attempts()),
             ..QueueChanges::default()
@@ -159,14 +161,18 @@ impl Creation {
     }
 }
 
-fn interrupted_creation(_: &mut Run<'_>, _: Refusal) -> Flow {
+fn interrupted_creation(_: &mut StepContext<'_>, _: Refusal) -> StepResult {
     let text =
         "CREATE was interrupted after the queue or exchange was created; repeat it without nx";
     Err(Refusal::error(text))
 }
 
 /// Deletes objects one after another. `count` keys are deleted already.
-pub(super) fn delete(run: &Run<'_>, objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
+pub(super) fn delete(
+    run: &StepContext<'_>,
+    objects: Vec<(Box<str>, DataType)>,
+    count: u64,
+) -> StepResult {
     after_effect(
         delete_last(run, objects, count),
         move |_, refusal| match count {
@@ -178,7 +184,11 @@ pub(super) fn delete(run: &Run<'_>, objects: Vec<(Box<str>, DataType)>, count: u
     )
 }
 
-fn delete_last(run: &Run<'_>, mut objects: Vec<(Box<str>, DataType)>, count: u64) -> Flow {
+fn delete_last(
+    run: &StepContext<'_>,
+    mut objects: Vec<(Box<str>, DataType)>,
+    count: u64,
+) -> StepResult {
     let Some((name, data_type)) = objects.pop() else {
         return done(count);
     };

@@ -8,7 +8,7 @@ use tanda_model::typed::text::{format_nanos, format_time};
 use tanda_model::typed::{DataType, Document, Object};
 use tanda_model::{Content, MessageId, Millis, QueueDetails, WallOffset, object};
 
-use super::flow::{Flow, Run, ask_admin, done};
+use super::flow::{StepContext, StepResult, ask_admin, done};
 use super::messages::{self, AVAILABLE_AT, SEQUENCE};
 use super::refusal::Refusal;
 use crate::amaquet::queue_replies::no_queue;
@@ -19,7 +19,7 @@ const LISTED_MAX: usize = 1_000;
 const LISTED_BYTES_MAX: u64 = 8 << 20;
 
 /// Continues GET.
-pub(super) fn get(run: &Run<'_>, key: Box<str>, object: &Object) -> Flow {
+pub(super) fn get(run: &StepContext<'_>, key: Box<str>, object: &Object) -> StepResult {
     let (data_type, name) = (object.data_type, key.to_string());
     let whole = move |value: Document| {
         done(object! { key: &*key, type: data_type.name(), value: value, version: Object::VERSION })
@@ -55,11 +55,11 @@ pub(super) fn get(run: &Run<'_>, key: Box<str>, object: &Object) -> Flow {
     })
 }
 
-pub(super) fn length(run: &Run<'_>, queue: &str) -> Flow {
+pub(super) fn length(run: &StepContext<'_>, queue: &str) -> StepResult {
     inspect(run, queue, |_, details| done(details.counts.depth))
 }
 
-pub(super) fn stats(run: &Run<'_>, queue: &str) -> Flow {
+pub(super) fn stats(run: &StepContext<'_>, queue: &str) -> StepResult {
     inspect(run, queue, |run, details| {
         let (ready, pending) = (details.counts.depth, details.counts.in_flight);
         let reply = move |dead: u64| done(object! { ready: ready, pending: pending, dead: dead });
@@ -73,10 +73,10 @@ pub(super) fn stats(run: &Run<'_>, queue: &str) -> Flow {
 }
 
 fn inspect(
-    run: &Run<'_>,
+    run: &StepContext<'_>,
     queue: &str,
-    then: impl FnOnce(&Run<'_>, QueueDetails) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(&StepContext<'_>, QueueDetails) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let (vhost, name, missing) = (run.vhost, queue.to_owned(), no_queue(queue));
     ask_admin(InspectQueue { vhost, name }, |run, found| {
         then(run, found.ok().ok_or(missing)?)
@@ -85,12 +85,12 @@ fn inspect(
 
 /// Reads the first messages of a queue, from position `from` on, and appends them to `all`.
 fn list(
-    run: &Run<'_>,
+    run: &StepContext<'_>,
     queue: String,
     from: u64,
     mut all: Vec<Peeked>,
-    then: impl FnOnce(&Run<'_>, Vec<Peeked>) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(&StepContext<'_>, Vec<Peeked>) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let peek = Peek {
         vhost: run.vhost,
         name: queue.clone(),

@@ -11,7 +11,9 @@ use tanda_model::{
 use tanda_wire::amaquet::command::NAME_BYTES_MAX;
 
 use super::commands::bad_argument;
-use super::flow::{Command, Flow, Run, after_effect, ask_keys, ask_queue, done, unexpected};
+use super::flow::{
+    Command, StepContext, StepResult, after_effect, ask_keys, ask_queue, done, unexpected,
+};
 use super::messages::{self, AVAILABLE_AT, ID, ID_BYTES_MAX, Outgoing, SEQUENCE};
 use super::queue_reads::{delayed, due_order, length, reliable, stats};
 use super::refusal::Refusal;
@@ -46,7 +48,7 @@ impl Operation {
         })
     }
 
-    pub(super) fn run(self, run: &mut Run<'_>, object: &Object) -> Flow {
+    pub(super) fn run(self, run: &mut StepContext<'_>, object: &Object) -> StepResult {
         match &*self.name {
             "PUBLISH" => self.publish(run),
             "ENQUEUE" => self.enqueue(run, object),
@@ -69,7 +71,7 @@ impl Operation {
         Ok(text)
     }
 
-    fn publish(&self, run: &mut Run<'_>) -> Flow {
+    fn publish(&self, run: &mut StepContext<'_>) -> StepResult {
         let (exchange, key) = (&*self.key, self.text("channel", NAME_BYTES_MAX)?);
         let message = Outgoing {
             address: Address { exchange, key },
@@ -80,7 +82,7 @@ impl Operation {
         message.publish(run, |_, receivers| done(u64::from(receivers)))
     }
 
-    fn enqueue(&self, run: &mut Run<'_>, object: &Object) -> Flow {
+    fn enqueue(&self, run: &mut StepContext<'_>, object: &Object) -> StepResult {
         let (exchange, key) = ("", &*self.key);
         if key.len() > NAME_BYTES_MAX {
             return Err(Refusal::error("dead-letter queues take no messages"));
@@ -113,7 +115,7 @@ impl Operation {
         })
     }
 
-    fn claim(self, run: &Run<'_>) -> Flow {
+    fn claim(self, run: &StepContext<'_>) -> StepResult {
         let lease_ms = self.arguments.millis("lease_ms").filter(|it| *it > 0);
         let take = leased(1, lease_ms.unwrap_or(LEASE_MS));
         fetch(run, self.key.clone(), take, |run, batch| {
@@ -140,7 +142,7 @@ impl Operation {
         })
     }
 
-    fn settle(self, run: &Run<'_>, object: &Object, settlement: Settlement) -> Flow {
+    fn settle(self, run: &StepContext<'_>, object: &Object, settlement: Settlement) -> StepResult {
         let claim = match &object.detail {
             Detail::Claim(claim) => claim.clone(),
             Detail::Unfinished => return self.repeat(run),
@@ -168,7 +170,7 @@ impl Operation {
         })
     }
 
-    fn repeat(self, run: &Run<'_>) -> Flow {
+    fn repeat(self, run: &StepContext<'_>) -> StepResult {
         run.check_search("it has removed ended claims and settled nothing; send it again")?;
         let (key, rights) = (self.key.clone(), run.caller()?.rights(&self.key));
         let action = Action::Operate {
@@ -187,7 +189,7 @@ impl Operation {
 }
 
 /// Leases the due messages up to the earliest, removes that one, and returns the others.
-fn pop_ready(run: &Run<'_>, queue: Box<str>) -> Flow {
+fn pop_ready(run: &StepContext<'_>, queue: Box<str>) -> StepResult {
     let earliest = |batch: &DeliveryBatch| {
         let items = (0..).zip(&batch.items);
         let first =
@@ -228,7 +230,7 @@ const fn leased(max: u32, lease_ms: u64) -> Take {
 
 /// Returns a message that no response can carry, for the consumers of other protocols.
 fn check_size(
-    run: &mut Run<'_>,
+    run: &mut StepContext<'_>,
     result: &Document,
     batch: &DeliveryBatch,
     item: &DeliveryItem,
@@ -252,11 +254,11 @@ fn check_size(
 
 /// The result is null if the queue has no message to deliver.
 fn fetch(
-    run: &Run<'_>,
+    run: &StepContext<'_>,
     queue: Box<str>,
     take: Take,
-    then: impl FnOnce(&mut Run<'_>, DeliveryBatch) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(&mut StepContext<'_>, DeliveryBatch) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let spec = GetSpec {
         vhost: run.vhost,
         queue: queue.to_string(),
@@ -282,12 +284,12 @@ fn fetch(
 }
 
 fn settle(
-    run: &Run<'_>,
+    run: &StepContext<'_>,
     queue: &str,
     id: MessageId,
     settlement: Settlement,
-    then: impl FnOnce(SettleResult) -> Flow + Send + Sync + 'static,
-) -> Flow {
+    then: impl FnOnce(SettleResult) -> StepResult + Send + Sync + 'static,
+) -> StepResult {
     let mut data = Vec::new();
     let queue = SettleQueue::Name(append(&mut data, queue));
     let batch = SettleBatch {

@@ -6,7 +6,7 @@ use tanda_model::typed::{DataType, Right, UploadStep};
 use tanda_model::{Caller, KvInput, KvOp, KvRequest, Request};
 
 use super::commands::{Parsed, bad_argument};
-use super::flow::{Command, Flow, Run, ask_keys, finish};
+use super::flow::{Command, StepContext, StepResult, ask_keys, finish};
 use super::refusal::{Code, Refusal};
 use super::values;
 use crate::amaquet::link::Link;
@@ -27,7 +27,7 @@ pub(in crate::amaquet) struct Uploads {
     scoped: BTreeSet<Box<str>>,
 }
 
-pub(super) fn begin(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
+pub(super) fn begin(run: &mut StepContext<'_>, request: &Parsed<'_>) -> StepResult {
     let (key, arguments) = (request.name("key")?, &request.arguments);
     run.require("BLOB_BEGIN", &key, &[Right::Produce])?;
     let max = BLOB_BYTES_MAX.min(run.link.config.limits.max_message_bytes);
@@ -57,7 +57,7 @@ pub(super) fn begin(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
     })
 }
 
-pub(super) fn add(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
+pub(super) fn add(run: &mut StepContext<'_>, request: &Parsed<'_>) -> StepResult {
     let (id, offset) = (
         request.name("upload_id")?,
         request.arguments.unsigned("offset")?,
@@ -67,11 +67,11 @@ pub(super) fn add(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
     ask_keys(command(run, id, step)?, finish)
 }
 
-pub(super) fn commit(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
+pub(super) fn commit(run: &mut StepContext<'_>, request: &Parsed<'_>) -> StepResult {
     end(run, request.name("upload_id")?, UploadStep::Commit)
 }
 
-pub(super) fn abort(run: &mut Run<'_>, request: &Parsed<'_>) -> Flow {
+pub(super) fn abort(run: &mut StepContext<'_>, request: &Parsed<'_>) -> StepResult {
     end(run, request.name("upload_id")?, UploadStep::Abort)
 }
 
@@ -98,14 +98,14 @@ pub(in crate::amaquet) fn abort_uploads(link: &mut Link) {
     }
 }
 
-fn end(run: &mut Run<'_>, id: Box<str>, step: UploadStep) -> Flow {
+fn end(run: &mut StepContext<'_>, id: Box<str>, step: UploadStep) -> StepResult {
     ask_keys(command(run, id.clone(), step)?, move |run, reply| {
         run.link.protocol.uploads.scoped.remove(&id);
         finish(run, reply)
     })
 }
 
-fn command(run: &mut Run<'_>, id: Box<str>, step: UploadStep) -> Result<Command, Refusal> {
+fn command(run: &mut StepContext<'_>, id: Box<str>, step: UploadStep) -> Result<Command, Refusal> {
     let caller = run.caller()?.clone();
     if !run.link.protocol.may_write_any() {
         return Err(run.forbid("an upload", Right::Produce, "its key"));

@@ -13,13 +13,13 @@ use crate::login::{Identity, Permission, TopicAccess};
 
 /// An identity with listed permissions that records each check.
 #[derive(Debug, Default)]
-struct Clerk {
+struct RecordingIdentity {
     may: Vec<(Permission, &'static str)>,
     keys: Vec<&'static str>,
     asked: Mutex<Vec<String>>,
 }
 
-impl Identity for Clerk {
+impl Identity for RecordingIdentity {
     fn name(&self) -> &'static str {
         "clerk"
     }
@@ -46,7 +46,7 @@ impl Identity for Clerk {
     }
 }
 
-fn peer_of(clerk: Clerk) -> Peer {
+fn peer_of(clerk: RecordingIdentity) -> Peer {
     let mut peer = Peer::open_as(AmqpConfig::default(), &client_properties(), Arc::new(clerk));
     peer.open_channel(1);
     peer
@@ -58,9 +58,9 @@ fn needs<'a>(method: impl Into<Method<'a>>, needed: &[(Permission, &'static str)
     for missing in 0..needed.len() {
         let mut may = needed.to_vec();
         let (permission, name) = may.remove(missing);
-        let mut peer = peer_of(Clerk {
+        let mut peer = peer_of(RecordingIdentity {
             may,
-            ..Clerk::default()
+            ..RecordingIdentity::default()
         });
         peer.say(1, method);
         let lines = peer.lines();
@@ -83,9 +83,9 @@ fn needs<'a>(method: impl Into<Method<'a>>, needed: &[(Permission, &'static str)
         );
         assert!(peer.requests().is_empty());
     }
-    let mut peer = peer_of(Clerk {
+    let mut peer = peer_of(RecordingIdentity {
         may: needed.to_vec(),
-        ..Clerk::default()
+        ..RecordingIdentity::default()
     });
     peer.say(1, method);
     assert_eq!(peer.lines(), Vec::<String>::new());
@@ -205,9 +205,9 @@ fn every_method_of_queues_has_its_permissions() {
 
 #[test]
 fn the_publish_permission_is_checked_once_for_many_messages() {
-    let clerk = Arc::new(Clerk {
+    let clerk = Arc::new(RecordingIdentity {
         may: vec![(Permission::Write, "x")],
-        ..Clerk::default()
+        ..RecordingIdentity::default()
     });
     let identity: Arc<dyn Identity> = Arc::clone(&clerk) as Arc<dyn Identity>;
     let mut peer = Peer::open_as(AmqpConfig::default(), &client_properties(), identity);
@@ -222,7 +222,7 @@ fn the_publish_permission_is_checked_once_for_many_messages() {
     assert_eq!(*clerk.asked.lock().unwrap(), ["write x"]);
     // A new identity is checked again.
     peer.session
-        .on_identity(peer.now, Arc::new(Clerk::default()));
+        .on_identity(peer.now, Arc::new(RecordingIdentity::default()));
     peer.send(&one);
     let text =
         "ACCESS_REFUSED - write access to exchange 'x' in vhost '/' refused for user 'clerk'";
@@ -241,10 +241,10 @@ fn routing_keys_of_topic_exchanges_may_be_restricted() {
         (Permission::Read, "topics"),
         (Permission::Write, "q"),
     ];
-    let mut peer = peer_of(Clerk {
+    let mut peer = peer_of(RecordingIdentity {
         may,
         keys: vec!["a.b"],
-        ..Clerk::default()
+        ..RecordingIdentity::default()
     });
     let to = |key| {
         let publish = basic::Publish {
@@ -276,7 +276,7 @@ fn routing_keys_of_topic_exchanges_may_be_restricted() {
 fn a_user_without_vhost_access_cannot_open_it() {
     let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
     peer.session
-        .on_login(peer.now, Ok(Arc::new(Clerk::default())));
+        .on_login(peer.now, Ok(Arc::new(RecordingIdentity::default())));
     peer.bytes();
     let open = connection::Open {
         virtual_host: short("secret"),
@@ -294,10 +294,10 @@ fn a_user_without_vhost_access_cannot_open_it() {
 #[test]
 fn cc_and_bcc_keys_are_authorized_like_the_routing_key() {
     let may = vec![(Permission::Write, "topics"), (Permission::Write, "x")];
-    let mut peer = peer_of(Clerk {
+    let mut peer = peer_of(RecordingIdentity {
         may,
         keys: vec!["a.b", "a.c"],
-        ..Clerk::default()
+        ..RecordingIdentity::default()
     });
     let to = |exchange, list: &str, key: &str| {
         let publish = basic::Publish {

@@ -10,16 +10,16 @@ use super::{Peer, message, short, stored, table};
 use crate::test_random::Random;
 
 /// A published message, independent of its offset in the request.
-type Taken = (Vec<u8>, String, String, Vec<String>);
+type PublishedMessage = (Vec<u8>, String, String, Vec<String>);
 
 /// The engine requests and the output.
 #[derive(Debug, Default, PartialEq)]
-struct Outcome {
-    messages: Vec<Taken>,
+struct Transcript {
+    messages: Vec<PublishedMessage>,
     lines: Vec<String>,
 }
 
-fn drain(peer: &mut Peer, outcome: &mut Outcome) {
+fn drain(peer: &mut Peer, outcome: &mut Transcript) {
     for request in peer.requests() {
         let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
             panic!("{request:?}")
@@ -94,11 +94,11 @@ fn drawn(draw: &mut Random) -> Vec<u8> {
     all
 }
 
-fn run(all: &[u8], cut: impl Fn(&[u8]) -> usize) -> Outcome {
+fn run(all: &[u8], cut: impl Fn(&[u8]) -> usize) -> Transcript {
     let mut peer = Peer::open();
     peer.open_channel(2);
     peer.confirm_select(2);
-    let mut outcome = Outcome::default();
+    let mut outcome = Transcript::default();
     let mut rest = all;
     while !rest.is_empty() {
         let (part, others) = rest.split_at(cut(rest).min(rest.len()));

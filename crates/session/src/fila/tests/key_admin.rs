@@ -25,9 +25,9 @@ use crate::fila::SessionConfig;
 use crate::secret::{Entropy, Secret};
 
 #[derive(Debug)]
-struct Drawn(Option<[u8; 32]>);
+struct FixedEntropy(Option<[u8; 32]>);
 
-impl Entropy for Drawn {
+impl Entropy for FixedEntropy {
     fn draw(&self) -> Option<[u8; 32]> {
         self.0
     }
@@ -37,7 +37,7 @@ const BITS: [u8; 32] = [0xA5; 32];
 
 fn open(bits: Option<[u8; 32]>) -> Peer {
     let config = SessionConfig {
-        entropy: Some(Arc::new(Drawn(bits))),
+        entropy: Some(Arc::new(FixedEntropy(bits))),
         ..config()
     };
     Peer::open_with(config, Capabilities::CREDIT_FLOW_CONTROL)

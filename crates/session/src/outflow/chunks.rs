@@ -10,16 +10,16 @@ use super::Body;
 #[derive(Debug, Default)]
 pub(crate) struct Bodies(Vec<(usize, Body)>);
 
-/// Consecutive parts of the stream.
+/// Consecutive chunks of the stream.
 #[derive(Debug, Default)]
-pub(super) struct Parts {
-    parts: VecDeque<Part>,
-    /// The size of the encoded parts, which only this connection holds.
+pub(super) struct Chunks {
+    chunks: VecDeque<Chunk>,
+    /// The size of the encoded chunks, which only this connection holds.
     own_bytes: usize,
 }
 
 #[derive(Debug)]
-enum Part {
+enum Chunk {
     Encoded(Bytes),
     Body(Box<Body>),
 }
@@ -46,9 +46,9 @@ impl Bodies {
     }
 }
 
-impl Parts {
+impl Chunks {
     pub(super) fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.chunks.is_empty()
     }
 
     pub(super) const fn own_bytes(&self) -> usize {
@@ -56,7 +56,7 @@ impl Parts {
     }
 
     pub(super) fn wire_bytes(&self) -> usize {
-        self.parts.iter().map(Part::wire_bytes).sum()
+        self.chunks.iter().map(Chunk::wire_bytes).sum()
     }
 
     /// Appends an encoder's buffer with its bodies, and returns the encoded size of the bodies.
@@ -65,42 +65,42 @@ impl Parts {
         for (at, body) in bodies.0 {
             self.push_encoded(encoded.split_to(at - cut));
             (cut, wire_bytes) = (at, wire_bytes + body.wire_bytes());
-            self.push(Part::Body(Box::new(body)));
+            self.push(Chunk::Body(Box::new(body)));
         }
         self.push_encoded(encoded);
         wire_bytes
     }
 
     pub(super) fn push_encoded(&mut self, encoded: Bytes) {
-        self.push(Part::Encoded(encoded));
+        self.push(Chunk::Encoded(encoded));
     }
 
-    fn push(&mut self, part: Part) {
-        if let Part::Encoded(bytes) = &part {
+    fn push(&mut self, chunk: Chunk) {
+        if let Chunk::Encoded(bytes) = &chunk {
             self.own_bytes += bytes.len();
         }
-        if part.wire_bytes() > 0 {
-            self.parts.push_back(part);
+        if chunk.wire_bytes() > 0 {
+            self.chunks.push_back(chunk);
         }
     }
 
     /// Moves bytes from the front to `out`, until it holds about `bytes_max`.
     pub(super) fn write_to(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
         while out.len() < bytes_max
-            && let Some(part) = self.parts.front_mut()
+            && let Some(chunk) = self.chunks.front_mut()
         {
             let room = bytes_max - out.len();
-            match part {
-                Part::Encoded(bytes) => {
+            match chunk {
+                Chunk::Encoded(bytes) => {
                     let count = room.min(bytes.len());
                     out.extend_from_slice(bytes.get(..count).unwrap_or_default());
                     bytes.advance(count);
                     self.own_bytes -= count;
                 }
-                Part::Body(body) => body.write_piece(out, room),
+                Chunk::Body(body) => body.write_piece(out, room),
             }
-            if part.wire_bytes() == 0 {
-                self.parts.pop_front();
+            if chunk.wire_bytes() == 0 {
+                self.chunks.pop_front();
             }
         }
     }
@@ -108,21 +108,22 @@ impl Parts {
     /// Moves the first `count` bytes to the end of `to`. They must not end within a body.
     pub(super) fn move_to(&mut self, to: &mut Self, mut count: usize) {
         while count > 0
-            && let Some(mut part) = self.parts.pop_front()
+            && let Some(mut chunk) = self.chunks.pop_front()
         {
-            if let Part::Encoded(bytes) = &mut part {
+            if let Chunk::Encoded(bytes) = &mut chunk {
                 if count < bytes.len() {
-                    self.parts.push_front(Part::Encoded(bytes.split_off(count)));
+                    self.chunks
+                        .push_front(Chunk::Encoded(bytes.split_off(count)));
                 }
                 self.own_bytes -= bytes.len();
             }
-            count = count.saturating_sub(part.wire_bytes());
-            to.push(part);
+            count = count.saturating_sub(chunk.wire_bytes());
+            to.push(chunk);
         }
     }
 }
 
-impl Part {
+impl Chunk {
     fn wire_bytes(&self) -> usize {
         match self {
             Self::Encoded(bytes) => bytes.len(),
