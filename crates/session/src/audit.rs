@@ -49,10 +49,7 @@ impl AuditEvent {
         object: &str,
         outcome: AuditOutcome,
     ) -> Self {
-        let mut end = object.len().min(OBJECT_BYTES_MAX);
-        while !object.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = object.floor_char_boundary(OBJECT_BYTES_MAX);
         Self {
             by: by.cloned(),
             user: None,

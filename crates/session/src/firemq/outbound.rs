@@ -54,10 +54,7 @@ impl Outbound {
 
 /// Truncates a text at a character boundary.
 pub(super) fn clip(text: &str) -> &str {
-    let mut end = text.len().min(TEXT_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = text.floor_char_boundary(TEXT_BYTES_MAX);
     text.get(..end).unwrap_or_default()
 }
 
