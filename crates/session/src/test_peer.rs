@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, Event, Millis, PublishBatch, QueueEvent,
-    QueueRequest, Request,
+    AdminReply, AdminRequest, ConnId, ConnRequest, Event, GetSpec, Millis, PublishBatch,
+    QueueEvent, QueueRequest, Request, SubRequest, SubscribeSpec,
 };
 
 use crate::amqp_family::AmqpFamily;
@@ -118,6 +118,24 @@ impl<P: AmqpFamily> Peer<P> {
             panic!("{request:?}")
         };
         (reply.token, request)
+    }
+
+    /// Takes the only request, which must be a get.
+    pub(crate) fn get_request(&mut self) -> (u32, GetSpec) {
+        let request = self.request();
+        let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
+            panic!("{request:?}")
+        };
+        (reply.token, spec)
+    }
+
+    /// Takes the only request, which must start a subscription.
+    pub(crate) fn subscribe_request(&mut self) -> (u32, SubscribeSpec) {
+        let request = self.request();
+        let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
+            panic!("{request:?}")
+        };
+        (sub.token, spec)
     }
 
     /// Takes the only request, which must be a publish.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{basic, connection};
 
-use super::{AmqpConfig, Peer, frame, line, plain, raw_frame, short};
+use super::{AmqpConfig, Peer, basic_ack, frame, line, plain, raw_frame, short};
 use crate::Session;
 use crate::login::Unrestricted;
 use crate::test_peer::guest;
@@ -48,13 +48,7 @@ fn an_alarm_does_not_block_a_consumer() {
     assert_eq!(peer.bytes(), b"");
     let token = peer.consume_q();
     peer.deliver(token, 1);
-    peer.say(
-        1,
-        basic::Ack {
-            delivery_tag: 1,
-            multiple: false,
-        },
-    );
+    peer.say(1, basic_ack(1, false));
     assert_eq!(peer.settled().1.items.len(), 1);
     // The notification comes with the first publish.
     peer.send(&plain(1, "q", b"x"));

@@ -7,7 +7,8 @@ use tanda_model::{
 use tanda_wire::amqp::{access, basic, channel, connection, queue};
 
 use super::{
-    Peer, channel_close, frame, id, line, message, plain, raw_frame, short, topology_error,
+    Peer, basic_ack, channel_close, frame, id, line, message, plain, raw_frame, short,
+    topology_error,
 };
 use crate::Session;
 use tanda_wire::amqp::PropertyValues;
@@ -115,10 +116,7 @@ fn a_channel_may_have_any_number() {
 #[test]
 fn frames_after_a_channel_error_are_dropped_until_close_ok() {
     let mut peer = Peer::open();
-    let ack = basic::Ack {
-        delivery_tag: 1,
-        multiple: false,
-    };
+    let ack = basic_ack(1, false);
     let three = frame(1, ack).repeat(3);
     peer.send(&[three, plain(1, "q", b"lost"), frame(1, ack)].concat());
     let text = "PRECONDITION_FAILED - unknown delivery tag 1";

@@ -3,16 +3,10 @@
 use tanda_model::{PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{PropertyValues, basic, confirm};
 
-use super::{Peer, channel_close, frame, id, line, message, plain, short, stored};
+use super::{Peer, basic_ack, channel_close, frame, id, line, message, plain, short, stored};
 
 fn ack(delivery_tag: u64, multiple: bool) -> String {
-    line(
-        1,
-        basic::Ack {
-            delivery_tag,
-            multiple,
-        },
-    )
+    line(1, basic_ack(delivery_tag, multiple))
 }
 
 pub(super) fn nack(delivery_tag: u64) -> String {
@@ -200,13 +194,7 @@ fn a_reopened_channel_ignores_earlier_confirms() {
     peer.send(&plain(1, "q", b"x"));
     let (token, _) = peer.published();
     // The server closes the channel, which waits for no publish.
-    peer.say(
-        1,
-        basic::Ack {
-            delivery_tag: 9,
-            multiple: false,
-        },
-    );
+    peer.say(1, basic_ack(9, false));
     peer.say(1, tanda_wire::amqp::channel::CloseOk {});
     peer.lines();
     peer.open_channel(1);
@@ -231,9 +219,6 @@ fn confirm_tags_are_per_channel() {
     let (token, batch) = peer.published();
     assert_eq!(batch.items.len(), 3);
     peer.event(stored(token, 3));
-    let on_2 = basic::Ack {
-        delivery_tag: 1,
-        multiple: false,
-    };
+    let on_2 = basic_ack(1, false);
     assert_eq!(peer.lines(), [ack(1, false), line(2, on_2), ack(2, false)]);
 }

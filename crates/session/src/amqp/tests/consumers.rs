@@ -8,7 +8,8 @@ use tanda_model::{
 use tanda_wire::amqp::{Table, TableWriter, Value, basic, channel};
 
 use super::{
-    AmqpConfig, Peer, VHOST, channel_close, deliveries, id, line, short, table, topology_error,
+    AmqpConfig, Peer, VHOST, basic_ack, channel_close, deliveries, id, line, short, table,
+    topology_error,
 };
 use crate::Session;
 use crate::login::Unrestricted;
@@ -24,10 +25,7 @@ fn consume(tag: &str) -> basic::Consume<'_> {
 /// The subscription that a `basic.consume` requests.
 fn spec(peer: &mut Peer, consume: basic::Consume<'_>) -> SubscribeSpec {
     peer.say(1, consume);
-    let request = peer.request();
-    let Request::Sub(_, SubRequest::Subscribe(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (_, spec) = peer.subscribe_request();
     spec
 }
 
@@ -131,12 +129,8 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
     for (tag, count, credit) in [("d", 7, 7), ("e", 0, 1_000_000)] {
         peer.say(1, prefetch(count));
         peer.say(1, consume(tag));
-        let request = peer.request();
-        let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
-            panic!("{request:?}")
-        };
+        let (token, spec) = peer.subscribe_request();
         assert_eq!(spec.credit, Some(credit));
-        let token = sub.token;
         peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     }
     // The consumer is at its limit of one, but a get still succeeds.
@@ -155,25 +149,19 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
 fn an_empty_consumer_tag_is_generated_by_the_server() {
     let mut peer = Peer::open();
     peer.say(1, consume(""));
-    let request = peer.request();
-    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, spec) = peer.subscribe_request();
     assert!(
         spec.tag.starts_with("amq.ctag-") && spec.tag.len() == 31,
         "{}",
         spec.tag
     );
-    peer.queue_event(sub.token, QueueEvent::Subscribed(1, QueueId(1)));
+    peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     let consume_ok = basic::ConsumeOk {
         consumer_tag: short(&spec.tag),
     };
     assert_eq!(peer.lines(), [line(1, consume_ok)]);
     peer.say(1, consume(""));
-    let request = peer.request();
-    let Request::Sub(_, SubRequest::Subscribe(other)) = request else {
-        panic!("{request:?}")
-    };
+    let (_, other) = peer.subscribe_request();
     assert_ne!(spec.tag, other.tag);
 }
 
@@ -221,11 +209,8 @@ fn consume_errors_have_their_reply_codes() {
     for (error, code, text) in cases {
         let mut peer = Peer::open();
         peer.say(1, consume("c"));
-        let request = peer.request();
-        let Request::Sub(sub, SubRequest::Subscribe(_)) = request else {
-            panic!("{request:?}")
-        };
-        peer.queue_event(sub.token, QueueEvent::SubscribeFailed(error));
+        let (token, _) = peer.subscribe_request();
+        peer.queue_event(token, QueueEvent::SubscribeFailed(error));
         peer.expect_channel_close(1, code, &text, (60, 20));
         // The tag is free again.
         peer.consume_q();
@@ -271,10 +256,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
         Settlement::Unsent { .. }
     ));
     // Both that were delivered can be acknowledged.
-    let ack = basic::Ack {
-        delivery_tag: 2,
-        multiple: true,
-    };
+    let ack = basic_ack(2, true);
     peer.say(1, ack);
     assert_eq!(peer.settled().1.items.len(), 2);
 }
@@ -354,13 +336,7 @@ fn an_ack_timeout_cancels_the_consumer_or_closes_the_channel() {
     };
     assert_eq!(peer.lines(), [line(1, cancel)]);
     // The late ack is ignored.
-    peer.say(
-        1,
-        basic::Ack {
-            delivery_tag: 1,
-            multiple: false,
-        },
-    );
+    peer.say(1, basic_ack(1, false));
     assert_eq!(peer.bytes(), b"");
     // Another consumer may hold the message, so the ack must not reach the engine.
     let requests = peer.requests();
@@ -512,13 +488,7 @@ fn a_commit_fails_if_it_acks_a_message_that_has_timed_out() {
         peer.say(1, tx::Select {});
         for acks in [is_acked_first, !is_acked_first] {
             if acks {
-                peer.say(
-                    1,
-                    basic::Ack {
-                        delivery_tag: 1,
-                        multiple: false,
-                    },
-                );
+                peer.say(1, basic_ack(1, false));
             } else {
                 let end = SubscriptionEnd::AckTimedOut { timeout_ms: 1 };
                 peer.queue_event(token, QueueEvent::SubscriptionEnded(end));

@@ -11,8 +11,8 @@ use tanda_wire::firemq::{self, Props, RawMap, writer::MapWriter};
 use tanda_wire::mapping::FireMessage;
 
 use super::{
-    AmqpConfig, Peer, TUNE_OK, deliveries, deliveries_of, envelope, frame, id, line, short,
-    topology_error,
+    AmqpConfig, Peer, TUNE_OK, basic_ack, deliveries, deliveries_of, envelope, frame, id, line,
+    short, topology_error,
 };
 use crate::Session;
 use tanda_model::TopologyCode;
@@ -110,12 +110,9 @@ fn get(no_ack: bool) -> basic::Get<'static> {
 }
 
 fn got(peer: &mut Peer, result: Result<Got, GetError>) {
-    let request = peer.request();
-    let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, spec) = peer.get_request();
     assert_eq!(spec.queue, "q");
-    peer.queue_event(reply.token, QueueEvent::Got(result));
+    peer.queue_event(token, QueueEvent::Got(result));
 }
 
 #[test]
@@ -145,13 +142,7 @@ fn get_replies_with_get_ok_or_get_empty() {
     // The reserved short string is present but empty.
     assert_eq!(peer.bytes(), b"\x01\0\x01\0\0\0\x05\0\x3C\0\x48\0\xCE");
     // A get is acked like a delivery, but returns no credit.
-    peer.say(
-        1,
-        basic::Ack {
-            delivery_tag: 1,
-            multiple: false,
-        },
-    );
+    peer.say(1, basic_ack(1, false));
     let requests = peer.requests();
     assert!(
         matches!(requests[..], [Request::Queue(_, QueueRequest::Settle(_))]),
@@ -164,13 +155,7 @@ fn get_replies_with_get_ok_or_get_empty() {
     };
     got(&mut peer, Ok(one));
     assert_eq!(peer.lines().len(), 3);
-    peer.say(
-        1,
-        basic::Ack {
-            delivery_tag: 2,
-            multiple: false,
-        },
-    );
+    peer.say(1, basic_ack(2, false));
     let text = "PRECONDITION_FAILED - unknown delivery tag 2";
     peer.expect_channel_close(1, 406, text, (60, 80));
     assert_eq!(

@@ -7,8 +7,8 @@ use tanda_wire::amqp::{
 };
 
 use super::{
-    AmqpConfig, Peer, TUNE_OK, client_properties, deliveries, frame, message, plain, raw_frame,
-    short, start_ok,
+    AmqpConfig, Peer, TUNE_OK, basic_ack, client_properties, deliveries, frame, message, plain,
+    raw_frame, short, start_ok,
 };
 use crate::Session;
 use crate::amqp::Amqp;
@@ -70,10 +70,7 @@ fn messages() -> Vec<Vec<u8>> {
         prefetch_count: 3,
         ..basic::Qos::default()
     };
-    let ack = basic::Ack {
-        delivery_tag: 0,
-        multiple: true,
-    };
+    let ack = basic_ack(0, true);
     let get = basic::Get {
         queue: short("q"),
         no_ack: false,
@@ -146,14 +143,10 @@ fn frames() -> Vec<Vec<u8>> {
     let mut frames = conversation();
     // Otherwise most sessions end early.
     frames.pop();
-    let ack = |delivery_tag, multiple| basic::Ack {
-        delivery_tag,
-        multiple,
-    };
     frames.extend([
-        frame(1, ack(1, false)),
-        frame(1, ack(2, true)),
-        frame(2, ack(9, true)),
+        frame(1, basic_ack(1, false)),
+        frame(1, basic_ack(2, true)),
+        frame(2, basic_ack(9, true)),
         frame(1, channel::CloseOk {}),
         frame(2, channel::CloseOk {}),
         frame(3, channel::Open {}),

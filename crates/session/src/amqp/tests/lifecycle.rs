@@ -100,8 +100,7 @@ fn the_client_chooses_the_heartbeat_interval() {
     assert!(peer.session.is_closing());
 }
 
-#[test]
-fn close_ok_waits_until_exclusive_queues_are_deleted() {
+fn with_exclusive_queue() -> Peer {
     let mut peer = Peer::open();
     let declare = queue::Declare {
         queue: short("mine"),
@@ -112,6 +111,12 @@ fn close_ok_waits_until_exclusive_queues_are_deleted() {
     let (token, _) = peer.asked();
     peer.admin(token, declared("mine", 0, 0));
     peer.bytes();
+    peer
+}
+
+#[test]
+fn close_ok_waits_until_exclusive_queues_are_deleted() {
+    let mut peer = with_exclusive_queue();
     peer.send(&[plain(1, "q", b"last"), frame(0, close())].concat());
     let (token, _) = peer.published();
     peer.event(super::stored(token, 1));
@@ -153,16 +158,7 @@ fn close_ok_waits_for_publishes_until_the_close_timeout() {
 
 #[test]
 fn a_close_times_out() {
-    let mut peer = Peer::open();
-    let declare = queue::Declare {
-        queue: short("mine"),
-        exclusive: true,
-        ..queue::Declare::default()
-    };
-    peer.say(1, declare);
-    let (token, _) = peer.asked();
-    peer.admin(token, declared("mine", 0, 0));
-    peer.bytes();
+    let mut peer = with_exclusive_queue();
     peer.say(0, close());
     peer.pass_ms(10_000);
     assert_eq!(peer.lines(), [line(0, connection::CloseOk {})]);

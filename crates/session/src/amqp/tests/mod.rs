@@ -176,6 +176,13 @@ fn plain(channel: u16, key: &str, body: &[u8]) -> Vec<u8> {
     message(channel, publish, &PropertyValues::default(), body)
 }
 
+fn basic_ack(delivery_tag: u64, multiple: bool) -> basic::Ack {
+    basic::Ack {
+        delivery_tag,
+        multiple,
+    }
+}
+
 impl Peer {
     /// A newly accepted connection.
     fn accepted(config: AmqpConfig) -> Self {
@@ -282,11 +289,7 @@ impl Peer {
     /// Starts a consumer and returns its token.
     fn consume(&mut self, number: u16, consume: basic::Consume<'_>) -> u32 {
         self.say(number, consume);
-        let request = self.request();
-        let Request::Sub(sub, SubRequest::Subscribe(_)) = request else {
-            panic!("{request:?}")
-        };
-        let token = sub.token;
+        let (token, _) = self.subscribe_request();
         self.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
         let consume_ok = basic::ConsumeOk {
             consumer_tag: consume.consumer_tag,

@@ -34,15 +34,12 @@ fn consuming() -> (Peer, String, u32) {
         "{address}"
     );
     peer.admin(token, declared(&address, 0, 0));
-    let request = peer.request();
-    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, spec) = peer.subscribe_request();
     assert_eq!(
         (spec.queue.as_str(), spec.lease),
         (address.as_str(), LeaseMode::NoAck)
     );
-    peer.queue_event(sub.token, QueueEvent::Subscribed(1, QueueId(1)));
+    peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     assert_eq!(
         peer.lines(),
         [line(
@@ -52,7 +49,7 @@ fn consuming() -> (Peer, String, u32) {
             }
         )]
     );
-    (peer, address, sub.token)
+    (peer, address, token)
 }
 
 #[test]

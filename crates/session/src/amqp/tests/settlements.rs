@@ -6,14 +6,7 @@ use tanda_model::{
 };
 use tanda_wire::amqp::basic;
 
-use super::{Peer, frame, id, line, short};
-
-fn ack(delivery_tag: u64, multiple: bool) -> basic::Ack {
-    basic::Ack {
-        delivery_tag,
-        multiple,
-    }
-}
+use super::{Peer, basic_ack, frame, id, line, short};
 
 /// A consumer that holds messages with the tags 1 to `count`.
 fn holding(count: u64) -> Peer {
@@ -37,9 +30,9 @@ fn numbers(batch: &tanda_model::SettleBatch) -> Vec<u64> {
 fn acks_of_one_read_are_one_request_and_restore_credit() {
     let mut peer = holding(5);
     let acks = [
-        frame(1, ack(1, false)),
-        frame(1, ack(3, true)),
-        frame(1, ack(5, false)),
+        frame(1, basic_ack(1, false)),
+        frame(1, basic_ack(3, true)),
+        frame(1, basic_ack(5, false)),
     ];
     peer.send(&acks.concat());
     let requests = peer.requests();
@@ -65,18 +58,18 @@ fn acks_of_one_read_are_one_request_and_restore_credit() {
 fn a_delivery_tag_can_be_settled_only_once() {
     let unknown = |tag: u64| format!("PRECONDITION_FAILED - unknown delivery tag {tag}");
     let mut peer = holding(2);
-    peer.say(1, ack(3, false));
+    peer.say(1, basic_ack(3, false));
     peer.expect_channel_close(1, 406, &unknown(3), (60, 80));
     let mut peer = holding(2);
-    peer.send(&[frame(1, ack(1, false)), frame(1, ack(1, false))].concat());
+    peer.send(&[frame(1, basic_ack(1, false)), frame(1, basic_ack(1, false))].concat());
     peer.expect_channel_close(1, 406, &unknown(1), (60, 80));
     let mut peer = holding(2);
-    peer.say(1, ack(0, false));
+    peer.say(1, basic_ack(0, false));
     peer.expect_channel_close(1, 406, &unknown(0), (60, 80));
     let mut peer = holding(0);
-    peer.say(1, ack(0, true));
+    peer.say(1, basic_ack(0, true));
     assert_eq!(peer.bytes(), b"");
-    peer.say(1, ack(7, true));
+    peer.say(1, basic_ack(7, true));
     peer.expect_channel_close(1, 406, &unknown(7), (60, 80));
     let reject = basic::Reject {
         delivery_tag: 4,
@@ -98,7 +91,7 @@ fn a_delivery_tag_can_be_settled_only_once() {
 #[test]
 fn tag_0_with_multiple_settles_everything() {
     let mut peer = holding(3);
-    peer.say(1, ack(0, true));
+    peer.say(1, basic_ack(0, true));
     assert_eq!(numbers(&peer.settled().1), [1, 2, 3]);
 }
 
@@ -106,10 +99,10 @@ fn tag_0_with_multiple_settles_everything() {
 fn tags_belong_to_their_channel() {
     let mut peer = holding(2);
     peer.open_channel(2);
-    peer.say(2, ack(1, false));
+    peer.say(2, basic_ack(1, false));
     let text = "PRECONDITION_FAILED - unknown delivery tag 1";
     peer.expect_channel_close(2, 406, text, (60, 80));
-    peer.say(1, ack(1, false));
+    peer.say(1, basic_ack(1, false));
     assert_eq!(numbers(&peer.settled().1), [1]);
 }
 
@@ -158,15 +151,11 @@ fn recover_requeues_messages_from_get() {
         no_ack: false,
     };
     peer.say(1, get);
-    let request = peer.request();
-    let Request::Queue(reply, QueueRequest::Get(_)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, _) = peer.get_request();
     let got = Got {
         batch: Some(super::deliveries(2, 1)),
         remaining: 0,
     };
-    let token = reply.token;
     peer.queue_event(token, QueueEvent::Got(Ok(got)));
     peer.bytes();
     peer.say(1, basic::Recover { requeue: true });
@@ -194,7 +183,7 @@ fn acks_restore_the_shared_channel_prefetch() {
     };
     // Three messages are already unacked.
     assert_eq!(change, PoolChange::Set { limit: 10, left: 7 });
-    peer.say(1, ack(2, true));
+    peer.say(1, basic_ack(2, true));
     let requests = peer.requests();
     let [
         _,
@@ -222,7 +211,7 @@ fn publishes_of_a_read_reach_the_engine_before_its_acks() {
     let mut peer = holding(1);
     peer.send(
         &[
-            frame(1, ack(1, false)),
+            frame(1, basic_ack(1, false)),
             super::plain(1, short("next").to_str().unwrap(), b"x"),
         ]
         .concat(),

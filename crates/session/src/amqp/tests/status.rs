@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_model::{Held, QueueEvent, Request, SubRequest};
 use tanda_wire::amqp::{TableWriter, Value, basic, channel};
 
-use super::{AmqpConfig, Peer, connection_close, deliveries, plain, short, table};
+use super::{AmqpConfig, Peer, basic_ack, connection_close, deliveries, plain, short, table};
 use crate::Session;
 use crate::login::Unrestricted;
 use crate::status::ChannelStatus;
@@ -22,10 +22,7 @@ fn the_status_has_the_settings_and_counters_of_each_channel() {
     peer.send(&plain(1, "q", b"body").repeat(3));
     peer.deliver(token, 4);
     let (delivery_tag, multiple) = (2, true);
-    let ack = basic::Ack {
-        delivery_tag,
-        multiple,
-    };
+    let ack = basic_ack(delivery_tag, multiple);
     peer.say(1, ack);
     let reject = basic::Reject {
         delivery_tag: 3,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec, Got,
-    QueueEvent, QueueId, QueueRequest, Request, SubRequest, TopologyCode,
+    QueueEvent, QueueId, QueueRequest, Request, TopologyCode,
 };
 use tanda_wire::amqp::{Method, Table, Value, basic, channel, exchange, queue};
 
@@ -339,12 +339,8 @@ fn every_queue_method_accepts_an_empty_name() {
     peer.admin(token, declared("amq.gen-1", 0, 0));
     peer.bytes();
     peer.say(1, basic::Consume::default());
-    let request = peer.request();
-    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, spec) = peer.subscribe_request();
     assert_eq!(spec.queue, "amq.gen-1");
-    let token = sub.token;
     peer.queue_event(token, QueueEvent::Subscribed(1, QueueId(1)));
     peer.say(1, basic::Get::default());
     let request = peer.request();

@@ -6,7 +6,9 @@ use tanda_model::{
 };
 use tanda_wire::amqp::{PropertyValues, basic, channel, confirm, tx};
 
-use super::{Peer, channel_close, frame, id, line, message, plain, short, topology_error};
+use super::{
+    Peer, basic_ack, channel_close, frame, id, line, message, plain, short, topology_error,
+};
 use crate::Session;
 
 fn transactional() -> Peer {
@@ -17,13 +19,7 @@ fn transactional() -> Peer {
 }
 
 fn ack(delivery_tag: u64) -> Vec<u8> {
-    frame(
-        1,
-        basic::Ack {
-            delivery_tag,
-            multiple: false,
-        },
-    )
+    frame(1, basic_ack(delivery_tag, false))
 }
 
 #[test]

@@ -22,10 +22,7 @@ const GET: Get<'_> = Get {
 /// Sends a `get` and returns its token.
 fn getting(peer: &mut Peer, get: &Get<'_>) -> u32 {
     peer.say(get);
-    let request = peer.request();
-    let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
-        panic!("{request:?}")
-    };
+    let (token, spec) = peer.get_request();
     assert_eq!((spec.vhost, spec.queue.as_str()), (VHOST, get.queue));
     assert_eq!(spec.take == Take::NoAck, get.no_ack);
     let is_held = |take| {
@@ -37,7 +34,7 @@ fn getting(peer: &mut Peer, get: &Get<'_>) -> u32 {
         )
     };
     assert_eq!(is_held(spec.take), !get.no_ack);
-    reply.token
+    token
 }
 
 fn got(token: u32, result: Result<Got, GetError>) -> Event {

@@ -1,10 +1,9 @@
 //! `flow` during resource alarms.
 
 use tanda_model::{Event, PublishError, PublishResult, QueueEvent};
-use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::session::Close;
 
-use super::{FireConfig, Peer, WELCOME, frame, hello, message, stored};
+use super::{FireConfig, Peer, WELCOME, ack, frame, hello, message, stored};
 use crate::Session;
 use crate::test_peer::guest;
 
@@ -39,10 +38,7 @@ fn a_paused_publisher_is_not_read_but_deliveries_continue() {
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.lines();
     peer.deliver(token, 2);
-    let ack = Ack {
-        tag: 1,
-        multiple: false,
-    };
+    let ack = ack(1, false);
     peer.say(&ack);
     peer.settled();
     assert!(peer.session.wants_input());

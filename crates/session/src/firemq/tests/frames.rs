@@ -1,13 +1,13 @@
 //! Framing, limits, header rules, unknown ops.
 
 use tanda_model::{ConnRequest, QueueRequest, Request, Take};
-use tanda_wire::firemq::consume::{Ack, Get, Nack};
+use tanda_wire::firemq::consume::{Get, Nack};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tanda_wire::firemq::session::{Hello, Ping, Pong};
 use tanda_wire::firemq::topology::PurgeQueue;
 use tanda_wire::firemq::{Op, Value};
 
-use super::{FireConfig, Peer, frame, hello, map, message, raw_frame, to_q};
+use super::{FireConfig, Peer, ack, frame, hello, map, message, raw_frame, to_q};
 use crate::Session;
 
 fn small() -> Peer {
@@ -154,10 +154,7 @@ fn unknown_keys_are_ignored_and_nil_counts_as_absent() {
         ("no_ack", Value::Nil),
     ]);
     peer.send(&raw_frame(0x37, &header, b""));
-    let request = peer.request();
-    let Request::Queue(_, QueueRequest::Get(spec)) = &request else {
-        panic!("{request:?}");
-    };
+    let (_, spec) = peer.get_request();
     assert_eq!(
         (spec.queue.as_str(), spec.take == Take::NoAck),
         ("q", false)
@@ -219,10 +216,7 @@ fn frames_of_one_read_are_taken_together() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     peer.deliver(token, 3);
-    let ack = Ack {
-        tag: 1,
-        multiple: false,
-    };
+    let ack = ack(1, false);
     let nack = Nack {
         tag: 2,
         ..Nack::default()

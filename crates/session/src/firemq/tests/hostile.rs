@@ -1,7 +1,7 @@
 //! No input panics a session, and fragmentation has no effect.
 
 use tanda_model::DeliveryBatch;
-use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
+use tanda_wire::firemq::consume::{Credit, Get, Nack, Subscribe, Unsubscribe};
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::session::{Close, Ping};
 use tanda_wire::firemq::topology::{
@@ -10,7 +10,8 @@ use tanda_wire::firemq::topology::{
 use tanda_wire::firemq::{Op, RawMap, Value};
 
 use super::{
-    FireConfig, Peer, deliveries, frame, frame_with, hello, map, message, publish, raw_frame, to_q,
+    FireConfig, Peer, ack, deliveries, frame, frame_with, hello, map, message, publish, raw_frame,
+    to_q,
 };
 use crate::Session;
 use crate::firemq::Fire;
@@ -44,10 +45,7 @@ fn messages() -> Vec<Vec<u8>> {
         frame_with(&mandatory, &[b'x'; 300]),
         message(3, "q", b"confirmed"),
         frame(&to_q(1)),
-        frame(&Ack {
-            tag: 1,
-            multiple: false,
-        }),
+        frame(&ack(1, false)),
         frame(&Nack {
             tag: 2,
             multiple: true,
@@ -121,12 +119,7 @@ fn frames() -> Vec<Vec<u8>> {
     frames.pop();
     frames.remove(0);
     frames.extend((4..10).map(|seq| message(seq, "q", b"next")));
-    frames.extend([1, 4, 9].map(|tag| {
-        frame(&Ack {
-            tag,
-            multiple: true,
-        })
-    }));
+    frames.extend([1, 4, 9].map(|tag| frame(&ack(tag, true))));
     frames.extend([1, 2, 3].map(|sub| frame(&to_q(sub))));
     frames.push(frame(&publish(0, &"k".repeat(300))));
     frames

@@ -23,7 +23,7 @@ use tanda_model::{
     AdminRequest, ConnRequest, DeliveryBatch, Form, QueueEvent, QueueId, QueueRequest, Request,
     SettleBatch, SubRequest,
 };
-use tanda_wire::firemq::consume::Subscribe;
+use tanda_wire::firemq::consume::{Ack, Subscribe};
 use tanda_wire::firemq::frame::{Framing, Split, split_frame, write_head};
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::session::{Auth, Hello};
@@ -155,6 +155,10 @@ fn message(seq: u64, key: &str, body: &[u8]) -> Vec<u8> {
 /// Compares by debug output, because admin requests are not `PartialEq`.
 fn assert_asked(request: &AdminRequest, expected: &AdminRequest) {
     assert_eq!(format!("{request:?}"), format!("{expected:?}"));
+}
+
+fn ack(tag: u64, multiple: bool) -> Ack {
+    Ack { tag, multiple }
 }
 
 impl Peer {

@@ -1,9 +1,9 @@
 //! `ack` and `nack`.
 
 use tanda_model::{QueueEvent, QueueId, SettleQueue, Settlement};
-use tanda_wire::firemq::consume::{Ack, Nack, Subscribe};
+use tanda_wire::firemq::consume::{Nack, Subscribe};
 
-use super::{Peer, deliveries, id, to_q};
+use super::{Peer, ack, deliveries, id, to_q};
 use crate::Session;
 
 /// A peer that holds messages 1 to 5 with the tags 1 to 5.
@@ -13,10 +13,6 @@ fn holding() -> Peer {
     peer.deliver(token, 5);
     peer.requests();
     peer
-}
-
-fn ack(tag: u64, multiple: bool) -> Ack {
-    Ack { tag, multiple }
 }
 
 /// The messages that are settled, and how.

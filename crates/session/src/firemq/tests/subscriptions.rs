@@ -4,11 +4,11 @@ use tanda_model::{
     AdminRequest, ConnRequest, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent, QueueId,
     QueueRequest, Request, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
-use tanda_wire::firemq::consume::{Ack, Credit, Subscribe, Unsubscribe};
+use tanda_wire::firemq::consume::{Credit, Subscribe, Unsubscribe};
 use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use tanda_wire::firemq::{RawMap, Value};
 
-use super::{FireConfig, Peer, VHOST, declared, deliveries, frame, map, to_q};
+use super::{FireConfig, Peer, VHOST, ack, declared, deliveries, frame, map, to_q};
 
 const UNSUBSCRIBE: Unsubscribe = Unsubscribe { rid: 5, sub: 1 };
 
@@ -100,10 +100,7 @@ fn credit_is_added() {
     }
     // Acknowledgements grant no credit.
     peer.deliver(token, 1);
-    peer.say(&Ack {
-        tag: 1,
-        multiple: false,
-    });
+    peer.say(&ack(1, false));
     let requests = peer.requests();
     let grants = requests
         .iter()
@@ -148,10 +145,7 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
     let token = sub.token;
     peer.queue_event(token, QueueEvent::Subscribed(5, QueueId(1)));
     peer.deliver(token, 3);
-    peer.say(&Ack {
-        tag: 3,
-        multiple: true,
-    });
+    peer.say(&ack(3, true));
     let requests = peer.requests();
     let [
         Request::Queue(_, QueueRequest::Settle(_)),
@@ -311,10 +305,7 @@ fn unsubscribe_replies_after_the_last_delivery_and_keeps_unacked() {
     assert_eq!(peer.lines(), [line]);
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=5"]);
-    peer.say(&Ack {
-        tag: 1,
-        multiple: false,
-    });
+    peer.say(&ack(1, false));
     let (_, batch) = peer.settled();
     assert_eq!(batch.items.len(), 1);
 }
@@ -393,10 +384,7 @@ fn a_subscription_that_the_server_ends_is_cancelled() {
     let line = "cancelled sub=1 code=404 msg=the queue was deleted";
     assert_eq!(peer.lines(), [line]);
     // An ack may cross `cancelled`.
-    peer.say(&Ack {
-        tag: 1,
-        multiple: false,
-    });
+    peer.say(&ack(1, false));
     peer.say(&Credit { sub: 1, credit: 5 });
     assert_eq!(peer.bytes(), b"");
     peer.requests();
@@ -417,10 +405,7 @@ fn a_subscription_that_holds_a_message_too_long_is_cancelled_and_holds_nothing()
         [format!("cancelled sub=1 code=406 msg={msg}")]
     );
     // Other consumers may hold the messages by now.
-    peer.say(&Ack {
-        tag: 2,
-        multiple: true,
-    });
+    peer.say(&ack(2, true));
     assert_eq!(peer.lines(), ["error code=406 msg=unknown delivery tag 2"]);
 }
 
