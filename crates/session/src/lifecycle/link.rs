@@ -107,6 +107,23 @@ impl<P: Protocol> Link<P> {
         }
     }
 
+    /// Advances the time, which may expire the API key.
+    #[inline]
+    pub(super) fn set_now(&mut self, now: Millis) {
+        self.now = self.now.max(now);
+        if self.key_deadline().is_some_and(|at| at <= self.now) {
+            self.check_key();
+        }
+    }
+
+    #[cold]
+    pub(super) fn check_key(&mut self) {
+        let now = self.wall_now();
+        if let Some(change) = self.access.key().and_then(|it| it.take_change(now)) {
+            P::on_key_changed(self, change);
+        }
+    }
+
     /// The time for credentials and timestamps.
     pub(crate) const fn wall_now(&self) -> Millis {
         self.wall_offset.to_wall(self.now)

@@ -48,7 +48,7 @@ pub struct Lifecycle<P: Protocol> {
 
 impl<P: Protocol> Session for Lifecycle<P> {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.set_now(now);
+        self.link.set_now(now);
         if input.len() > self.reading.seen_bytes && self.state.is_open() {
             P::Timer::on_received(&mut self.link);
         }
@@ -67,7 +67,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn on_event(&mut self, now: Millis, event: Event) {
-        self.set_now(now);
+        self.link.set_now(now);
         if P::STALLS
             && let Event::Blocked(reason) = event
         {
@@ -113,7 +113,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn on_timer(&mut self, now: Millis) {
-        self.set_now(now);
+        self.link.set_now(now);
         match &mut self.state {
             State::Handshake(_) if self.open_by <= self.link.now => {
                 self.begin_closing(CloseReason::HandshakeTimeout)
@@ -184,7 +184,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn pause_reading(&mut self, now: Millis, is_paused: bool) {
-        self.set_now(now);
+        self.link.set_now(now);
         self.reading.lacks_memory = is_paused;
         self.after_input();
     }
@@ -213,12 +213,12 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn on_overload(&mut self, now: Millis) {
-        self.set_now(now);
+        self.link.set_now(now);
         self.begin_closing(CloseReason::Overload);
     }
 
     fn on_end(&mut self, now: Millis) {
-        self.set_now(now);
+        self.link.set_now(now);
         match &mut self.state {
             // The peer still gets the reply to its `close`.
             State::Open(_) if self.reading.drain_deadline().is_some() => return,
@@ -251,11 +251,11 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>) {
         // An expiry that is due takes effect before the new table does.
         if self.link.access.key().is_some() {
-            self.set_now(now);
+            self.link.set_now(now);
         }
         if let Some(access) = self.link.access.key() {
             access.table = Arc::clone(keys);
-            self.check_key();
+            self.link.check_key();
         }
         if P::WITHDRAWS {
             self.after_output();
@@ -266,7 +266,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
         if !P::WITHDRAWS {
             return P::on_cluster(&mut self.link, view);
         }
-        self.set_now(now);
+        self.link.set_now(now);
         P::on_cluster(&mut self.link, view);
         self.after_output();
     }
@@ -276,7 +276,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn on_login(&mut self, now: Millis, answer: LoginResult) {
-        self.set_now(now);
+        self.link.set_now(now);
         let transition = match &mut self.state {
             State::Handshake(handshake) => handshake.on_login(&mut self.link, answer),
             State::Open(open) => match open.on_new_secret(&mut self.link, answer) {
@@ -292,7 +292,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_identity(&mut self, now: Millis, identity: Arc<dyn Identity>) {
         if let Some(user) = self.link.access.user() {
             user.identity = identity;
-            self.set_now(now);
+            self.link.set_now(now);
         }
         if let State::Open(open) = &mut self.state {
             open.forget_permissions();
@@ -320,7 +320,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_alarm(&mut self, now: Millis, reason: Option<&str>) {
         self.link.alarm = reason.map(str::to_owned);
         if P::STALLS {
-            self.set_now(now);
+            self.link.set_now(now);
             self.on_pause_changed();
         }
     }
@@ -349,23 +349,6 @@ impl<P: Protocol> Lifecycle<P> {
             reading: Reading::new(),
             open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
             link,
-        }
-    }
-
-    #[inline]
-    fn set_now(&mut self, now: Millis) {
-        let link = &mut self.link;
-        link.now = link.now.max(now);
-        if link.key_deadline().is_some_and(|at| at <= link.now) {
-            self.check_key();
-        }
-    }
-
-    #[cold]
-    fn check_key(&mut self) {
-        let now = self.link.wall_now();
-        if let Some(change) = self.link.access.key().and_then(|it| it.take_change(now)) {
-            P::on_key_changed(&mut self.link, change);
         }
     }
 
@@ -454,7 +437,7 @@ impl<P: Protocol> Lifecycle<P> {
 
     /// A peer that has already sent its close receives the confirmation instead of the reason.
     fn close_by_server(&mut self, now: Millis, reason: CloseReason<P>) {
-        self.set_now(now);
+        self.link.set_now(now);
         self.begin_closing(match self.reading.drain_deadline() {
             Some(_) => CloseReason::ByPeer,
             None => reason,
