@@ -79,10 +79,13 @@ sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones:
 DURATION ?= 30m
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
-	$(CARGO) test --workspace --test integration -- --ignored --nocapture $(1)
+	$(CARGO) test --workspace --test integration $(2) -- --ignored --nocapture $(1)
+
+# The soak test requires a rate of messages.
+OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
 
 soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
-	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::)
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::,$(OPTIMIZED_IO))
 
 # The commit of release 0.1.1.
 PREVIOUS_COMMIT := 5efdc5ee
