@@ -8,6 +8,9 @@ use crate::{TopologyCode, TopologyError};
 pub const BYTES_MAX: usize = 64 << 10;
 
 /// Parses and validates a table.
+///
+/// # Errors
+/// If the table is too large or malformed.
 pub fn table(args: &[u8]) -> Result<Table<'_>, TopologyError> {
     let refused = |text| TopologyError::new(TopologyCode::PreconditionFailed, text);
     if args.len() > BYTES_MAX {
@@ -31,7 +34,7 @@ pub fn canonical(table: Table<'_>) -> Box<[u8]> {
 
 /// The normal form of a table, equal for tables that mean the same: at every depth, entries are
 /// ordered by key and numbers have 64 bits.
-pub fn normal(table: Table<'_>) -> Box<[u8]> {
+pub(crate) fn normal(table: Table<'_>) -> Box<[u8]> {
     let mut out = Vec::new();
     write_normal_entries(&mut out, table);
     out.into()
@@ -118,6 +121,9 @@ fn described(value: Option<&Value<'_>>) -> String {
 }
 
 /// Fails if an argument differs from the existing declaration, which `of` names.
+///
+/// # Errors
+/// If the two values differ.
 pub fn check_same(
     current: Table<'_>,
     received: Table<'_>,

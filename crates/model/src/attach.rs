@@ -90,6 +90,7 @@ pub struct AttachedWatch {
 /// engine, which would otherwise start them again. Needs cluster version 2.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemainingGraces {
+    /// The queues that wait for detached consumers.
     pub queues: Vec<(QueueId, RemainingGrace)>,
     /// The owners of exclusive queues.
     pub owners: Vec<(Origin, u64)>,
@@ -98,9 +99,11 @@ pub struct RemainingGraces {
 /// One queue of [`RemainingGraces`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemainingGrace {
+    /// The messages that stay leased to detached consumers.
     pub leases: Vec<(MessageId, u64)>,
     /// `None` unless the queue waits for all its subscriptions.
     pub subscriptions_ms: Option<u64>,
+    /// `None` unless the queue waits for its exclusive or single active consumer.
     pub sole_ms: Option<u64>,
 }
 

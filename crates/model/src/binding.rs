@@ -10,7 +10,9 @@ use crate::QueueId;
 /// A binding's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Target {
+    /// A queue.
     Queue(QueueId),
+    /// An exchange in the same virtual host.
     Exchange(ExchangeId),
 }
 
@@ -21,7 +23,9 @@ pub enum Target {
 /// equality too. A client never creates a second one, and unbinds all of them at once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Binding {
+    /// The destination.
     pub target: Target,
+    /// The binding key.
     pub key: Box<str>,
     /// [`args::normal`] of `args`. Declared first so that equivalent bindings sort adjacently.
     #[serde(with = "tanda_base::as_bytes")]
@@ -35,6 +39,7 @@ pub struct Binding {
 }
 
 impl Binding {
+    /// Creates a binding without a seed.
     pub fn new(target: Target, key: Box<str>, args: Box<[u8]>) -> Self {
         Self {
             target,
@@ -45,6 +50,7 @@ impl Binding {
         }
     }
 
+    /// Sets [`Self::seed`].
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed, ..self }
     }
@@ -63,6 +69,7 @@ impl Binding {
         }
     }
 
+    /// Whether the bindings differ at most in their seeds and in the encoding of their arguments.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         (self.target, &self.key, &self.normal_args)
             == (other.target, &other.key, &other.normal_args)

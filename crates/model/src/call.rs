@@ -19,10 +19,16 @@ pub struct Call(pub CallKind);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Return(pub ReturnKind);
 
+/// The contents of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum CallKind {
     /// From the meta group. A group refuses an epoch below the highest that it has seen.
-    Order { epoch: u64, order: Order },
+    Order {
+        /// Orders from later meta leaders have higher epochs.
+        epoch: u64,
+        /// The command.
+        order: Order,
+    },
     /// From the meta group: messages for the group's queues.
     Arrive(Vec<Arrival>),
     /// To the meta group: this queue was deleted.
@@ -33,29 +39,38 @@ pub enum CallKind {
     Tokens(TokenRequest),
 }
 
+/// A command from the meta group to a data group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
+    /// Updates the group's copy of the catalog.
     Share(Box<Shared>),
     /// Asks for the use of quotas, and for the ids of all queues if `with_queues`.
     Survey {
+        /// The current quotas on stored bytes.
         limits: Vec<ByteLimit>,
+        /// Whether to list the queues.
         with_queues: bool,
     },
     /// Asks whether the group has a queue.
     Check(QueueId),
     /// Creates a queue from its record, unless it exists.
     Create(Bytes),
-    /// Freezes a queue unless it has more than `messages_max`, and reads a part of it.
+    /// Freezes a queue unless it has more than `messages_max`, and reads a chunk of it.
     Export {
+        /// The queue to read.
         queue: QueueId,
+        /// Where the chunk begins.
         from: ExportCursor,
+        /// The most messages that the queue may have.
         messages_max: u64,
     },
-    /// Adds a part to a frozen queue. The first part replaces any earlier copy.
+    /// Adds a chunk to a frozen queue. The first chunk replaces any earlier copy.
     Import(MoveChunk),
     /// Serves a frozen queue.
     Activate {
+        /// The queue to serve.
         queue: QueueId,
+        /// The [stamp](crate::Located::as_of) of the move.
         since: u64,
     },
     /// Deletes a queue if it is frozen.
@@ -64,34 +79,41 @@ pub enum Order {
     KeepGraces(RemainingGraces),
 }
 
+/// The contents of a [`Return`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum ReturnKind {
+    /// The call succeeded.
     Done,
     /// The group cannot do that now.
     Busy,
     /// The group lacks the queue.
     Missing,
+    /// The queue is too large to move.
     TooLarge,
     /// The group has seen this later epoch.
     Fenced(u64),
+    /// The result of [`Order::Survey`].
     Surveyed(Survey),
+    /// The result of [`Order::Export`].
     Exported(MoveChunk),
     /// One for each letter or arrival.
     Relayed(Vec<Fate>),
     /// One for each ask. The flag says that the grantor lacks the group's declarations.
     Granted(Vec<Grant>, bool),
-    /// The last part of a queue that waits for detached consumers.
+    /// The last chunk of a queue that waits for detached consumers.
     ExportedWithGraces(MoveChunk, RemainingGraces),
 }
 
 /// The part of the catalog that data groups need.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Shared {
+    /// All virtual hosts.
     pub vhosts: Vec<(VhostId, String)>,
     /// Policies and the metadata of virtual hosts.
     pub parameters: Vec<(ParameterKey, Bytes)>,
     /// The entries that have changed. None is ever deleted.
     pub config: Vec<(String, String)>,
+    /// The quotas on stored bytes.
     pub limits: Vec<ByteLimit>,
     /// The throttles that other groups declare, with their keys.
     pub throttles: Vec<(String, Vec<KeyPart>)>,
@@ -100,16 +122,22 @@ pub struct Shared {
 /// A quota on stored bytes, and what the other groups use of it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ByteLimit {
+    /// Whose quota it is.
     pub subject: Subject,
+    /// The limit in bytes.
     pub max: u64,
+    /// The bytes that the other groups store.
     pub elsewhere: u64,
 }
 
+/// A data group's report on its quota usage and queues.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Survey {
+    /// The bytes that the group stores for each subject of a quota.
     pub stored_bytes: Vec<(Subject, u64)>,
     /// Each queue, in order, and whether it is frozen.
     pub queues: Option<Vec<(QueueId, bool)>>,
+    /// Higher than the id of any queue that the group has had.
     pub next_id: u32,
 }
 
@@ -118,69 +146,99 @@ pub struct Survey {
 pub struct ExportCursor {
     /// 0 is the queue, 1 its dead-letter queue, and 2 the deduplication keys.
     pub section: u8,
+    /// The position within the section.
     pub slot: u32,
 }
 
-/// Some records of a frozen queue. The first part begins with the queue's own record.
+/// Some records of a frozen queue. The first chunk begins with the queue's own record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MoveChunk {
+    /// The queue that moves.
     pub queue: QueueId,
+    /// The encoded records.
     pub records: Vec<Bytes>,
-    /// The time of the engine that read the part.
+    /// The time of the engine that read the chunk.
     pub read_at: Millis,
+    /// Where the next chunk begins; `None` in the last.
     pub next: Option<ExportCursor>,
 }
 
 /// A message that leaves its queue.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Letter {
+    /// The virtual host of the source queue.
     pub vhost: VhostId,
+    /// The message.
     pub message: Message,
+    /// Its destination.
     pub address: Address,
 }
 
+/// The destination of a [`Letter`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Address {
     /// A dead letter. Its content is as the source queue has it.
     Exchange {
+        /// Why the message left its queue.
         reason: DeadLetterReason,
+        /// The name of that queue.
         source: String,
+        /// The dead-letter exchange.
         exchange: String,
+        /// Replaces the message's routing key.
         routing_key: Option<String>,
+        /// The source keeps the message until its target queues have stored it.
         at_least_once: bool,
     },
     /// A redriven message. A dry run only checks that the queue exists.
-    Queue { name: String, is_dry_run: bool },
+    Queue {
+        /// The target queue.
+        name: String,
+        /// Whether to skip storing the message.
+        is_dry_run: bool,
+    },
 }
 
+/// A message in transit between groups.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Message {
-    /// Its id and its queue at the source, by which a target recognizes a repetition.
+    /// The id in `source`. A target detects duplicates by these two fields.
     pub id: MessageId,
+    /// The queue that the message leaves.
     pub source: QueueId,
+    /// The encoding of `content`.
     pub form: Form,
+    /// The stored content.
     pub content: Bytes,
+    /// The encoded attributes.
     pub attributes: Bytes,
+    /// The fairness key.
     pub key: String,
+    /// The weight of the fairness key.
     pub weight: u32,
+    /// The priority.
     pub priority: u8,
-
+    /// The time until the message is ready.
     pub delay_ms: u64,
+    /// The message's own time to live.
     pub ttl_ms: Option<u64>,
 }
 
 /// A message for some queues of one group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Arrival {
+    /// The message.
     pub message: Message,
     /// Each queue, and whether the message has been in it before.
     pub queues: Vec<(QueueId, bool)>,
+    /// The message is redriven, not dead-lettered.
     pub is_redrive: bool,
 }
 
 /// What became of a letter. Of the fates in several groups, the highest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Fate {
+    /// Every target queue has the message.
     Stored,
     /// At least one queue did not get the message.
     Failed(DeadLetterProblem),
@@ -191,39 +249,59 @@ pub enum Fate {
 /// A data group's exchange with the grantor of throttle tokens.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TokenRequest {
+    /// The requesting group.
     pub group: GroupId,
     /// All throttles that the group's queues have, if the grantor may not know them.
     pub declared: Option<Vec<ThrottleSpec>>,
     /// Grants that have ended: the id, and the tokens used.
     pub reports: Vec<(u64, u32)>,
+    /// The buckets for which the group needs tokens.
     pub asks: Vec<Ask>,
 }
 
+/// A request for tokens from one bucket.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ask {
+    /// The throttle's qualified name.
     pub name: String,
+    /// The definition of the throttle's key.
     pub key: Vec<KeyPart>,
+    /// The bucket is the one that messages without a key value share.
     pub shared: bool,
+    /// The encoded key values that select the bucket.
     pub values: Bytes,
+    /// The number of tokens wanted.
     pub tokens: u32,
 }
 
+/// The answer to an [`Ask`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Grant {
-    Tokens { id: u64, count: u32 },
-    Wait { ms: u64 },
+    /// The group may use these tokens.
+    Tokens {
+        /// Identifies the grant in [`TokenRequest::reports`].
+        id: u64,
+        /// The number of tokens.
+        count: u32,
+    },
+    /// The bucket has no capacity.
+    Wait {
+        /// The time after which to ask again.
+        ms: u64,
+    },
 }
 
 /// The memory of one entry of a list, besides its contents.
 const ENTRY_BYTES: usize = 128;
 
 impl Call {
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
         let of = |it: &Message| ENTRY_BYTES + it.content.len();
         match &self.0 {
             CallKind::Order { order, .. } => match order {
                 Order::Share(it) => it.weight_bytes(),
-                Order::Import(part) => part.bytes(),
+                Order::Import(chunk) => chunk.bytes(),
                 Order::KeepGraces(it) => it.weight_bytes(),
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
@@ -239,14 +317,14 @@ impl Call {
         }
     }
 
-    /// When the source read the part of a moving queue that this call carries.
+    /// When the source read the chunk of a moving queue that this call carries.
     pub const fn part_read_at(&self) -> Option<Millis> {
         if let CallKind::Order {
-            order: Order::Import(part),
+            order: Order::Import(chunk),
             ..
         } = &self.0
         {
-            Some(part.read_at)
+            Some(chunk.read_at)
         } else {
             None
         }
@@ -265,11 +343,12 @@ impl Return {
         !matches!(self.0, ReturnKind::Surveyed(_))
     }
 
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
-        if let ReturnKind::Exported(part) = &self.0 {
-            part.bytes()
-        } else if let ReturnKind::ExportedWithGraces(part, graces) = &self.0 {
-            part.bytes() + graces.weight_bytes()
+        if let ReturnKind::Exported(chunk) = &self.0 {
+            chunk.bytes()
+        } else if let ReturnKind::ExportedWithGraces(chunk, graces) = &self.0 {
+            chunk.bytes() + graces.weight_bytes()
         } else {
             0
         }
@@ -286,6 +365,7 @@ impl Shared {
 }
 
 impl MoveChunk {
+    /// The total size of the records.
     pub fn bytes(&self) -> usize {
         self.records.iter().map(Bytes::len).sum()
     }

@@ -25,7 +25,7 @@ impl EnqueueCall {
 }
 
 /// The producer's claims, given the message's current key and weight.
-pub fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a> {
+pub(crate) fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a> {
     let (mut key, mut weight) = now;
     for (name, value) in content.attributes() {
         match name {

@@ -100,16 +100,19 @@ impl EngineConfig {
     }
 
     /// Whether a queue with this much memory must save it; see [`Self::hot_bytes`].
+    #[inline]
     pub const fn is_hot(&self, queue_bytes: usize, total_bytes: usize) -> bool {
         queue_bytes > self.hot_bytes / 4 || total_bytes > self.hot_bytes
     }
 
     /// The fewest messages that are worth a page.
+    #[inline]
     pub fn page_messages_min(&self) -> u32 {
         (self.page_messages / 8).max(1)
     }
 
     /// Messages per slice; at least one.
+    #[inline]
     pub fn slice(&self) -> usize {
         usize::try_from(self.slice_messages).unwrap_or(1).max(1)
     }

@@ -120,6 +120,7 @@ impl DeadLetterReports {
         self.unlisted
     }
 
+    /// Adds a report, merging it with an earlier one of the same queue, problem and fate.
     pub fn add(&mut self, queue: QueueId, report: DeadLetterReport) {
         let key = (queue, report.problem, report.fate);
         if let Some(known) = self.by_queue.get_mut(&key) {

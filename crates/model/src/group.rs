@@ -23,6 +23,7 @@ impl GroupId {
     pub const COUNT_MAX: usize = 64;
 
     /// Whether this is the meta group.
+    #[inline]
     pub const fn is_meta(self) -> bool {
         self.0 == 0
     }
@@ -37,8 +38,11 @@ impl fmt::Display for GroupId {
 /// Where the messages of a queue are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueuePlacement {
-    /// This engine serves the queue. `since` is the [stamp](Located::as_of) of its last move.
-    Here { since: u64 },
+    /// This engine serves the queue.
+    Here {
+        /// The [stamp](Located::as_of) of the queue's last move.
+        since: u64,
+    },
     /// A data group holds the queue during a move, and neither serves nor changes it.
     Frozen,
     /// The meta group waits for this group to create the queue.
@@ -46,7 +50,12 @@ pub enum QueuePlacement {
     /// The meta group has only the queue's name and settings.
     In(GroupId),
     /// The queue is being copied. If the move fails, it returns to `from`.
-    Moving { from: GroupId, to: GroupId },
+    Moving {
+        /// The source group.
+        from: GroupId,
+        /// The target group.
+        to: GroupId,
+    },
     /// This group has the whole queue, and has yet to serve it.
     Activating(GroupId),
 }
@@ -58,11 +67,14 @@ impl Default for QueuePlacement {
 }
 
 impl QueuePlacement {
+    /// Whether this engine serves the queue.
+    #[inline]
     pub const fn is_here(self) -> bool {
         matches!(self, Self::Here { .. })
     }
 
     /// Whether this engine holds messages that no schedule lists.
+    #[inline]
     pub const fn is_frozen(self) -> bool {
         matches!(
             self,
@@ -212,6 +224,7 @@ pub struct GroupHint {
 }
 
 impl GroupRequest {
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
         match self {
             Self::Locate(keys) => keys.len() * 128,

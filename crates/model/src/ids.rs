@@ -20,18 +20,21 @@ impl MessageId {
 
     /// The 16 bytes in RFC 9562 order.
     #[must_use]
+    #[inline]
     pub const fn to_bytes(self) -> [u8; 16] {
         self.0.to_be_bytes()
     }
 
     /// From 16 bytes in RFC 9562 order.
     #[must_use]
+    #[inline]
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
     }
 
     /// When the message was enqueued.
     #[must_use]
+    #[inline]
     pub const fn enqueued_at(self) -> Millis {
         Millis((self.0 >> 80) as u64)
     }
@@ -87,6 +90,7 @@ pub struct Span {
 impl Span {
     /// The bytes of this span; empty if it is out of bounds.
     #[must_use]
+    #[inline]
     pub fn of(self, data: &[u8]) -> &[u8] {
         let start = self.start as usize;
         data.get(start..start.saturating_add(self.len as usize))
@@ -95,6 +99,7 @@ impl Span {
 
     /// The text of this span; empty if it is not UTF-8, which sessions validate.
     #[must_use]
+    #[inline]
     pub fn text(self, data: &[u8]) -> &str {
         core::str::from_utf8(self.of(data)).unwrap_or_default()
     }
@@ -116,15 +121,18 @@ const PREDECLARED: u64 = 1 << 40;
 
 impl ExchangeId {
     /// The id of a virtual host's `n`th predeclared exchange.
+    #[inline]
     pub fn predeclared(vhost: VhostId, n: u8) -> Self {
         Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
     }
 
     /// The id of a virtual host's default exchange, which is not in the catalog.
+    #[inline]
     pub fn default_of(vhost: VhostId) -> Self {
         Self::predeclared(vhost, 0)
     }
 
+    /// Whether every virtual host has this exchange from its creation.
     pub const fn is_predeclared(self) -> bool {
         self.0 >= PREDECLARED
     }

@@ -8,7 +8,9 @@ use crate::{Content, Form, KeyKind, KeyPart};
 /// The message properties that a key can use.
 #[derive(Clone, Copy, Debug)]
 pub struct Properties<'a> {
+    /// The encoding of `content`.
     pub form: Form,
+    /// The message's content.
     pub content: &'a [u8],
     /// Script attributes in the header layout; empty = none.
     pub attributes: &'a [u8],

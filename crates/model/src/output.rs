@@ -240,6 +240,7 @@ impl DeliveryBatch {
 
     /// Bytes charged to the connection's outbound budget.
     #[must_use]
+    #[inline]
     pub fn budget_bytes(&self) -> u64 {
         self.items.iter().map(DeliveryItem::budget_bytes).sum()
     }
@@ -299,6 +300,7 @@ impl DeliveryItem {
 
     /// Bytes charged to the connection's outbound budget.
     #[must_use]
+    #[inline]
     pub fn budget_bytes(&self) -> u64 {
         u64::from(self.len) + Self::OVERHEAD_BYTES
     }

@@ -44,12 +44,14 @@ impl Default for PublishBatch {
 
 impl PublishBatch {
     /// An item's additional routing keys.
+    #[inline]
     pub fn extra_keys_of(&self, item: &PublishItem) -> &[Span] {
         let (start, len) = (item.extra_keys.start as usize, item.extra_keys.len as usize);
         let keys = self.extra_keys.get(start..start.saturating_add(len));
         keys.unwrap_or_default()
     }
 
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
         self.data.len()
             + size_of_val(self.items.as_slice())
@@ -187,10 +189,12 @@ impl Reasons {
 
     /// Whether there is no text.
     #[must_use]
+    #[inline]
     pub const fn is_empty(&self) -> bool {
         self.scripts.is_empty() && self.limits.is_empty()
     }
 
+    /// Records why a script refused an item, unless the list is full.
     pub fn add_script_error(&mut self, item: u32, error: String) {
         if self.scripts.len() < Self::COUNT_MAX {
             self.scripts.push((item, error));

@@ -129,6 +129,7 @@ pub enum WatchRequest {
 impl Request {
     /// The reply destination, if the request has a reply.
     #[must_use]
+    #[inline]
     pub const fn reply_to(&self) -> Option<ReplyTo> {
         match self {
             Self::Queue(reply, _)
@@ -148,6 +149,7 @@ impl Request {
 
     /// The requesting connection; `None` for script results.
     #[must_use]
+    #[inline]
     pub const fn conn(&self) -> Option<ConnId> {
         match self {
             Self::Conn(conn, _) => Some(*conn),

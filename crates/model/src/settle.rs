@@ -26,6 +26,7 @@ impl SettleBatch {
         }
     }
 
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
         self.data.len() + size_of_val(self.items.as_slice())
     }
@@ -79,11 +80,13 @@ pub enum SettleQueue {
 
 impl SettleQueue {
     /// Tells a message's deliveries apart by their counts.
+    #[inline]
     pub const fn delivery(deliveries: u32, redrives: u32) -> u32 {
         deliveries ^ redrives.reverse_bits()
     }
 
     /// The queue's name, unless it is given by id.
+    #[inline]
     pub const fn name(self) -> Option<Span> {
         match self {
             Self::Name(name) | Self::Received { name, .. } => Some(name),
@@ -92,6 +95,7 @@ impl SettleQueue {
     }
 
     /// The queue's id, unless it is given by name.
+    #[inline]
     pub const fn id(self) -> Option<QueueId> {
         match self {
             Self::Name(_) | Self::Received { .. } => None,
@@ -126,6 +130,7 @@ impl SettleQueue {
 
 /// The low 32 bits of a consumer's number, enough to distinguish concurrent consumers.
 #[must_use]
+#[inline]
 pub fn holder_of(consumer: u64) -> u32 {
     u32::try_from(consumer & u64::from(u32::MAX)).unwrap_or(0)
 }
@@ -216,6 +221,7 @@ pub enum SettleError {
 
 impl Settlement {
     /// Whether the client returns the message to its queue, as the end of its lease would.
+    #[inline]
     pub const fn is_requeue(self) -> bool {
         matches!(
             self,
@@ -224,6 +230,7 @@ impl Settlement {
     }
 
     /// The exact lease named by the settlement, if any: consumer, deliveries, redrives.
+    #[inline]
     pub const fn of_lease(self) -> Option<(u64, u32, u32)> {
         match self {
             Self::Unsent {

@@ -70,6 +70,7 @@ impl FrameLimit {
 
     /// Whether a content might exceed the limit. Protocol conversion grows it at most tenfold: a
     /// one-byte integer becomes nine bytes.
+    #[inline]
     pub fn may_be_exceeded(self, form: Form, content_bytes: u32) -> bool {
         /// Allowance for names and other fields added on delivery.
         const ADDED_BYTES: u64 = 1024;

@@ -18,6 +18,7 @@ pub struct ThrottleSpec {
 }
 
 impl ThrottleSpec {
+    /// The name as a [`ThrottleName`] in this virtual host.
     pub fn qualified_name(&self, vhost: Option<VhostId>) -> String {
         let name = &self.name;
         ThrottleName { name, vhost }.to_string()
@@ -38,6 +39,9 @@ pub enum MissingThrottleKey {
 const NAME_BYTES_MAX: usize = 255;
 
 /// Validates declarations independently of other subscribers.
+///
+/// # Errors
+/// If a declaration is invalid or exceeds a limit.
 pub fn check_declarations(
     throttles: &[ThrottleSpec],
     limits: &Limits,

@@ -75,7 +75,7 @@ pub fn parse_throttles(value: Value<'_>) -> Result<Vec<ThrottleSpec>, ThrottleAr
 }
 
 /// Rejects unknown fields, which [`parse_throttles`] skips.
-pub fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
+pub(crate) fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
     let tables = tables(*value).unwrap_or_default();
     let entries = tables.iter().flat_map(|it| it.iter().map_while(Result::ok));
     for entry in entries {

@@ -14,7 +14,7 @@ pub struct ThrottleLimit {
 impl ThrottleLimit {
     /// Whether respecting this limit guarantees `other`, by covering its window with windows of
     /// this one.
-    pub fn implies(self, other: Self) -> bool {
+    pub(crate) fn implies(self, other: Self) -> bool {
         let windows = other.window_ms.div_ceil(self.window_ms.max(1));
         self.max_deliveries.saturating_mul(windows) <= other.max_deliveries
     }

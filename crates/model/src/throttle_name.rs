@@ -15,6 +15,7 @@ pub struct ThrottleName<'a> {
 }
 
 impl<'a> ThrottleName<'a> {
+    /// Separates the name from the virtual host in a qualified name.
     pub const SEPARATOR: char = '\x1f';
 
     /// Splits a qualified name.

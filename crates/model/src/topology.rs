@@ -45,6 +45,7 @@ pub struct TopologyError {
 }
 
 impl TopologyError {
+    /// Creates an error.
     pub const fn new(code: TopologyCode, text: String) -> Self {
         Self { code, text }
     }
@@ -195,6 +196,9 @@ impl ExchangeKind {
     }
 
     /// The type that an exchange with these arguments routes as, which is never `Delayed`.
+    ///
+    /// # Errors
+    /// If a delayed exchange has no valid `x-delayed-type`.
     pub fn routes_as(self, args: &[u8]) -> Result<Self, TopologyError> {
         if self != Self::Delayed {
             return Ok(self);

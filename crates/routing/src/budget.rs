@@ -21,6 +21,7 @@ pub(crate) struct Budget {
 pub(crate) struct Exhausted;
 
 impl Budget {
+    #[inline]
     pub(crate) const fn new(max: usize) -> Self {
         Self { max, left: max }
     }
@@ -38,6 +39,7 @@ impl Budget {
         self.spend(1 + bytes.len() / STEP_BYTES)
     }
 
+    #[inline]
     pub(crate) const fn spent(&self) -> usize {
         self.max - self.left
     }

@@ -96,6 +96,7 @@ impl Exchange {
     }
 
     /// The exchange's id.
+    #[inline]
     pub const fn id(&self) -> ExchangeId {
         self.declaration.id
     }

@@ -115,6 +115,7 @@ pub enum HashedProperty {
 }
 
 impl<'a> MessageHeaders<'a> {
+    #[inline]
     pub(crate) const fn new(content: Content<'a>) -> Self {
         Self {
             content,
@@ -175,6 +176,7 @@ impl<'a> MessageHeaders<'a> {
         self.is_route_unique.set(true);
     }
 
+    #[inline]
     pub(crate) const fn is_route_unique(&self) -> bool {
         self.is_route_unique.get()
     }

@@ -102,6 +102,7 @@ impl Plan {
 }
 
 impl BatchId {
+    #[inline]
     fn of(batch: &PublishBatch) -> Self {
         Self {
             vhost: batch.vhost,

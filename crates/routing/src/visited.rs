@@ -16,11 +16,13 @@ impl Visited {
     /// Most routes pass few exchanges, and scanning those allocates nothing.
     const SCANNED: usize = 16;
 
+    #[inline]
     pub(crate) fn restart(&mut self, first: ExchangeId) {
         self.clear();
         self.order.push(first);
     }
 
+    #[inline]
     pub(crate) fn clear(&mut self) {
         if self.order.len() > Self::SCANNED {
             self.later.clear();

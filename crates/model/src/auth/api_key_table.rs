@@ -50,6 +50,7 @@ pub struct ApiKey {
     pub is_bootstrap: bool,
     /// The permissions.
     pub grants: Arc<[Grant]>,
+    /// The hash of the secret.
     pub hash: ApiKeyHash,
 }
 
@@ -81,6 +82,7 @@ impl ApiKey {
         self.is_superadmin || self.grants.iter().any(is_all)
     }
 
+    /// The total length of the patterns in the key's grants.
     pub fn pattern_bytes(&self) -> usize {
         self.grants.iter().map(|grant| grant.pattern.len()).sum()
     }
@@ -106,6 +108,7 @@ impl Default for ApiKeyTable {
 }
 
 impl ApiKeyTable {
+    /// Creates an empty table.
     pub const fn new(hasher: RandomState) -> Self {
         Self {
             by_id: BTreeMap::new(),
@@ -172,21 +175,25 @@ impl ApiKeyTable {
         self.by_id.is_empty()
     }
 
+    /// Whether any key has this hash.
     pub fn has_hash(&self, hash: &ApiKeyHash) -> bool {
         self.iter().any(|key| key.hash.is_same(hash))
     }
 
+    /// The key with the next higher id.
     pub fn after(&self, id: ApiKeyId) -> Option<&Arc<ApiKey>> {
         let from = ApiKeyId(id.0.saturating_add(1));
         self.by_id.range(from..).next().map(|(_, key)| key)
     }
 
+    /// Adds a key, or replaces the one with the same id and hash.
     pub fn insert(&mut self, key: Arc<ApiKey>) {
         let tag = self.hasher.hash_one(key.hash.bytes());
         self.by_tag.insert((tag, key.id), Arc::clone(&key));
         self.by_id.insert(key.id, key);
     }
 
+    /// Removes a key and returns it.
     pub fn remove(&mut self, id: ApiKeyId) -> Option<Arc<ApiKey>> {
         let key = self.by_id.remove(&id)?;
         let tag = self.hasher.hash_one(key.hash.bytes());
@@ -194,6 +201,8 @@ impl ApiKeyTable {
         Some(key)
     }
 
+    /// # Panics
+    /// If the table's two indexes disagree.
     pub fn assert_invariants(&self) {
         assert_eq!(self.by_id.len(), self.by_tag.len(), "keys in both indices");
         for ((_, id), key) in &self.by_tag {

@@ -19,6 +19,7 @@ impl Permission {
     /// All permissions.
     pub const ALL: [Self; 3] = [Self::Produce, Self::Consume, Self::Admin];
 
+    /// Decodes a permission in a record.
     pub const fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Produce,

@@ -17,10 +17,12 @@ impl ApiKeyHash {
         Self(Sha256::digest(secret).into())
     }
 
+    /// Wraps a stored hash.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
+    /// The hash as it is stored.
     pub const fn bytes(&self) -> &[u8; 32] {
         &self.0
     }

@@ -81,10 +81,12 @@ impl User {
         self.tags.iter().any(|it| &**it == tag)
     }
 
+    /// Whether the user has permissions or topic permissions in a virtual host.
     pub fn has_permissions_in(&self, vhost: &str) -> bool {
         self.permissions.contains_key(vhost) || self.topics.keys().any(|(of, _)| &**of == vhost)
     }
 
+    /// The total length of the user's strings, for memory accounting.
     pub fn text_bytes(&self) -> usize {
         let all = self.permissions.iter();
         let all = all
@@ -101,6 +103,7 @@ impl User {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct UserTable {
     by_name: BTreeMap<Arc<str>, Arc<User>>,
+    /// See [`Self::is_seeded()`].
     pub is_seeded: bool,
 }
 
@@ -146,16 +149,19 @@ impl UserTable {
         self.is_seeded
     }
 
+    /// The next user in name order, or the first if `name` is `None`.
     pub fn after(&self, name: Option<&str>) -> Option<&Arc<User>> {
         let from = name.map_or(Unbounded, Excluded);
         let mut rest = self.by_name.range::<str, _>((from, Unbounded));
         rest.next().map(|(_, user)| user)
     }
 
+    /// Adds a user, and returns the one that it replaces.
     pub fn insert(&mut self, user: Arc<User>) -> Option<Arc<User>> {
         self.by_name.insert(Arc::clone(&user.name), user)
     }
 
+    /// Removes a user and returns it.
     pub fn remove(&mut self, name: &str) -> Option<Arc<User>> {
         self.by_name.remove(name)
     }

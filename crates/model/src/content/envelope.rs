@@ -27,6 +27,7 @@ impl<'a> Envelope<'a> {
 }
 
 /// Exchange and routing key.
+#[inline]
 pub(super) fn address(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (exchange, rest) = take_short(bytes)?;
     let (routing_key, _) = take_short(rest)?;
@@ -43,6 +44,7 @@ pub(super) fn attributes_at(bytes: &[u8]) -> Option<usize> {
     payload_at.checked_add(u32::from_be_bytes(*len) as usize)
 }
 
+#[inline]
 fn take_short(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first()?;
     rest.split_at_checked(usize::from(*len))

@@ -39,6 +39,7 @@ pub struct Pairs<'a> {
 }
 
 impl<'a> Pairs<'a> {
+    /// Reads the pairs that follow the count at the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
         let (left, rest) = take_u16(bytes).unwrap_or((0, bytes));
         Self { left, rest }

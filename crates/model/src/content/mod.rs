@@ -14,7 +14,7 @@
 //! Script attributes follow the payload: `u16 count`, `count` times `u16 length, name, u16 length,
 //! value`. They travel with the content but are hidden from consumers.
 
-pub mod envelope;
+pub(crate) mod envelope;
 pub mod fila;
 
 use std::borrow::Cow;
@@ -46,6 +46,7 @@ pub enum Form {
 
 impl Form {
     /// The form's code in records; 0 is never written.
+    #[inline]
     pub const fn byte(self) -> u8 {
         match self {
             Self::Fila => 0,
@@ -54,6 +55,8 @@ impl Form {
         }
     }
 
+    /// The inverse of [`Self::byte`].
+    #[inline]
     pub const fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             0 => Self::Fila,
@@ -78,12 +81,14 @@ pub struct Content<'a> {
 impl<'a> Content<'a> {
     /// Wraps `bytes`; parsing is lazy.
     #[must_use]
+    #[inline]
     pub const fn new(form: Form, bytes: &'a [u8]) -> Self {
         Self { form, bytes }
     }
 
     /// The layout.
     #[must_use]
+    #[inline]
     pub const fn form(self) -> Form {
         self.form
     }
@@ -113,6 +118,7 @@ impl<'a> Content<'a> {
     }
 
     /// Returns exchange and routing key without parsing the rest.
+    #[inline]
     pub fn address(self) -> (&'a str, &'a str) {
         match self.form {
             Form::Fila => ("", ""),

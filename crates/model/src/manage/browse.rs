@@ -236,6 +236,7 @@ impl Peeked {
         self.wall_offset.to_wall(self.id.enqueued_at())
     }
 
+    /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
         size_of::<Self>() + self.fairness_key.len() + self.content.as_ref().map_or(0, Bytes::len)
     }

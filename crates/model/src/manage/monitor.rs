@@ -102,13 +102,16 @@ pub enum Counter {
 }
 
 impl Counter {
+    /// The number of counters.
     pub const COUNT: usize = Self::Expire as usize + 1;
 }
 
 /// The value of every [`Counter`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readings {
+    /// Indexed by [`Counter`].
     pub counters: [Reading; Counter::COUNT],
+    /// The dead letters, in the order of [`DeadLetterReason::ALL`].
     pub by_reason: [u64; DeadLetterReason::ALL.len()],
 }
 
@@ -216,6 +219,7 @@ pub struct Depths {
 }
 
 impl Depths {
+    /// The totals of a single queue.
     pub fn of(counts: &QueueCounts, rates: [f64; 3]) -> Self {
         Self {
             queues: 1,

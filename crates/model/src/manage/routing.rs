@@ -89,6 +89,7 @@ pub struct BindingFilter {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingCursor(pub BindingPosition);
 
+/// The contents of a [`BindingCursor`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BindingPosition {
     /// The default exchange's bindings, from this queue on.
@@ -146,6 +147,7 @@ pub struct ExchangeCounts<T = u64> {
 }
 
 impl<T> ExchangeCounts<T> {
+    /// Converts each count.
     pub fn map<U>(&self, convert: impl Fn(&T) -> U) -> ExchangeCounts<U> {
         ExchangeCounts {
             publish_in: convert(&self.publish_in),

@@ -17,11 +17,15 @@ const DURATION_MS_MAX: u64 = 10_000_000_000_000;
 /// The objects on which a key has an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// All queues.
     Queues,
     /// Queues declared over AMQP or FireMQ.
     DeclaredQueues,
+    /// Queues of the type `quorum`.
     QuorumQueues,
+    /// All exchanges.
     Exchanges,
+    /// The key is accepted and ignored.
     None,
 }
 
@@ -100,9 +104,11 @@ const OPERATOR_KEYS: [&str; 10] = [
 
 /// A validated definition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(missing_docs, reason = "a field holds the policy key of that name")]
 pub struct Definition {
     /// The field table.
     pub table: Bytes,
+    /// The keys in the table, each with the objects that it affects.
     pub keys: Vec<(&'static str, Effect)>,
     pub message_ttl_ms: Option<u64>,
     pub expires_ms: Option<u64>,
@@ -129,6 +135,9 @@ pub struct Definition {
 
 impl Definition {
     /// Parses a new or stored definition, so it must accept all that any release has stored.
+    ///
+    /// # Errors
+    /// If the definition is empty or malformed, or has an invalid key or value.
     pub fn parse(bytes: &Bytes, kind: PolicyKind) -> Result<Self, String> {
         let len = bytes.len();
         if len == 0 {
@@ -165,6 +174,9 @@ impl Definition {
     }
 
     /// The checks that a stored definition may fail.
+    ///
+    /// # Errors
+    /// If a value is not allowed in a new policy.
     pub fn check_new(&self) -> Result<(), String> {
         let mut retry = DelayedRetry::default();
         for ((key, _), entry) in self.keys.iter().zip(self.entries()) {
@@ -206,11 +218,12 @@ impl Definition {
         merged
     }
 
+    /// Whether the definition sets this key.
     pub fn has(&self, key: &str) -> bool {
         self.keys.iter().any(|(it, _)| *it == key)
     }
 
-    pub fn unused_keys(&self) -> Vec<&'static str> {
+    pub(crate) fn unused_keys(&self) -> Vec<&'static str> {
         self.keys_except(&[
             Effect::Queues,
             Effect::DeclaredQueues,
@@ -320,7 +333,7 @@ fn invalid(key: &str, value: &Value<'_>, problem: &str) -> String {
     format!("{} is not a valid '{key}': {problem}", quoted(value))
 }
 
-pub fn quoted(value: &Value<'_>) -> String {
+pub(crate) fn quoted(value: &Value<'_>) -> String {
     let shown = display_value(value);
     match value.as_long_string() {
         Some(_) => format!("{shown:?}"),
@@ -333,7 +346,7 @@ fn count(value: &Value<'_>) -> Result<u64, String> {
     number.ok_or_else(|| "use an integer of 0 or more".to_owned())
 }
 
-pub fn duration(value: &Value<'_>, min: u64) -> Result<u64, String> {
+pub(crate) fn duration(value: &Value<'_>, min: u64) -> Result<u64, String> {
     let ms = count(value).ok();
     ms.filter(|ms| (min..=DURATION_MS_MAX).contains(ms))
         .ok_or_else(|| format!("use an integer of {min} to {DURATION_MS_MAX} milliseconds"))
@@ -347,7 +360,7 @@ fn text(value: &Value<'_>, bytes_min: usize) -> Result<String, String> {
         .ok_or_else(|| format!("use a string of {bytes_min} to 255 bytes"))
 }
 
-pub fn choice<T: Copy>(value: &Value<'_>, choices: &[(&str, T)]) -> Result<T, String> {
+pub(crate) fn choice<T: Copy>(value: &Value<'_>, choices: &[(&str, T)]) -> Result<T, String> {
     let given = value.as_long_string();
     let found = choices.iter().find(|it| Some(it.0.as_bytes()) == given);
     found.map(|(_, it)| *it).ok_or_else(|| {

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use crate::{ApiKeyId, QueueKind, VhostId};
 
 /// The component that holds a virtual host's metadata, under the empty name.
-pub const VHOST_COMPONENT: &str = "vhost";
+pub(crate) const VHOST_COMPONENT: &str = "vhost";
 /// The component that holds a virtual host's quota, under the empty name.
-pub const VHOST_QUOTA_COMPONENT: &str = "vhost-limits";
+pub(crate) const VHOST_QUOTA_COMPONENT: &str = "vhost-limits";
 /// The global components that hold the quotas of users by name, and of API keys by id.
 pub const USER_QUOTA_COMPONENT: &str = "user-limits";
-pub const KEY_QUOTA_COMPONENT: &str = "key-limits";
+pub(crate) const KEY_QUOTA_COMPONENT: &str = "key-limits";
 
 /// Identifies a parameter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,6 +29,7 @@ pub struct ParameterKey {
 }
 
 impl ParameterKey {
+    /// The key of a virtual host's metadata.
     pub fn of_metadata(vhost: VhostId) -> Self {
         Self {
             vhost: Some(vhost),
@@ -37,6 +38,7 @@ impl ParameterKey {
         }
     }
 
+    /// The key of a virtual host's quota.
     pub fn of_vhost_quota(vhost: VhostId) -> Self {
         Self {
             vhost: Some(vhost),
@@ -45,6 +47,7 @@ impl ParameterKey {
         }
     }
 
+    /// The key of a user's quota.
     pub fn of_user_quota(name: &str) -> Self {
         Self {
             vhost: None,
@@ -53,6 +56,7 @@ impl ParameterKey {
         }
     }
 
+    /// The key of an API key's quota.
     pub fn of_key_quota(id: ApiKeyId) -> Self {
         Self {
             vhost: None,
@@ -61,6 +65,7 @@ impl ParameterKey {
         }
     }
 
+    /// Whether the parameter holds a quota.
     pub fn is_quota(&self) -> bool {
         matches!(
             self.component.as_str(),

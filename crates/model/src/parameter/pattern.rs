@@ -20,6 +20,10 @@ pub struct Pattern {
 }
 
 impl Pattern {
+    /// Compiles a pattern.
+    ///
+    /// # Errors
+    /// If it is too long or not a valid regular expression.
     pub fn new(text: &str) -> Result<Self, String> {
         let len = text.len();
         if len > PATTERN_BYTES_MAX {

@@ -44,6 +44,9 @@ impl Policy {
     }
 
     /// The checks that a stored policy may fail. They do not compile the pattern, which is slow.
+    ///
+    /// # Errors
+    /// If the definition is not allowed in a new policy.
     pub fn check_new_definition(&self, kind: PolicyKind) -> Result<(), TopologyError> {
         Definition::parse(&self.definition, kind)
             .and_then(|it| it.check_new())
@@ -65,6 +68,10 @@ impl Policy {
             .any(|key| matches!(table.find(key.as_bytes()), Ok(Some(_))))
     }
 
+    /// Parses the pattern and the definition.
+    ///
+    /// # Errors
+    /// If the name, the pattern or the definition is invalid.
     pub fn compile(&self, kind: PolicyKind) -> Result<(Pattern, Definition), TopologyError> {
         let len = self.name.len();
         if len == 0 || len > NAME_BYTES_MAX {
@@ -83,6 +90,7 @@ impl Policy {
         ))
     }
 
+    /// The error that reports `problem` in this policy.
     pub fn invalid(&self, kind: PolicyKind, problem: String) -> TopologyError {
         let kind = kind.component().replace('_', " ");
         refused(format!("invalid {kind} '{}': {problem}", self.name))
@@ -177,11 +185,13 @@ pub enum PolicyKind {
 }
 
 impl PolicyKind {
+    /// The kind of policy that a parameter holds, if it holds one.
     pub fn of(key: &ParameterKey) -> Option<Self> {
         let mut both = [Self::Regular, Self::Operator].into_iter();
         both.find(|kind| kind.component() == key.component)
     }
 
+    /// The key of the parameter that holds a policy of this kind.
     pub fn key(self, vhost: VhostId, name: &str) -> ParameterKey {
         ParameterKey {
             vhost: Some(vhost),

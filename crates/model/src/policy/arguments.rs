@@ -22,10 +22,13 @@ const QUORUM_DELIVERY_LIMIT: u32 = 20;
 
 /// Displays as "queue 'q' in vhost '/'".
 pub struct QueueText<'a> {
+    /// The queue's name.
     pub name: &'a str,
+    /// The name of its virtual host.
     pub vhost: &'a str,
 }
 
+/// Creates a [`QueueText`].
 pub const fn queue_text<'a>(name: &'a str, vhost: &'a str) -> QueueText<'a> {
     QueueText { name, vhost }
 }
@@ -39,8 +42,11 @@ impl fmt::Display for QueueText<'_> {
 /// A validated queue declaration.
 #[derive(Clone, Debug)]
 pub struct Declared {
+    /// The settings that only declared queues have.
     pub policy: AmqpPolicy,
+    /// How the queue orders its messages.
     pub ordering: Ordering,
+    /// How long the queue remembers deduplication keys.
     pub dedup_window_ms: u64,
 }
 
@@ -78,6 +84,9 @@ impl Declared {
 
     /// Parses the arguments of a new or stored queue. This must accept everything that any release
     /// has stored, so new checks belong in [`Self::check`].
+    ///
+    /// # Errors
+    /// If an argument is invalid.
     pub fn read(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
         let args = Args::read(&spec.args, text)?;
         if let Some(value) = args.find("x-dead-letter-exchange")?
@@ -188,19 +197,19 @@ fn check_quorum(
 }
 
 /// A declaration's arguments, with the queue name for error messages.
-pub struct Args<'a> {
+pub(crate) struct Args<'a> {
     table: Table<'a>,
     text: &'a QueueText<'a>,
 }
 
 impl<'a> Args<'a> {
-    pub fn read(bytes: &'a [u8], text: &'a QueueText<'a>) -> Result<Self, TopologyError> {
+    pub(crate) fn read(bytes: &'a [u8], text: &'a QueueText<'a>) -> Result<Self, TopologyError> {
         let table = Table::new(bytes).map_err(|error| refused(error.to_string()))?;
         Ok(Self { table, text })
     }
 
     /// The first value of an argument.
-    pub fn find(&self, key: &str) -> Result<Option<Value<'a>>, TopologyError> {
+    pub(crate) fn find(&self, key: &str) -> Result<Option<Value<'a>>, TopologyError> {
         let found = self.table.find(key.as_bytes());
         found.map_err(|error| refused(format!("arguments of {}: {error}", self.text)))
     }
@@ -220,7 +229,7 @@ impl<'a> Args<'a> {
     }
 
     /// Parses `x-queue-type`.
-    pub fn kind(&self) -> Result<QueueKind, TopologyError> {
+    pub(crate) fn kind(&self) -> Result<QueueKind, TopologyError> {
         let kind = self.checked("x-queue-type", |value| match string(value)?.as_str() {
             // Definitions exported by RabbitMQ use "undefined" for the default.
             "classic" | "undefined" => Ok(Some(QueueKind::Classic)),
@@ -241,7 +250,7 @@ impl<'a> Args<'a> {
         }
     }
 
-    pub fn is_at_least_once(&self) -> Result<bool, TopologyError> {
+    pub(crate) fn is_at_least_once(&self) -> Result<bool, TopologyError> {
         let strategy = self.checked("x-dead-letter-strategy", |value| {
             let known = ["at-most-once", "at-least-once"];
             one_of(value, &known, "invalid_dlx_strategy")
@@ -292,6 +301,7 @@ impl<'a> Args<'a> {
     }
 }
 
+/// A `PreconditionFailed` error.
 pub const fn refused(text: String) -> TopologyError {
     TopologyError::new(TopologyCode::PreconditionFailed, text)
 }

@@ -25,6 +25,7 @@ pub enum RequeueCause {
 }
 
 impl RequeueCause {
+    /// The cause for a settlement that requeues its message.
     pub const fn of(settlement: Settlement) -> Self {
         if let Settlement::Nack { .. } = settlement {
             Self::Returned
@@ -44,13 +45,13 @@ enum Scope {
 
 impl DelayedRetry {
     const TYPE: &str = "delayed-retry-type";
-    pub const MIN: &str = "delayed-retry-min";
+    pub(crate) const MIN: &str = "delayed-retry-min";
     const MAX: &str = "delayed-retry-max";
     /// The policy keys. An argument has `x-` before its key.
-    pub const KEYS: [&str; 3] = [Self::TYPE, Self::MIN, Self::MAX];
+    pub(crate) const KEYS: [&str; 3] = [Self::TYPE, Self::MIN, Self::MAX];
 
     /// Ignores other keys than [`Self::KEYS`]. The error describes the valid values.
-    pub fn set(&mut self, key: &str, value: &Value<'_>) -> Result<(), String> {
+    pub(crate) fn set(&mut self, key: &str, value: &Value<'_>) -> Result<(), String> {
         let scopes = [
             ("all", Scope::All),
             ("failed", Scope::Only(RequeueCause::Failed)),
@@ -67,7 +68,7 @@ impl DelayedRetry {
     }
 
     /// Checks the settings against each other. The error has `prefix` before each key.
-    pub fn check(&self, prefix: &str) -> Result<(), String> {
+    pub(crate) fn check(&self, prefix: &str) -> Result<(), String> {
         let [type_key, min_key, max_key] = Self::KEYS;
         match (self.min_ms, self.max_ms) {
             (None, _) if self.is_enabled() => Err(format!(
@@ -90,6 +91,7 @@ impl DelayedRetry {
         }
     }
 
+    /// Whether any cause has a delay.
     pub const fn is_enabled(&self) -> bool {
         matches!(self.scope, Some(Scope::All | Scope::Only(_)))
     }

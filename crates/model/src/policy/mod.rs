@@ -79,18 +79,21 @@ pub enum AmqpOverflow {
 impl AmqpPolicy {
     /// Whether the queue is memory-only and deleted on restart.
     #[must_use]
+    #[inline]
     pub const fn is_transient(&self) -> bool {
         !self.durable
     }
 
     /// Whether consumers receive a delivery count.
     #[must_use]
+    #[inline]
     pub const fn counts_returns(&self) -> bool {
         matches!(self.kind, QueueKind::Quorum)
     }
 
     /// Whether the queue has a length limit.
     #[must_use]
+    #[inline]
     pub const fn is_limited(&self) -> bool {
         self.max_messages.is_some() || self.max_bytes.is_some()
     }

@@ -163,6 +163,7 @@ impl Topology {
     }
 
     /// The name of a virtual host, if it exists.
+    #[inline]
     pub fn vhost_name(&self, vhost: VhostId) -> Option<&Arc<str>> {
         self.vhosts.get(&vhost)
     }
@@ -230,6 +231,7 @@ impl Topology {
     }
 
     /// Finds an exchange other than the default one by id.
+    #[inline]
     pub fn at(&self, id: ExchangeId) -> Option<&Exchange> {
         self.exchanges.get(&id)
     }
@@ -246,6 +248,7 @@ impl Topology {
     }
 
     /// Finds an exchange other than the default one.
+    #[inline]
     pub fn find(&self, vhost: VhostId, name: &str) -> Option<&Exchange> {
         let id = self.by_name.get(&ScopedNameRef(vhost, name))?;
         self.at(*id)
