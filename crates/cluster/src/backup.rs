@@ -1,4 +1,4 @@
-//! An operator's backup of one member, which first waits until the member is current.
+//! An operator's backup of one member. It starts once the member has caught up.
 
 use tanda_engine::Millis;
 use tanda_node::{BackupRefused, BackupSource, Entries};
@@ -13,7 +13,7 @@ const BACKUP_WAIT_MS: u64 = 5_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Backup {
     None,
-    /// It waits until the node has everything that was confirmed at this time.
+    /// The backup waits until the member has applied everything that was committed at this time.
     Waiting(Millis),
     Begun,
 }

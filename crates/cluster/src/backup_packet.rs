@@ -1,5 +1,5 @@
-//! The packets with which a node reads the backup of a data group from another node. They pass
-//! between the nodes' servers, and no member sees them.
+//! The packets with which a node reads a data group's backup from another node. The runtime handles
+//! them, and does not pass them to a member.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tanda_engine::{GroupId, NodeId};
 
 use crate::{Lane, Packet};
 
-/// The first byte, which is the number of no group.
+/// The first byte of a backup packet. A member's packets start with a lower group number.
 const TAG: u8 = u8::MAX;
 
 /// One step of reading a backup.
@@ -30,7 +30,7 @@ pub struct BackupPacket {
 pub enum BackupStep {
     /// Asks for the part with this number. Part 0 is empty, and is sent once the backup is taken.
     Fetch(GroupId, u64),
-    /// The reader still needs the backup.
+    /// A keepalive: the reader still needs the backup.
     Keep,
     /// The reader no longer needs the backup.
     Close,
@@ -60,7 +60,7 @@ impl BackupPacket {
             | BackupStep::Pending
             | BackupStep::Failed(_) => Lane::Control,
         };
-        // Encoding into a vector fails only for types that this one does not have.
+        // Encoding this type into a vector cannot fail.
         let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
         Packet {
             to,

@@ -1,6 +1,6 @@
-//! The leader's decisions about the members: operators' changes, admissions and votes.
+//! The leader's membership changes: operators' commands, admission of nodes, and choice of voters.
 //!
-//! A change describes a state to reach, so the next leader can continue one that is sent again.
+//! A change describes a target state, so the next leader can continue it when it is resent.
 
 mod steps;
 
@@ -17,7 +17,7 @@ use crate::roster::Roster;
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;
 const PENDING_MAX: usize = 16;
-/// How long the result of an operator's move of a data group is left alone.
+/// How long automatic balancing pauses after an operator has moved a data group.
 const PINNED_MS: u64 = 60_000;
 
 /// The answer to a removal that continues in the background.
@@ -28,7 +28,7 @@ pub(crate) type Answer = (ReplyTo, Result<(), ClusterChangeError>);
 
 #[derive(Default)]
 pub(crate) struct Changes {
-    /// Each with the time at which it is refused.
+    /// The operators' unanswered changes, each with its deadline.
     pending: VecDeque<(ReplyTo, ClusterChange, Millis)>,
     applicants: VecDeque<Applicant>,
     pub(crate) answers: Vec<Answer>,
@@ -67,15 +67,16 @@ impl Changes {
         self.check_at <= now || !self.pending.is_empty() || !self.applicants.is_empty()
     }
 
-    /// Answers the changes that are decided, and returns the next step. No change of the members
-    /// may be in progress.
+    /// Answers the changes that have completed or failed, and returns the next step. Call only
+    /// while no membership change is uncommitted.
     pub(crate) fn next(
         &mut self,
         cluster: Cluster<'_>,
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<Action> {
-        // The decisions below read the nodes' versions and zones from the roster.
+        // Commit new node details first, because the decisions below read versions and zones from
+        // the roster.
         if let Some(roster) = cluster.with_newest_info(config) {
             return Some(Action::Commit(roster));
         }
@@ -108,7 +109,7 @@ impl Changes {
             self.pending.pop_front();
             self.answers.push((reply, result));
         }
-        // An applicant asks again until it is admitted.
+        // Dropping an applicant is safe, because it asks again until it is admitted.
         while let Some(applicant) = self.applicants.pop_front() {
             match cluster.admit(&applicant) {
                 Ok(Some(roster)) => return Some(Action::Commit(roster)),

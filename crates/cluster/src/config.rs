@@ -10,33 +10,35 @@ pub struct MemberConfig {
     pub node: NodeConfig,
     /// What the member announces to the others.
     pub info: NodeInfo,
-    /// Found a cluster, unless the directory or one of `join` belongs to one.
+    /// Whether to found a new cluster. It has no effect if the directory or a node in `join`
+    /// already belongs to one.
     pub init: bool,
-    /// The directory has belonged to a cluster. If it has lost its data, the node waits for that
-    /// cluster, and lets no node found an empty one in its place.
+    /// The directory once belonged to a cluster. If its data is lost, the node waits to rejoin that
+    /// cluster, and prevents other nodes from founding an empty one.
     pub has_belonged: bool,
     /// The addresses of other nodes.
     pub join: Vec<String>,
     /// Random, and different at each start.
     pub seed: u64,
-    /// While this member leads, a learner takes the vote of a node that is silent for this long.
+    /// The leader replaces a voter with a learner after the voter has been silent for this long.
     pub replace_after_ms: u64,
     /// How much of the log is kept for a member that is down. One that is catching up gets four
     /// times as much.
     pub log_retention_bytes: u64,
     /// The rate limit for sending snapshots.
     pub transfer_bytes_per_second: u64,
-    /// The engine gets no requests while more than this waits for a commit, including responses.
+    /// The engine gets no requests while the records and responses that wait for a commit exceed
+    /// this size.
     pub backlog_bytes_max: usize,
     /// The data groups that have a directory on this node.
     pub stored_groups: Vec<GroupId>,
-    /// In a data group, how far the meta group's engine is ahead of this node's clock, once the
-    /// node knows that. The group starts from that time if no member knows its own.
+    /// In a data group, the meta group's engine time minus this node's clock, once it is known. The
+    /// data group starts from it if no member knows the group's own engine time.
     pub meta_offset_ms: Option<i64>,
     /// See [`Member::set_wall_offset`](crate::Member::set_wall_offset).
     pub wall_offset: WallOffset,
-    /// The cluster version that the group starts with, or takes without an operator's command. A
-    /// data group has that of the meta group, and a node that cannot have peers its own.
+    /// The cluster version that the group adopts without an operator's command: the meta group's
+    /// for a data group, and the release's own for a node that cannot have peers.
     pub implied_version: Option<u16>,
 }
 

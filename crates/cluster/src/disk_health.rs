@@ -2,11 +2,14 @@
 
 use tanda_consensus::TICK_MS;
 
-/// A flush that takes this long has stalled. Ticks do not count a pause of the whole process.
+/// A flush that takes this long has stalled. The time is counted in ticks, so that a pause of the
+/// whole process does not look like a stall.
 const STALL_TICKS: u64 = 5_000 / TICK_MS;
-/// Longer than a stall takes to show, so that a disk that stays slow gets no leadership back.
+/// How long the disk counts as impaired after a problem. It exceeds `STALL_TICKS`, so that a disk
+/// that stays slow does not regain the leadership between two stalls.
 const RECOVERY_TICKS: u64 = 6_000 / TICK_MS;
-/// Each stall within this time of the last doubles the recovery, at most `DOUBLINGS_MAX` times.
+/// A stall within this time of the previous one doubles the recovery time, at most `DOUBLINGS_MAX`
+/// times.
 const RELAPSE_TICKS: u64 = 600_000 / TICK_MS;
 const DOUBLINGS_MAX: u32 = 5;
 
@@ -19,7 +22,7 @@ pub(crate) struct DiskHealth {
     /// The time until the last stall is forgotten.
     relapse_ticks: u64,
     doublings: u32,
-    /// The value of [`Self::is_impaired`] that the node has been told.
+    /// The last value that [`Self::take_change`] returned.
     reported: bool,
 }
 
@@ -45,7 +48,7 @@ impl DiskHealth {
         self.flush_ticks >= Some(STALL_TICKS)
     }
 
-    /// Whether the disk is full or stalled, or was a moment ago.
+    /// Whether the disk is full, stalled or within its recovery time.
     pub(crate) const fn is_impaired(&self) -> bool {
         self.impaired_ticks > 0
     }

@@ -7,7 +7,7 @@ use crate::MemberConfig;
 use crate::peers::{Peers, Status};
 use crate::roster::Roster;
 
-/// The newest term whose engine's time the node knows, and how far that time is ahead.
+/// The newest term whose engine time is known, and that time minus this node's clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EngineClock(Option<(u32, i64)>);
 
@@ -24,8 +24,8 @@ impl EngineClock {
             return;
         };
         match self.0 {
-            // A delayed status underestimates the time, so the highest sample is the best. It
-            // decays, because clocks drift.
+            // A delayed status underestimates the time, so keep the highest sample. Lower it by 1
+            // ms per status to allow for clock drift.
             Some((known, offset_ms)) if known == term && status.role == NodeRole::Leader => {
                 self.set(term, sample.max(offset_ms.saturating_sub(1)));
             }
@@ -39,7 +39,7 @@ impl EngineClock {
         self.0.map(|(_, offset_ms)| offset_ms)
     }
 
-    /// The offset for an engine that this node starts; `None` while the start must wait for it.
+    /// The offset for an engine that this node starts; `None` while it is not known yet.
     pub(crate) fn start_offset_ms(
         self,
         config: &MemberConfig,
@@ -59,10 +59,10 @@ impl EngineClock {
     }
 }
 
-/// The offset after all nodes have restarted: the lower median of the voters' estimates, which one
-/// wrong clock cannot advance. `None` without a majority of them.
+/// The offset after all nodes have restarted: the lower median of the voters' estimates, so that
+/// one wrong clock cannot advance the time. `None` until a majority has reported.
 fn agreed_offset_ms(peers: &Peers, roster: &Roster) -> Option<i64> {
-    // A learner that has just joined knows only its wall clock.
+    // Ignore learners: one that has just joined knows only its wall clock.
     let others = roster
         .voters()
         .filter_map(|id| peers.get(id)?.engine_offset_ms);

@@ -14,11 +14,11 @@ use crate::roster::Roster;
 pub struct Survivor {
     /// The node's ID.
     pub id: u64,
-    /// The term and index of its newest entry. Of several nodes, the highest has lost the least.
+    /// The term and index of the node's newest entry. The node with the highest has lost the least.
     pub newest: (u32, u64),
     /// The IDs and addresses of the members that are removed.
     pub removed: Vec<(u64, String)>,
-    /// The data groups. The caller adds the newest entry of each that the node has a replica of.
+    /// The data groups. The caller fills in the newest entry of each local replica.
     pub groups: Vec<(GroupId, Option<(u32, u64)>)>,
     /// The queues that lose all their messages. The caller adds them from [`found_again`].
     pub emptied: Vec<AbsentQueue>,
@@ -70,8 +70,8 @@ pub fn force_recover<D: Disk>(
     })
 }
 
-/// After [`force_recover`] of the meta group, has the node found the `lost` groups again, with
-/// their queues but without messages. Returns those queues.
+/// Marks the `lost` data groups to be created again, with their queues but without messages, and
+/// returns those queues. Call it after [`force_recover`] of the meta group.
 ///
 /// # Errors
 /// The directory cannot be opened or written.
@@ -92,7 +92,8 @@ pub fn found_again<D: Disk>(
         });
     let (mut roster, queues, term, last) =
         state.ok_or_else(|| refused("its log has entries that are not committed"))?;
-    // The records come first: the leader would delete a queue that a founded group lacks.
+    // Log the queues before the plans, or the leader would delete a queue that its recreated group
+    // lacks.
     for (index, (_, record)) in (last + 1..).zip(&queues) {
         let mut log = follower.store_mut().replicated_log();
         log.append((term, index), false, record, last);

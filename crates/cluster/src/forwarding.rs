@@ -37,7 +37,8 @@ impl Forwarding {
         }
     }
 
-    /// Names the leader of every group. `meta` is `None` to leave that of the meta group as it is.
+    /// Tells the multiplexer each group's leader. A `meta` of `None` leaves the meta group's
+    /// unchanged.
     pub(crate) fn set_leaders(
         &mut self,
         now: Millis,
@@ -86,7 +87,7 @@ impl Forwarding {
         }
     }
 
-    /// Passes the engine's committed events on.
+    /// Sends the engine's committed events through the gateway to their nodes.
     pub(crate) fn send_downstream<D: Disk>(
         &mut self,
         now: Millis,
@@ -147,7 +148,8 @@ impl Forwarding {
         }
     }
 
-    /// Takes the events for this node's connections, and passes on the results of calls.
+    /// Moves the events for this node's connections to `events`, and returns the results of calls
+    /// to the calling engines.
     pub(crate) fn drain_events<D: Disk>(
         &mut self,
         now: Millis,

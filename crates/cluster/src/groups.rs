@@ -39,7 +39,7 @@ pub(crate) enum Body {
     DiskImpaired(GroupId, bool),
 }
 
-/// What a node must do about its replica of a data group.
+/// An instruction to the caller to start or discard a replica of a data group.
 #[derive(Clone, Debug)]
 pub enum ReplicaCommand {
     /// Open the group's directory, or create it, and run a member on it.
@@ -73,7 +73,7 @@ impl ReplicaSpec {
     }
 }
 
-/// What the meta group says about a data group.
+/// The settings that the meta group's member sends to a data group's member on the same node.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) cluster_id: u128,
@@ -89,14 +89,14 @@ pub(crate) struct Assignment {
     pub(crate) is_disk_impaired: bool,
 }
 
-/// What a replica tells its node.
+/// The state that a data group's member reports to the meta group's member on the same node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) led: Option<Led>,
-    /// A leader has confirmed lately that the replica has caught up.
+    /// A leader has recently confirmed that the replica has caught up.
     pub(crate) is_current: bool,
     pub(crate) alarms: PeerAlarms,
-    /// Why the member has stopped, and whether its data is of no further use.
+    /// Why the member has stopped, and whether its data may be discarded.
     pub(crate) stopped: Option<(String, bool)>,
 }
 
@@ -112,7 +112,7 @@ impl Report {
     }
 }
 
-/// What the leader of a data group tells all nodes.
+/// The state of a data group, which its leader's node includes in its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Led {
     pub(crate) group: GroupId,

@@ -21,9 +21,9 @@ pub(crate) const HAS_DATA: &str = "the data directory holds a single node's data
 pub(crate) struct Joining {
     has_data: bool,
     ask_at: Millis,
-    /// Listed nodes that have no cluster, and will not found one before this node.
+    /// The nodes in `join` that have no cluster and will let this node found one.
     yielding: BTreeSet<String>,
-    /// A cluster exists; with its leader's address, if that is known.
+    /// `Some` once a cluster is known to exist. The inner value is its leader's address.
     found: Option<Option<String>>,
 }
 
@@ -86,7 +86,8 @@ impl Joining {
                 out.send_to_address(&other.info.address, answer);
             }
             Body::NoCluster(other) if config.join.contains(&other.dialled) => {
-                // Of several nodes that may found the cluster, one with data does.
+                // If several nodes may found the cluster, one with data wins, then the lowest
+                // instance ID.
                 let own = (!self.has_data, config.instance());
                 if !other.may_found || own <= (!other.has_data, other.instance) {
                     self.yielding.insert(other.dialled);
@@ -122,7 +123,7 @@ impl Joining {
         None
     }
 
-    /// What the node waits for.
+    /// Describes for the operator what the node is waiting for.
     pub(crate) fn describe(&self, config: &MemberConfig) -> String {
         let list = |all: Vec<&str>| all.join(", ");
         match &self.found {
@@ -166,8 +167,8 @@ impl Joining {
     }
 }
 
-/// Restarts a single node once before its conversion. That deletes its transient queues and moves
-/// its delivery journal into the log, neither of which a cluster does.
+/// Opens the directory once as a single node before converting it to a cluster member. Only a
+/// single node's recovery deletes transient queues and moves the delivery journal into the log.
 pub(crate) fn recover_single_node<D: Disk>(
     disk: &Arc<D>,
     config: &MemberConfig,

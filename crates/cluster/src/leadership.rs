@@ -1,4 +1,4 @@
-//! What a member has while it leads: the engine, and the gateway through which requests reach it.
+//! The state of a leading member: the engine, and the gateway through which requests reach it.
 
 use std::collections::VecDeque;
 
@@ -32,7 +32,8 @@ const HANDOVER_STEP_MS: u64 = 1_000;
 const STALL_MS: u64 = 3_000;
 /// Allowance for clocks that run at different rates during a lease.
 const DRIFT_MS: u64 = 100;
-/// The bits of a script job's ticket from here on name the term, since each engine counts from 0.
+/// The bits of a script job's ticket from this position up hold the term. Each engine counts from
+/// 0, so the results for an earlier engine could otherwise be mistaken for its own.
 const TICKET_TERM_SHIFT: u32 = 48;
 
 pub(crate) struct Leadership<D: Disk> {
@@ -42,10 +43,11 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) changes: Changes,
     since: Millis,
     backlog_bytes_max: usize,
-    /// The commit index, and since when later entries have waited.
+    /// The commit index, and the time when it last advanced or covered the whole log.
     progress: (u64, Millis),
     handover: Option<Handover>,
-    /// The newest change of the tables that another node may lack: its commit index and time.
+    /// The commit index and time of the last change to users, keys or quotas, until every node has
+    /// applied it or lost its lease.
     table_change: Option<(u64, Millis)>,
     /// Responses that wait for such a change to reach all nodes.
     held: VecDeque<((u64, Millis), ConnId, Event)>,
@@ -90,7 +92,8 @@ struct Handover {
 }
 
 impl<D: Disk> Leadership<D> {
-    /// `graces` are those that the leader of an earlier term has handed over.
+    /// `graces` holds a term and the remaining grace periods that its leader handed over. They
+    /// apply only if that term directly precedes `term`.
     pub(crate) fn new(
         now: Millis,
         mut node: Node<D>,
@@ -120,7 +123,7 @@ impl<D: Disk> Leadership<D> {
         }
     }
 
-    /// Whether the engine may decide anything.
+    /// Whether the engine still runs. It stops during the last step of a handover.
     pub(crate) fn is_running(&self) -> bool {
         self.handover.is_none_or(|it| !it.is_committing)
     }
@@ -178,12 +181,12 @@ impl<D: Disk> Leadership<D> {
         (self.term as u64) << TICKET_TERM_SHIFT
     }
 
-    /// The tables of users, keys or quotas have changed, by the entry `commit` at the latest.
+    /// Records that an entry up to the index `commit` has changed users, keys or quotas.
     pub(crate) const fn on_tables_changed(&mut self, now: Millis, commit: u64) {
         self.table_change = Some((commit, now));
     }
 
-    /// Whether a change of the tables has yet to reach another node.
+    /// Whether a response is waiting for such a change to reach another node.
     pub(crate) fn awaits_peers(&self) -> bool {
         !self.held.is_empty()
     }
@@ -228,8 +231,8 @@ impl<D: Disk> Leadership<D> {
         }
     }
 
-    /// Does the leader's work besides the engine's. Returns the successor once the leadership
-    /// should pass to it.
+    /// Runs the gateway's timers, membership changes and handovers. Returns the successor once the
+    /// leadership should pass to it.
     pub(crate) fn run(
         &mut self,
         now: Millis,
@@ -264,7 +267,7 @@ impl<D: Disk> Leadership<D> {
             group: members.group,
             entries: self.node.store().entries()?,
         };
-        // A stalled disk would not commit the last records of a handover.
+        // Transfer at once: a stalled disk could not commit the last records of a planned handover.
         if let Some(successor) = members
             .is_flush_stalled
             .then(|| cluster.successor())
@@ -275,14 +278,14 @@ impl<D: Disk> Leadership<D> {
         let may_change = cluster.group.can_change_members()
             && cluster.entries.is_roster_recoverable()
             && self.changes.is_due(now);
-        // With a bad disk the node may fail to reopen its log, so the others must not need it.
-        // A node can also win an election before it has applied its own demotion.
+        // A damaged node may fail to reopen its log, so it steps down only if the others have a
+        // majority without it. A learner can lead if it was elected before it applied its demotion.
         let must_leave = members.is_leaving
             || members.is_damaged && cluster.has_intact_majority()
             || cluster.has_healthier_successor()
             || cluster.roster.is_draining(cluster.own_id)
             || cluster.roster.voters().all(|id| id != cluster.own_id);
-        // A pending change may take the successor's vote.
+        // Wait for an uncommitted membership change, which may demote the successor.
         let must_leave = must_leave && cluster.group.can_change_members();
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
@@ -297,7 +300,8 @@ impl<D: Disk> Leadership<D> {
         None
     }
 
-    /// A node without file descriptors keeps leading, because it could not reopen its log.
+    /// Running out of file descriptors does not count: the node must keep leading then, because it
+    /// could not reopen its log as a follower.
     fn is_short_of_space(&self) -> bool {
         let store = self.node.store();
         store.is_disk_short()
@@ -311,7 +315,8 @@ impl<D: Disk> Leadership<D> {
         let hint = |it: &GroupView| GroupHint {
             group: it.id,
             leader: it.leader,
-            // Only a group that is known to be founded is never founded again.
+            // Until the plan records the founding, the group could be founded again and lose its
+            // queues.
             is_open: members
                 .roster
                 .plans()
@@ -353,7 +358,8 @@ impl<D: Disk> Leadership<D> {
                 .0
                 .saturating_add_signed(self.node.store().engine_offset_ms());
             let graces = self.node.engine().remaining_graces(Millis(engine_ms));
-            // Only the lane of the election keeps them ahead of it.
+            // The graces must arrive before the election starts, so they must fit in a control
+            // packet.
             let fits = graces.weight_bytes() <= Lane::Control.packet_bytes_max() / 2;
             if members.roster.version >= 2 && !graces.is_empty() && fits {
                 members
@@ -375,13 +381,14 @@ impl<D: Disk> Leadership<D> {
     }
 }
 
-/// A new group begins with one voter, which alone would confirm the messages of a new queue.
+/// Whether most planned replicas are voters. A new group starts with one voter, and would confirm
+/// messages without replicating them.
 fn has_majority_of_plan(group: &GroupView) -> bool {
     let votes = |it: &&tanda_engine::ReplicaView| it.membership == tanda_engine::Membership::Voter;
     2 * group.replicas.iter().filter(votes).count() > group.planned.len()
 }
 
-/// The change that must answer a request to move a queue, if the engine could not.
+/// The leader change that the engine requests in place of a queue move, with the request's token.
 fn group_move(event: &Event) -> Option<(u32, ClusterChange)> {
     if let Event::Admin { token, reply } = event
         && let AdminReply::Group(reply) = &**reply

@@ -1,10 +1,10 @@
 //! The time during which a node may rely on its own tables of users and keys.
 //!
 //! The node asks the leader for the commit index. Once it has applied that index, it holds a lease
-//! from the time at which it asked. The leader answers a change of those tables only when every
-//! node has applied it or cannot hold an older lease.
+//! that starts at the time of the request. The leader confirms a change to those tables only when
+//! every node has applied it or has no lease from before the change.
 //!
-//! A node that lags, or reopens its log after it has led, would lose its lease and with it its
+//! A node that lags, or that reopens its log after leading, would lose its lease and disconnect its
 //! clients. The leader therefore also sends a digest of its tables, and a node with the same tables
 //! renews its lease at once.
 
@@ -15,12 +15,13 @@ use tanda_engine::{GroupId, Millis};
 
 use crate::published::Published;
 
-/// Longer than an election, so that clients outlast one.
+/// Longer than an election, so that clients stay connected during one.
 pub(crate) const LEASE_MS: u64 = 3_000;
 const RENEW_MS: u64 = 400;
-/// No client depends on the lease of a data group's replica, and each renewal takes seven packets.
+/// Data groups renew less often: no client depends on their leases, and a renewal takes seven
+/// packets.
 const REPLICA_RENEW_MS: u64 = 1_000;
-/// Interval of requests while the newest has no answer.
+/// The interval at which an unanswered request is repeated.
 const RETRY_MS: u64 = 100;
 const ANSWERS_MAX: usize = 8;
 
@@ -34,7 +35,7 @@ pub(crate) struct Lease {
     answers: VecDeque<(u64, Millis)>,
     /// The node has applied everything that was committed at this time.
     current_as_of: Option<Millis>,
-    /// The leader's digest after a request.
+    /// The last digest from the leader, with the request that it answers.
     offered: Option<(ReadId, u64)>,
     /// The digest that the leader's tables had at this time.
     digest_as_of: Option<(u64, Millis)>,
@@ -57,7 +58,7 @@ impl Lease {
         }
     }
 
-    /// Has the next request leave at this time, or in the first pass after it.
+    /// Schedules the next request.
     pub(crate) const fn ask_at(&mut self, at: Millis) {
         self.ask_at = at;
     }
@@ -70,7 +71,8 @@ impl Lease {
         })
     }
 
-    /// The digest counts once the request is answered, which proves that its sender still led.
+    /// Stores the leader's digest. It is used only once Raft answers the request, which proves that
+    /// the sender was still the leader.
     pub(crate) const fn on_digest(&mut self, id: ReadId, digest: u64) {
         self.offered = Some((id, digest));
     }
@@ -83,7 +85,7 @@ impl Lease {
         if self.ask_at == asked_at.after_ms(RETRY_MS) {
             self.ask_at = asked_at.after_ms(self.renew_ms);
         }
-        // It only renews a lease: a node that starts should not serve before it has caught up.
+        // A digest only extends a valid lease, so that a starting node catches up before it serves.
         if let Some((_, digest)) = self.offered.take_if(|it| it.0 == id)
             && self.is_valid(now, own)
             && digest == own.digest()

@@ -3,6 +3,10 @@
 //! A [`Member`] joins or founds a cluster, replicates the log, starts the engine while it leads,
 //! and sends its own connections' requests to the leader. It uses no threads, clocks or sockets.
 //!
+//! A *node* is one process. It runs a *member* for the meta group, and one for each data group of
+//! which it has a replica. Members of different nodes exchange *packets*, and members of one node
+//! exchange *handoffs*. To *found* a cluster or a group is to create it with one member.
+//!
 //! ```text
 //!  connection ─► Router ─► Gateway ─► Node (leader) ─► entries ─► Replication ─► Follower
 //!  connection ◄─ Router ◄─ Gateway ◄─ events, once a majority has synced the entries

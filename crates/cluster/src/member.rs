@@ -1,4 +1,4 @@
-//! A member of a cluster, as its driver sees it.
+//! The public interface of a member.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::{MemberConfig, Packet, PeerAlarms};
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
     delete its data directory, so that it copies the state again";
 
-/// One node of a cluster.
+/// One node's replica of one Raft group.
 ///
 /// The caller loops: pass in packets, requests and the outcomes of jobs; pass what
 /// [`Self::next_request`] returns to [`Self::handle`]; call [`Self::run`]; start the jobs; then
@@ -49,7 +49,8 @@ pub struct Member<D: Disk> {
 }
 
 impl<D: Disk> Member<D> {
-    /// Recovers the data directory. One that belongs to no cluster then founds or joins one.
+    /// Recovers the data directory. If it belongs to no cluster, the member then founds or joins
+    /// one.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -105,7 +106,7 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// How far the group's engine is ahead of the caller's clock, once the member knows that.
+    /// The group's engine time minus the caller's clock, once the member knows it.
     #[must_use]
     pub fn engine_offset_ms(&self) -> Option<i64> {
         self.stage.membership()?.engine_clock.offset_ms()
@@ -118,7 +119,7 @@ impl<D: Disk> Member<D> {
         self.forwarding.has_requests = true;
     }
 
-    /// Takes a message from another member of this node.
+    /// Handles a message from another member of this node.
     pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
         self.now = self.now.max(now);
         if let groups::Body::Report(group, report) = handoff.body {
@@ -146,8 +147,8 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. One that is
-    /// damaged is copied again from the group's other nodes; otherwise this member stops.
+    /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. A damaged
+    /// replica is copied again from the group's other nodes; any other failure stops this member.
     pub fn on_replica_failed(&mut self, group: GroupId, problem: String, is_damage: bool) {
         self.out.note(format!(
             "the replica of group {group} cannot start: {problem}"
@@ -155,8 +156,8 @@ impl<D: Disk> Member<D> {
         self.on_report(group, Report::failed(problem, is_damage));
     }
 
-    /// Takes what the node must do about its replicas of data groups, in order. The caller does
-    /// that before it passes on the next handoffs.
+    /// Takes the commands to start and discard replicas. The caller must execute them in order
+    /// before it delivers the next handoffs.
     pub fn take_replica_commands(&mut self) -> Vec<ReplicaCommand> {
         core::mem::take(&mut self.published.hosting.commands)
     }
@@ -175,7 +176,7 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Takes a request from one of this node's connections, for the leader.
+    /// Accepts a request from one of this node's connections, and forwards it to the leader.
     pub fn on_request(&mut self, now: Millis, request: Request) {
         self.now = self.now.max(now);
         self.forwarding.multiplexer.on_request(self.now, request);
@@ -230,7 +231,7 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Changes when an engine ends. The caller then drops the requests that it has deferred.
+    /// A number that changes when an engine stops. The caller must then drop its deferred requests.
     #[must_use]
     pub fn engine_epoch(&self) -> u64 {
         self.stage
@@ -250,7 +251,8 @@ impl<D: Disk> Member<D> {
         has_work
     }
 
-    /// Updates what connections read, and the router. The view's details change only if `in_full`.
+    /// Updates the published state and the multiplexer's leaders. Unless `in_full`, the view is
+    /// rebuilt only after a change of the leader or of this node's state.
     fn publish(&mut self, mut in_full: bool) {
         let (now, role) = (self.now, &mut self.role);
         self.published.follow_damage(role);
@@ -268,7 +270,7 @@ impl<D: Disk> Member<D> {
         let leader = self
             .published
             .follow_view(now, it, role, &self.config, in_full);
-        // The last packets of a handover come first.
+        // Switch to the new leader only after the old gateway has sent its last packets.
         self.forwarding.set_leaders(
             now,
             it.ended_gateway.is_none().then_some(leader),
@@ -390,7 +392,7 @@ impl<D: Disk> Member<D> {
         {
             return Err(BackupRefused::Busy);
         }
-        // A request for the commit index in this millisecond may be older than the call.
+        // Start at the next millisecond: a lease request from this one may predate the backup.
         let since = self.now.after_ms(1);
         self.backup = Backup::Waiting(since);
         if let Some(it) = self.stage.membership_mut() {
@@ -414,7 +416,8 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// The committed API keys; see [`Node::keys`]. They are current while the view says so.
+    /// The committed API keys; see [`Node::keys`]. They may be stale unless the view's `own_state`
+    /// is `Current`.
     #[must_use]
     pub const fn keys(&self) -> &Arc<ApiKeyTable> {
         &self.published.keys
@@ -438,7 +441,7 @@ impl<D: Disk> Member<D> {
         self.published.vhost_count
     }
 
-    /// What this node knows about the cluster. A change is a new `Arc`.
+    /// This node's view of the cluster. Each change creates a new `Arc`.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {
         &self.published.view

@@ -26,18 +26,19 @@ use crate::roster::Roster;
 use crate::transfer::{CatchUp, Sender};
 use crate::{MemberConfig, view};
 
-/// A follower takes no entries while more than this waits for its disk.
+/// A follower drops new entries while its unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
 /// A node that should not lead starts an election only if no other has won one within this time.
 const DRAINED_WAIT_MS: u64 = 1_500;
-/// The longest that a follower waits for a leader to start its engine.
+/// The longest that a follower postpones elections while a leader starts its engine.
 const BUSY_MS_MAX: u32 = 120_000;
 
-/// The reason for which a removed member stops.
+/// The error with which a removed member stops.
 pub const REMOVED: &str =
     "this node was removed from its cluster; to add it again, delete its data directory first";
 
-/// An error is the reason for which the member stops.
+/// The state of a member that has joined its group. If a method returns an error, the member must
+/// stop.
 pub(crate) struct Membership<D: Disk> {
     pub(crate) id: NodeId,
     pub(crate) roster: Roster,
@@ -56,12 +57,13 @@ pub(crate) struct Membership<D: Disk> {
     led_at: Millis,
     pub(crate) disk: DiskHealth,
     pub(crate) reachability: Reachability,
-    /// What the leader of this term has left to this node.
+    /// A term, and the remaining grace periods that its leader handed over to this node.
     pub(crate) graces: Option<(u32, RemainingGraces)>,
     pub(crate) is_leaving: bool,
     /// The members or the leaders of data groups have changed.
     pub(crate) is_view_outdated: bool,
-    /// The number of engines that have ended, and the last one's gateway while it has packets.
+    /// The number of engines that have stopped. `ended_gateway` keeps the last one's gateway until
+    /// its packets are sent.
     pub(crate) engine_epoch: u64,
     pub(crate) ended_gateway: Option<Gateway>,
     /// The job that reopens the log, until the caller takes it.
@@ -116,7 +118,7 @@ impl<D: Disk> Membership<D> {
         let seed = cx.config.seed ^ cx.now.0;
         let (term, leader) = (self.group().term(), self.group().leader());
         self.replication = Replication::new(self.id, seed, &self.roster, entries)?;
-        // Without a leader, the router would end its session.
+        // Keep the known leader, or the router would end its session.
         if let Some(leader) = leader.filter(|it| *it != self.id.0 && term == self.group().term()) {
             self.replication.group.follow(leader);
         }
@@ -168,7 +170,8 @@ impl<D: Disk> Membership<D> {
         }
         let is_deposed = cx.role.is_deposed();
         let Some(mut io) = cx.io(&self.peers) else {
-            // These keep the leader and the lease while the log is being reopened.
+            // Handle heartbeats and lease answers even while the log is being reopened, so that the
+            // node keeps its leader and its lease.
             if message.term == self.group().term()
                 && matches!(
                     message.body,
@@ -179,7 +182,8 @@ impl<D: Disk> Membership<D> {
             }
             return;
         };
-        // The leader sends entries again. A deposed node must first reopen its log.
+        // Dropping an append is safe, because the leader resends it. A deposed node must reopen its
+        // log before it accepts entries.
         let takes_entries = io.store.entries().is_some_and(Entries::is_complete)
             && io.store.undurable_bytes() <= UNDURABLE_BYTES_MAX
             && !is_deposed;
@@ -219,7 +223,8 @@ impl<D: Disk> Membership<D> {
         may_send: bool,
     ) -> Result<(), String> {
         let is_deposed = cx.role.is_deposed();
-        // A new leader may need the receiver for its first commit, so it sends without an engine.
+        // A new leader sends snapshots before its engine starts, because its first commit may need
+        // the receiver.
         if let (Some(mut io), Transfer::Fetch { id, number }) = (cx.io(&self.peers), &transfer) {
             let may_begin = may_send && !is_deposed && self.replication.group.can_propose();
             self.sender
@@ -241,7 +246,8 @@ impl<D: Disk> Membership<D> {
         Ok(())
     }
 
-    /// Passes the group's progress to the node. Call it after each change of either.
+    /// Exchanges new entries, the commit index and membership between Raft and the node. Call it
+    /// after either has changed.
     pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
         self.with_group(cx, |_| ());
         let group = &self.replication.group;
@@ -351,7 +357,8 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    /// Does a follower's work. Returns whether there is more.
+    /// Fetches a snapshot if one is needed, and starts the engine after an election. Returns
+    /// whether there is more work.
     fn follow(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, String> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
@@ -360,7 +367,8 @@ impl<D: Disk> Membership<D> {
         if let Some((to, fetch)) = self.catch_up.take_fetch(cx.now, group, follower) {
             self.peers.send(cx.out, to, Body::Transfer(fetch), &[]);
         }
-        // A leader's first entry is the last, so that it has applied all of its predecessors'.
+        // An elected member starts its engine only after it has applied its whole log, including
+        // all entries of earlier leaders.
         let applied = cx.role.entries().map_or(0, Entries::applied);
         if !group.can_propose() || applied < group.last().index {
             return Ok(false);
@@ -369,7 +377,7 @@ impl<D: Disk> Membership<D> {
         let Some(offset_ms) = clock.start_offset_ms(cx.config, &self.peers, &self.roster) else {
             return Ok(false);
         };
-        // The status must leave before the start, which blocks this thread.
+        // Starting the engine blocks this thread, so first send the status that announces it.
         if !self
             .reporter
             .announce_start(group.term(), &follower.stats())
@@ -394,7 +402,7 @@ impl<D: Disk> Membership<D> {
         Ok(())
     }
 
-    /// Does a leader's work besides the engine's.
+    /// Runs the leader's cluster duties, and steps down if it should.
     fn lead(&mut self, cx: &mut Cx<'_, D>) {
         let Some(it) = cx.role.leadership_mut() else {
             return;
@@ -416,8 +424,9 @@ impl<D: Disk> Membership<D> {
             self.with_group(cx, |group| group.transfer(to.0));
             self.depose(cx);
         } else if it.is_stalled(cx.now) && self.sender.is_awaited(cx.now) {
-            // An engine's snapshot waits for a commit, which may need the receiver. A replica has
-            // only committed state, and this node can send that once it is elected again.
+            // Avoid a deadlock: the engine's snapshot waits for a commit, which may need the
+            // receiver. After stepping down, the node has only committed state, and can send it
+            // once it is elected again.
             self.depose(cx);
         }
     }

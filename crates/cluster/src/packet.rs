@@ -13,8 +13,9 @@ use crate::peers::Status;
 use crate::roster::Roster;
 use tanda_engine::GroupId;
 
-/// The version of the links, which reject a node with another one. Adjacent releases must share it,
-/// so a new kind of packet waits for a new [`CLUSTER_VERSION`](crate::CLUSTER_VERSION) instead.
+/// The version of the link protocol. Links reject a peer with another version, so adjacent releases
+/// must share it. A new kind of packet requires a new [`CLUSTER_VERSION`](crate::CLUSTER_VERSION)
+/// instead.
 pub const PROTOCOL_VERSION: u16 = 1;
 
 /// A class of packets with its own connection, so that one class never waits for another.
@@ -54,14 +55,14 @@ impl Lane {
 pub struct Packet {
     /// The recipient's address.
     pub to: Arc<str>,
-    /// The connection to use.
+    /// Selects the connection.
     pub lane: Lane,
     /// What to pass to the recipient's [`Member::on_packet`](crate::Member::on_packet).
     pub bytes: Bytes,
 }
 
 impl Packet {
-    /// The group whose member must get the bytes of a packet.
+    /// The group of the member that an incoming packet is for.
     pub fn group_of(bytes: &[u8]) -> GroupId {
         GroupId(bytes.first().copied().unwrap_or(0))
     }
@@ -71,7 +72,7 @@ impl Packet {
 pub(crate) struct Envelope {
     /// The group of the recipient. It is the first byte.
     pub(crate) group: GroupId,
-    /// These are 0 where the sender does not know them.
+    /// This field, `from` and `to` are 0 if the sender does not know them.
     pub(crate) cluster_id: u128,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
@@ -83,16 +84,17 @@ pub(crate) enum Body {
     /// The entries of an append follow the envelope.
     Raft(Message),
     Status(Box<Status>),
-    /// The envelope has the IDs of the meta group.
+    /// For a gateway. The envelope has the meta group's cluster and node IDs, even for a data
+    /// group.
     Upstream(Upstream),
     /// From the gateway of this group, for the member of the meta group.
     Downstream(GroupId, Downstream),
     Transfer(Transfer),
     /// A node without a cluster asks to join.
     Join(Box<Applicant>),
-    /// The answer of a node that has no cluster either.
+    /// The answer to `Join` from a node that has no cluster either.
     NoCluster(Box<Applicant>),
-    /// The answer of a member while the applicant is none, with the leader's address.
+    /// The answer to `Join` until the applicant is admitted, with the leader's address.
     NotYet(Option<String>),
     Welcome(Roster),
     /// The recipient is no longer a member.
@@ -103,9 +105,10 @@ pub(crate) enum Body {
     Digest(ReadId, u64),
     /// The cluster runs this version, which the applicant does not support.
     OtherVersion(u16),
-    /// The nodes from which the sender gets these packets directly. Needs cluster version 2.
+    /// The nodes whose `Heard` packets reach the sender directly. Needs cluster version 2.
     Heard(Vec<NodeId>),
-    /// For the successor of this term's leader, before a handover. Needs cluster version 2.
+    /// The term and remaining grace periods that a leader sends to its successor before a handover.
+    /// Needs cluster version 2.
     Graces(u32, RemainingGraces),
 }
 
@@ -116,7 +119,7 @@ pub(crate) struct Applicant {
     pub(crate) info: NodeInfo,
     pub(crate) may_found: bool,
     pub(crate) has_data: bool,
-    /// The address that the asking node dialled, as its configuration has it.
+    /// The address to which `Join` was sent, as it is written in that sender's settings.
     pub(crate) dialled: String,
 }
 
@@ -163,7 +166,7 @@ pub(crate) fn split(mut bytes: Bytes, lens: impl Iterator<Item = u32>) -> Option
     records.collect::<Option<_>>().filter(|_| bytes.is_empty())
 }
 
-/// What the member has to say to other nodes and to its operator.
+/// A member's outgoing packets, handoffs and notices for the operator.
 #[derive(Default)]
 pub(crate) struct Outbox {
     pub(crate) group: GroupId,

@@ -25,7 +25,7 @@ pub struct PeerAlarms {
 }
 
 impl PeerAlarms {
-    /// The alarms that either has.
+    /// The union of two sets of alarms.
     #[must_use]
     pub const fn or(self, other: Self) -> Self {
         Self {
@@ -35,7 +35,7 @@ impl PeerAlarms {
     }
 }
 
-/// What a member says about itself.
+/// The state that a member regularly sends to its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Status {
     /// Identifies the process; `sequence` counts its statuses.
@@ -49,7 +49,8 @@ pub(crate) struct Status {
     pub(crate) applied: u64,
     /// The wall clock.
     pub(crate) clock: Millis,
-    /// The newest term whose engine's time the node knows, or 0 for its estimate, and that time.
+    /// The newest term whose engine time the node knows, and that time. Term 0 marks the node's own
+    /// estimate.
     pub(crate) engine_clock: Option<(u32, Millis)>,
     /// The leader is starting its engine, and may be silent for this long.
     pub(crate) busy_ms: u32,
@@ -103,7 +104,7 @@ impl Peers {
         }
         for (id, node) in roster.nodes.iter().filter(|(id, _)| **id != own_id) {
             let peer = self.all.entry(*id).or_insert_with(Peer::new);
-            // A node's own word is newer than the log's.
+            // The address in a node's status is newer than the one in the log.
             if peer.status.is_none() {
                 peer.address = node.info.address.as_str().into();
             }
@@ -149,7 +150,7 @@ impl Peers {
         self.all.get(&id)?.status.as_ref()
     }
 
-    /// Names a node for the operator. Its ID would not do, because each group has its own IDs.
+    /// Names a node for the operator by its address, because its ID differs between groups.
     pub(crate) fn describe(&self, id: NodeId) -> String {
         let peer = self.all.get(&id);
         peer.map_or_else(
@@ -184,7 +185,8 @@ impl Peers {
         self.all.values().any(|peer| peer.heard_at.is_some())
     }
 
-    /// Those of `addresses` that no reachable node has, unless all nodes are known to be reachable.
+    /// The `addresses` that belong to no reachable peer. Empty if there are peers and all are
+    /// reachable.
     pub(crate) fn unexplained<'a>(&self, now: Millis, addresses: &'a [String]) -> Vec<&'a String> {
         if !self.all.is_empty() && self.ids().all(|id| self.is_reachable(now, id)) {
             return Vec::new();

@@ -1,7 +1,7 @@
 //! Chooses the members that vote.
 //!
-//! Raft changes one member at a time, so a vote moves in two steps: a learner is promoted, and the
-//! voter that is then the least useful is demoted.
+//! Raft changes one member at a time, so replacing a voter takes two steps: a learner is promoted,
+//! and then the least useful voter is demoted.
 
 use tanda_engine::NodeId;
 
@@ -15,7 +15,7 @@ pub(crate) struct Seat<'a> {
     pub(crate) health: Health,
 }
 
-/// In the order in which voters are demoted.
+/// A member's health. The voter with the lowest is demoted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Health {
     /// Silent for longer than `cluster.replace_after`.
@@ -34,9 +34,9 @@ pub(crate) enum Move {
 pub(crate) struct Placement<'a> {
     pub(crate) seats: Vec<Seat<'a>>,
     pub(crate) leader: NodeId,
-    /// The number of voters to reach.
+    /// The target number of voters.
     pub(crate) replication: usize,
-    /// Whether votes may move while their number is right.
+    /// Whether voters may be replaced while their number matches the target.
     pub(crate) is_rebalancing: bool,
 }
 
@@ -54,10 +54,11 @@ impl Placement<'_> {
         is_due.then_some(Move::Promote(best.id))
     }
 
-    /// Whether a learner should take the vote of another node.
+    /// Whether a learner should replace a voter.
     fn gains_from(&self, learner: &Seat<'_>) -> bool {
         let is_crowded = |it: &Seat<'_>| self.votes_in(it.zone) > self.votes_in(learner.zone) + 1;
-        // A voter that is only restarting would be the one to lose its vote.
+        // Balance zones only while all voters are up, or a voter that is merely restarting would be
+        // demoted.
         self.voters().any(|it| it.health == Health::Lost)
             || self.voters().all(|it| it.health == Health::Up) && self.voters().any(is_crowded)
     }
@@ -76,7 +77,7 @@ impl Placement<'_> {
         (2 * up > others().count()).then_some(worst.id)
     }
 
-    /// The votes of a zone, without those that are about to move.
+    /// The number of voters in a zone, excluding lost ones.
     fn votes_in(&self, zone: &str) -> usize {
         let kept = self.voters().filter(|it| it.health != Health::Lost);
         kept.filter(|it| it.zone == zone).count()

@@ -7,7 +7,7 @@ use tanda_wal::Disk;
 use crate::role::Role;
 use crate::stage::Stage;
 
-/// A look at a [`Member`](crate::Member)'s internals.
+/// Read access to a [`Member`](crate::Member)'s internals.
 pub struct Probe<'a, D: Disk> {
     pub(crate) role: &'a mut Role<D>,
     pub(crate) stage: &'a Stage<D>,

@@ -1,7 +1,8 @@
 //! Which members of a group have caught up, and how far the others lag.
 //!
-//! A status alone does not say that: a restarted member reports itself as a follower before it
-//! knows what it has missed, and reports a snapshot as applied from its first part on.
+//! A single status is not enough to tell. A restarted member reports itself as a follower before it
+//! knows what it has missed, and a member reports a snapshot as applied as soon as the transfer
+//! begins.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::peers::{Peers, Status};
 
 /// A member has fallen behind if it lacks an entry that was committed this long ago.
 const BEHIND_MS: u64 = 5_000;
-/// How long the leaders of data groups may still report the replicas of a process that has ended.
+/// How long after a node's crash the leaders of data groups may still report its replicas as up.
 const OUTDATED_MS: u64 = 2_400;
 
 #[derive(Debug, Default)]
@@ -24,15 +25,16 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 struct MemberProgress {
     incarnation: u64,
-    /// The applied index, without a snapshot in transfer.
+    /// The applied index, ignoring a snapshot that is still being transferred.
     applied: u64,
     is_incomplete: bool,
-    /// The commit index that the member should reach next, and since when.
+    /// The commit index that the member should reach next, and when that target was set.
     target: Option<(u64, Millis)>,
     is_caught_up: bool,
-    /// When the process was last heard, unless it has announced its end.
+    /// When the member's process last sent a packet; `None` if it has announced that it is
+    /// stopping.
     heard_at: Option<Millis>,
-    /// The same for the previous process.
+    /// The last `heard_at` of the member's previous process.
     crashed_at: Option<Millis>,
 }
 
@@ -58,7 +60,8 @@ impl Progress {
         self.members.get(&id).is_some_and(|it| it.is_caught_up)
     }
 
-    /// Never 0 while the member has no complete state.
+    /// The number of committed entries that a member has not applied; at least 1 while its state is
+    /// incomplete.
     pub(crate) fn lag_entries(&self, id: NodeId) -> u64 {
         self.members.get(&id).map_or(0, |it| {
             self.commit
@@ -86,7 +89,8 @@ impl MemberProgress {
         }
     }
 
-    /// Under load, a status is always behind the commit index, so it is compared with an older one.
+    /// Updates `is_caught_up`. Under load a status always trails the current commit index, so it is
+    /// compared with an earlier one.
     fn pursue(&mut self, now: Millis, commit: u64) {
         let (index, since) = *self.target.get_or_insert((commit, now));
         let is_in_time = now < since.after_ms(BEHIND_MS);

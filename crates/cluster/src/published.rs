@@ -1,5 +1,5 @@
-//! The committed state that a member's connections read without asking the leader. It outlasts
-//! changes of role, during which the node has no state.
+//! The committed state that a member's connections read without asking the leader. It stays
+//! available during a change of role, when the member has neither an engine nor a replica.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -35,9 +35,9 @@ pub(crate) struct Published {
     pub(crate) hosting: Hosting,
     pub(crate) progress: Progress,
     readiness: Readiness,
-    /// The virtual hosts that were seen, in order.
+    /// The committed virtual hosts, sorted.
     vhosts: Vec<VhostId>,
-    /// Those of a later entry, which may not be committed yet.
+    /// The virtual hosts as of a later entry, which may not be committed yet, with its index.
     newer_vhosts: Option<(Vec<VhostId>, u64)>,
     pub(crate) deleted_vhosts: Vec<VhostId>,
 }
@@ -53,8 +53,8 @@ impl Published {
         }
     }
 
-    /// Takes the role's tables. Returns `true` if the node had other ones while it had no lease, so
-    /// that its connections may have sent requests with revoked permissions.
+    /// Copies the role's users, keys and quotas. Returns `true` if they changed while the node had
+    /// no lease, in which case waiting requests may rely on revoked permissions.
     pub(crate) fn follow_tables<D: Disk>(
         &mut self,
         now: Millis,
@@ -70,7 +70,7 @@ impl Published {
         unconfirmed.is_some_and(|digest| digest != self.digest())
     }
 
-    /// Returns the leader to which the node may forward requests.
+    /// Updates the lease and the view. Returns the leader to which the node may forward requests.
     pub(crate) fn follow_view<D: Disk>(
         &mut self,
         now: Millis,
@@ -105,7 +105,7 @@ impl Published {
     }
 
     fn follow_lease<D: Disk>(&mut self, now: Millis, it: &Membership<D>, is_current: bool) {
-        // No other node can change anything while this one is the only member.
+        // The only member of a cluster cannot miss a change, so its lease never ends.
         let is_alone = it.roster.nodes.len() == 1;
         let end = if is_alone {
             Millis::NEVER
@@ -120,7 +120,7 @@ impl Published {
         self.lease.end = end;
     }
 
-    /// The node is not a member, or no longer.
+    /// Publishes the view of a node that has not joined a cluster, or has stopped.
     pub(crate) fn set_outside(&mut self, own_state: OwnState) {
         self.set_view(ClusterView {
             own_state,
@@ -149,7 +149,7 @@ impl Published {
         has_changed
     }
 
-    /// Equal for equal tables, at least between nodes of one build.
+    /// A hash of the users, keys and quotas. It may differ between builds for equal tables.
     pub(crate) fn digest(&self) -> u64 {
         *self.digest.get_or_init(|| {
             let keys: Vec<_> = self.keys.iter().collect();
@@ -163,10 +163,11 @@ impl Published {
         }
     }
 
-    /// Notes the virtual hosts as of an entry, and those that are gone as of `applied`.
+    /// Detects deleted virtual hosts. `present` lists those that exist as of an entry, and takes
+    /// effect once `applied` reaches that entry.
     fn follow_vhosts(&mut self, present: Option<(Vec<VhostId>, u64)>, applied: u64) {
         let Some(present) = present else {
-            // The engine that had them is gone.
+            // The engine has stopped, so its uncommitted changes may be lost.
             self.newer_vhosts = None;
             return;
         };

@@ -15,8 +15,8 @@ pub(crate) struct Readiness {
 }
 
 impl Readiness {
-    /// Returns [`ClusterView::has_caught_up`]. It never returns to `false`, because one broken
-    /// group would then take every node out of a load balancer.
+    /// Computes [`ClusterView::has_caught_up`]. Once true it stays true, because one broken group
+    /// would otherwise take every node out of a load balancer.
     pub(crate) fn follow(&mut self, now: Millis, view: &ClusterView) -> bool {
         let own = view.own_id.and_then(|id| view.node(id));
         let is_waiting = !self.has_caught_up && view.own_state == OwnState::Current;
@@ -28,7 +28,8 @@ impl Readiness {
             .iter()
             .map(|it| it.info.replication as usize)
             .max();
-        // A node with a disk alarm gets no vote and no new replica, nor does one that is retiring.
+        // A node that is short of disk space or draining may never get a vote or a new replica, so
+        // it does not wait for them.
         let may_vote = !own.is_disk_short && !own.is_draining;
         let wanted = replication.filter(|_| may_vote).unwrap_or(0);
         self.has_caught_up = own.membership == Membership::Voter || view.voters().count() >= wanted;
@@ -38,7 +39,8 @@ impl Readiness {
                 *led_at = now;
             }
             let planned = group.planned.iter().filter(|id| view.node(**id).is_some());
-            // A node with a new disk serves before the plans name it.
+            // A node with a new disk is in no plan yet, so it also waits for groups that lack a
+            // replica.
             let is_needed = group.planned.contains(&own.id) || planned.count() < wanted;
             self.has_caught_up &=
                 !is_needed || is_up(group, own) || led_at.after_ms(LEADER_WAIT_MS) <= now;

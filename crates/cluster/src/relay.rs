@@ -1,7 +1,7 @@
 //! Sends packets through a third node while the link between two nodes is down.
 //!
-//! Each node tells every other directly which nodes it hears. [`Reachability`] chooses the relays
-//! from that, and the node's driver passes all packets through [`Routes`].
+//! Each node regularly tells every other node whose reports reach it directly. [`Reachability`]
+//! chooses relays from these reports, and the caller passes all packets through [`Routes`].
 
 use std::collections::BTreeMap;
 
@@ -14,20 +14,20 @@ use crate::peers::Peers;
 use crate::roster::NODES_MAX;
 use crate::{Lane, Packet};
 
-/// The first byte of a packet for a relay, which is the number of no group.
+/// The first byte of a relayed packet. A member's packets start with a lower group number.
 const TAG: u8 = 253;
 const REPORT_MS: u64 = 2 * TICK_MS;
 /// A link without a report for this long is down.
 const SILENT_MS: u64 = 800;
-/// How long a route stays once it has failed, and while it works but is no longer needed. A change
-/// may fail the requests in flight, but must come before the node's lease ends.
+/// The delay before a failed route is replaced; `WORKING_TICKS` is that for a working one. A switch
+/// may fail the requests in flight, but must happen before the node's lease ends.
 const FAILED_TICKS: u64 = 600 / TICK_MS;
 const WORKING_TICKS: u64 = 3_000 / TICK_MS;
 
-/// The state of this node's direct links. Only the meta group's member has any.
+/// The state of this node's direct links. Only the meta group's member tracks it.
 #[derive(Debug, Default)]
 pub(crate) struct Reachability {
-    /// The nodes that each node hears, and when it said so.
+    /// Each peer's last report of the nodes that reach it directly, and when that arrived.
     reports: BTreeMap<NodeId, (Vec<NodeId>, Millis)>,
     routes: BTreeMap<NodeId, Route>,
     report_at: Millis,
@@ -72,7 +72,7 @@ impl Reachability {
                 .get(&id)
                 .is_some_and(|it| it.0.contains(&other))
         };
-        // A node that this one does not hear is assumed to hear the nodes that hear it.
+        // Without a report from `to`, assume that its links work in both directions.
         let reaches = |id| hears(to, id) || !self.reports.contains_key(&to) && hears(id, to);
         let route = self.routes.entry(to).or_default();
         let mut relays = route.relay.into_iter().chain(self.reports.keys().copied());
@@ -122,7 +122,7 @@ impl Routes<'_> {
             .iter()
             .find(|it| self.address(it.0) == Some(&packet.to))?;
         let (lane, is_meta) = (packet.lane, Packet::group_of(&packet.bytes).is_meta());
-        // These packets test the direct link.
+        // `Heard` packets test the direct link, so they are never relayed.
         if lane == Lane::Control
             && is_meta
             && matches!(Envelope::decode(&packet.bytes)?.0.body, Body::Heard(_))
@@ -138,7 +138,7 @@ impl Routes<'_> {
         })
     }
 
-    /// The packet to send directly to another member, if the incoming bytes ask for that.
+    /// Unwraps an incoming packet that this node must relay; `None` for any other packet.
     #[must_use]
     pub fn relay(self, bytes: &Bytes) -> Option<Packet> {
         let (lane, rest) = bytes.strip_prefix(&[TAG])?.split_first()?;

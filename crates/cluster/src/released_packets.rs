@@ -22,7 +22,8 @@ fn packets_of_0_1_1_keep_their_kind_and_their_bytes() {
     }
 }
 
-/// Keeps the smallest packet for each sequence of two variants, and of a field and what follows it.
+/// Reduces a recording to the smallest packets that cover every pair of adjacent variant or field
+/// names.
 #[test]
 #[ignore = "writes a fixture; see tests/fixtures/README.md"]
 #[expect(clippy::disallowed_methods, reason = "the recording is a file")]

@@ -15,7 +15,7 @@ use crate::packet::{Body, Outbox, split};
 use crate::peers::Peers;
 use crate::roster::Roster;
 
-/// What the group's writes and messages need.
+/// The log and the network, borrowed for the Raft group's writes and messages.
 pub(crate) struct Io<'a, D: Disk> {
     pub(crate) now: Millis,
     pub(crate) store: &'a mut Store<D>,
@@ -58,7 +58,7 @@ impl Replication {
         })
     }
 
-    /// Changes the group, and carries out what it asks for.
+    /// Runs `change` on the Raft group, then performs the resulting writes and sends the messages.
     pub(crate) fn with<D: Disk, R>(
         &mut self,
         io: &mut Io<'_, D>,
@@ -111,7 +111,7 @@ impl Replication {
         step
     }
 
-    /// Hands the leader's new entries to the group, which must have them before anything else.
+    /// Proposes the engine's new entries to Raft. This must precede any other change to the group.
     pub(crate) fn propose<D: Disk>(&mut self, io: &mut Io<'_, D>) {
         self.settle(io, 0, &[]);
         while let Some(entries) = io.store.replicated_log().entries() {
@@ -124,8 +124,8 @@ impl Replication {
         }
     }
 
-    /// Appends the group's writes, whose entries from `first` on have the bytes `records`, and
-    /// sends its messages.
+    /// Appends the group's pending writes to the log, and sends its messages. `records` holds the
+    /// contents of received entries, starting at the index `first`.
     fn settle<D: Disk>(&mut self, io: &mut Io<'_, D>, first: u64, records: &[Bytes]) {
         if let Some(writes) = self.group.take_writes() {
             let mut log = io.store.replicated_log();
@@ -197,7 +197,8 @@ fn records_of<D: Disk>(
     read.collect()
 }
 
-/// The message is dropped, and the group sends it again. After damage it sends a snapshot instead.
+/// Handles an entry that cannot be read for a follower. Raft retries the append. A corrupt entry is
+/// compacted away, so that the follower gets a snapshot instead.
 fn on_unreadable<D: Disk>(io: &mut Io<'_, D>, index: u64, error: Option<&ReadError>) {
     if let Some(error) = error {
         io.out.note(format!(

@@ -1,4 +1,4 @@
-//! A member's node, in whichever role it has.
+//! A member's role: leader, follower or neither.
 
 use tanda_engine::{Millis, VhostId};
 use tanda_node::{BackgroundJob, BackgroundOutcome, Entries, Follower, NodeStats, Store, Tables};
@@ -14,7 +14,7 @@ pub(crate) enum Role<D: Disk> {
 }
 
 impl<D: Disk> Role<D> {
-    /// Takes the node out, for a change of role.
+    /// Takes the role and leaves `Closed`, for a change of role.
     pub(crate) fn take(&mut self) -> Self {
         let closed = Self::Closed(Box::new(self.stats()));
         core::mem::replace(self, closed)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tanda_consensus::Members;
 use tanda_engine::{Membership, NodeId, NodeInfo};
 
-/// The most members of a cluster.
+/// The maximum number of nodes in a cluster.
 pub(crate) const NODES_MAX: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ pub(crate) struct Roster {
     /// The first field, so that a release can refuse a roster that it cannot decode.
     pub(crate) version: u16,
     pub(crate) cluster_id: u128,
-    /// IDs are never reused, so a lower one that is missing was removed.
+    /// IDs are never reused, so a lower ID that is not in `nodes` belongs to a removed node.
     pub(crate) next_id: u64,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     /// In the meta group, the data groups from number 1 on.
@@ -35,7 +35,7 @@ pub(crate) struct Node {
 }
 
 impl Roster {
-    /// The roster of a log, if the node described by `info` supports its version.
+    /// Decodes the log's applied roster. Fails if the node `info` does not support its version.
     pub(crate) fn of(entries: &tanda_node::Entries, info: &NodeInfo) -> Result<Self, String> {
         let (index, bytes) = entries.roster();
         Self::version_of(bytes).map_or(Ok(()), |it| check_version(info, it))?;
@@ -88,7 +88,7 @@ impl Roster {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        // Encoding into a vector fails only for types that this one does not have.
+        // Encoding this type into a vector cannot fail.
         postcard::to_stdvec(self).unwrap_or_default()
     }
 
@@ -134,7 +134,7 @@ impl Roster {
     }
 }
 
-/// Why a node cannot be a member of a cluster that runs `version`, if it cannot.
+/// Checks that this node supports the cluster version `version`.
 pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> {
     if own.supports(version) {
         return Ok(());
@@ -151,7 +151,7 @@ pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> 
     ))
 }
 
-/// Whether the texts are small enough to be stored and repeated.
+/// Whether another node's details are safe to store, log and send on.
 pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
     let listeners = info
         .listeners
@@ -161,7 +161,7 @@ pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
     info.listeners.len() <= 16 && texts.all(|it| is_plain(it))
 }
 
-/// Whether another node's text may be logged and dialled.
+/// Whether a string from another node is safe to log or to use as an address.
 pub(crate) fn is_plain(text: &str) -> bool {
     text.len() <= 300 && !text.contains(char::is_control)
 }

@@ -1,4 +1,4 @@
-//! Whether a node is joining a cluster, belongs to one, or has stopped; and which packets it takes.
+//! A member's lifecycle (joining, joined or stopped), and the packets that each stage accepts.
 
 use std::sync::Arc;
 
@@ -16,17 +16,17 @@ use crate::packet::{Applicant, Body, Envelope};
 use crate::role::Role;
 use crate::roster::{is_plain, is_valid_info};
 
-/// A member that hears only another cluster for this long after its start stops.
+/// A member stops if only nodes of another cluster have answered it for this long after its start.
 const OTHER_CLUSTER_MS: u64 = 3_000;
 
 pub(crate) enum Stage<D: Disk> {
     Joining(Joining),
     Member(Box<Membership<D>>),
-    /// With the reason.
+    /// The member has stopped for this reason.
     Stopped(String),
 }
 
-/// What the stage needs to know about the rest of the member when a packet arrives.
+/// The other state of the member that handling a packet needs.
 pub(crate) struct Receipt<'a> {
     pub(crate) multiplexer: &'a mut Multiplexer,
     /// Only in a data group.
@@ -78,7 +78,7 @@ impl<D: Disk> Stage<D> {
         }
     }
 
-    /// The state of a node that is no member.
+    /// The state to publish while the node is joining or has stopped.
     pub(crate) fn own_state(&self, config: &MemberConfig) -> OwnState {
         match self {
             Self::Joining(it) => OwnState::Joining(it.describe(config)),
@@ -104,7 +104,7 @@ impl<D: Disk> Stage<D> {
         self.stop_on(cx, result).unwrap_or((false, true))
     }
 
-    /// Passes the group's progress to the node, after a flush.
+    /// Calls [`Membership::synchronize`] after a flush.
     pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) {
         let result = self
             .membership_mut()
@@ -185,8 +185,8 @@ impl<D: Disk> Stage<D> {
     }
 }
 
-/// Recovers a deposed leader as a follower, once its successor needs nothing more from it. That can
-/// take long, so it runs in the background while the node serves its clients.
+/// Reopens a deposed leader's log as a follower, once its writes and any leadership transfer have
+/// finished. Recovery can be slow, so it runs in the background while the node serves its clients.
 fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &Arc<D>) {
     let is_done =
         |it: &Follower<D>| it.is_deposed() && it.is_idle() && it.store().undurable_bytes() == 0;
@@ -198,7 +198,8 @@ fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &A
     }
 }
 
-/// A node stops if it has heard only another cluster, at an address in `cluster.join`.
+/// Warns about a node of another cluster. Fails if that node is in `cluster.join` and no peer of
+/// this cluster has answered since the start.
 fn on_other_cluster<D: Disk>(
     it: &Membership<D>,
     cx: &mut Cx<'_, D>,
@@ -291,7 +292,7 @@ fn receive<D: Disk>(
     Ok(())
 }
 
-/// Tells a node that asks to join where it stands. A leader also begins to admit it.
+/// Answers a request to join. A leader also queues the applicant for admission.
 fn answer_applicant<D: Disk>(it: &Membership<D>, cx: &mut Cx<'_, D>, applicant: Applicant) {
     let address = applicant.info.address.clone();
     if !applicant.info.supports(it.roster.version) {

@@ -1,4 +1,4 @@
-//! Sends the leader's state to a member whose log the leader cannot continue.
+//! Sends a snapshot to a member that needs entries that the leader no longer has.
 //!
 //! The receiver fetches one part at a time, and only while its disk keeps up, so neither side holds
 //! more than a few parts in memory. The leader serves one receiver at a time, from a backup.

@@ -41,7 +41,7 @@ pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
     }
 }
 
-/// A member that is short of space reports that as an alarm instead, and still counts as up.
+/// Excludes a full disk, which the member reports as an alarm while it still counts as up.
 fn is_disk_stalled<D: Disk>(role: &Role<D>, published: &Published) -> bool {
     published.is_disk_impaired && !alarms(role).or(published.hosting.alarms()).disk
 }
@@ -60,7 +60,7 @@ pub(crate) fn status<D: Disk>(
         info: config.info.clone(),
         role: match role {
             Role::Leader(_) => NodeRole::Leader,
-            // It stores no entries, so it must not count as up.
+            // A follower with a stalled disk stores no entries, so it must not count as up.
             Role::Follower(_) if it.disk.is_stalled() => NodeRole::CatchingUp,
             Role::Follower(_) if is_stable && !it.catch_up.needs_snapshot => NodeRole::Follower,
             Role::Follower(_) | Role::Closed(_) => NodeRole::CatchingUp,

@@ -14,11 +14,11 @@ use tanda_model::Millis;
 /// A session ends after this long without a packet.
 const SILENCE_MS: u64 = 2_000;
 const KEEPALIVE_MS: u64 = 500;
-/// The sender stops once the peer has not consumed this many bytes.
+/// The sender stops when this many sent bytes have not been consumed by the peer.
 const WINDOW_BYTES: u64 = 4 << 20;
 /// The size at which a batch is complete, and the most that one packet carries.
 const FRAGMENT_BYTES: usize = 256 << 10;
-/// Above the largest request or event, which is one log record.
+/// Exceeds the largest request or event, which is limited to the size of one log record.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
 pub(crate) trait Message: Serialize + DeserializeOwned {
@@ -29,7 +29,7 @@ pub(crate) trait Message: Serialize + DeserializeOwned {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Packet<M> {
     sequence: u64,
-    /// The bytes of the opposite direction that the sender has consumed.
+    /// How many bytes the sender of this packet has consumed from the opposite direction.
     consumed: u64,
     #[serde(bound = "")]
     payload: Payload<M>,
@@ -43,7 +43,7 @@ enum Payload<M> {
         bytes: Bytes,
         is_last: bool,
     },
-    /// A batch of the local session, and its weight.
+    /// An unencoded batch for a peer on the same node, and its size in bytes.
     #[serde(skip)]
     Values(Vec<M>, u64),
 }
@@ -81,8 +81,8 @@ struct Sender<M> {
 struct Receiver<M> {
     sequence: u64,
     received: u64,
-    /// `consumed <= received`. The fragments of an incomplete batch count only while no message
-    /// waits, so the memory stays below one window and one batch.
+    /// `consumed <= received`. The fragments of an incomplete batch count as consumed only while no
+    /// decoded message is waiting, which limits memory to one window plus one batch.
     consumed: u64,
     fragments: Vec<u8>,
     /// Each batch with the value of `received` at its end. No batch is empty.
@@ -118,7 +118,7 @@ impl<S: Message, R: Message> Channel<S, R> {
         self.is_local
     }
 
-    /// Takes a packet from the peer, and ignores a repeated one.
+    /// Handles a packet from the peer. A duplicate is ignored.
     pub(crate) fn on_packet(&mut self, now: Millis, packet: Packet<R>) -> Result<(), Broken> {
         if packet.sequence < self.receiver.sequence {
             return Ok(());
@@ -172,7 +172,7 @@ impl<S: Message, R: Message> Channel<S, R> {
         })
     }
 
-    /// Lifts the window, so that the last messages of a session need no acknowledgement.
+    /// Removes the window limit, so that a session's last messages are sent without waiting.
     pub(crate) const fn flush(&mut self) {
         self.sender.window = u64::MAX;
     }

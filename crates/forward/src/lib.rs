@@ -7,6 +7,10 @@
 //!                           (every node)           (the leader)
 //! ```
 //!
+//! A *session* in this crate is the stream between a router and a gateway. Each new session
+//! *attaches* the node's connections, which restores their state in the engine. When a queue moves,
+//! its consumers *migrate*: the old group *releases* them, and the new group *adopts* them.
+//!
 //! The crate performs no I/O and reads no clock. Every `now` is the node's own monotonic time.
 
 mod channel;

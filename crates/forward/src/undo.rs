@@ -1,4 +1,4 @@
-//! Returns what an event carried to the engine, if the event cannot reach its client.
+//! Undoes an event that cannot reach its client, so that the data in it is not lost.
 
 use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, Event, KvInput, QueueEvent, ReplyTo, Request,

@@ -1,4 +1,4 @@
-//! The next step toward a change of the members, given the state of the cluster.
+//! Computes the next step of a membership change from the state of the cluster.
 
 use tanda_consensus::Group;
 use tanda_engine::{
@@ -15,7 +15,7 @@ use crate::peers::{Peers, Status};
 use crate::placement::{Health, Move, Placement, Seat};
 use crate::roster::{NODES_MAX, Node, Roster};
 
-/// A member that lacks no more of the log than this may vote or lead.
+/// A member may become a voter or the leader only if its log lags by at most this much.
 const LAG_BYTES_MAX: u64 = 64 << 20;
 
 /// The cluster as its leader sees it.
@@ -42,7 +42,7 @@ pub(crate) struct Cluster<'a> {
 pub(crate) enum Action {
     Commit(Roster),
     HandOver(NodeId),
-    /// A data group must act.
+    /// The change waits for a data group to follow its plan.
     Wait,
 }
 
@@ -70,7 +70,8 @@ impl Cluster<'_> {
             && self.successor().is_some_and(|id| self.is_up(id))
     }
 
-    /// A node that is short of space leads only while all others are too.
+    /// Whether a node would keep the leadership if it got it. A node that is short of disk space
+    /// hands it over again unless all others are short too.
     fn would_keep_leading(&self, id: NodeId) -> bool {
         self.is_up(id) || self.can_lead(id) && self.has_bad_disk && !self.has_healthier_successor()
     }
@@ -98,7 +99,7 @@ impl Cluster<'_> {
             && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
     }
 
-    /// `None` if the change has taken effect.
+    /// The next step of a change; `None` if it has taken effect.
     pub(super) fn step_toward(
         &self,
         change: ClusterChange,
@@ -135,7 +136,7 @@ impl Cluster<'_> {
             MoveGroup(group, _) => return self.move_group(group, id),
             MoveLeader(_) if id == self.own_id => {}
             Finalize => {}
-            // Fila calls a node that is not a member of the queue's group not found.
+            // Fila reports `NodeNotFound` for a node outside the queue's group.
             MoveLeader(_) if node.membership == Membership::Learner => {
                 return Err(ClusterChangeError::NodeNotFound);
             }
@@ -170,7 +171,7 @@ impl Cluster<'_> {
         let mut roster = self.roster.clone();
         let at = usize::from(group.0).wrapping_sub(1);
         let found = roster.groups.get_mut(at).zip(self.groups.get(at));
-        // Fila calls a node that is not a member of the queue's group not found.
+        // Fila reports `NodeNotFound` for a node outside the queue's group.
         let (plan, seen) = found
             .filter(|it| it.0.replicas.contains(&id))
             .ok_or(ClusterChangeError::NodeNotFound)?;
@@ -214,7 +215,8 @@ impl Cluster<'_> {
         action.filter(|it| !matches!(it, Action::Wait))
     }
 
-    /// In the meta group, the roster with other plans for the data groups, if any is due.
+    /// In the meta group, the roster with updated plans for the data groups, if any plan must
+    /// change.
     pub(super) fn with_next_plans(
         &self,
         config: &MemberConfig,
@@ -228,7 +230,7 @@ impl Cluster<'_> {
             is_draining: node.is_draining,
             health: self.health(*id, config),
         });
-        // The view follows the roster a moment later.
+        // The view lags behind the roster, so plan only once it shows the current plans.
         let is_seen = |((_, plan), seen): ((_, &GroupPlan), &GroupView)| {
             (plan.leader, &plan.replicas) == (seen.planned_leader, &seen.planned)
         };
@@ -251,7 +253,8 @@ impl Cluster<'_> {
         })
     }
 
-    /// In a data group, the next step toward its planned leader, or away from unplanned members.
+    /// In a data group, hands over to the planned leader or removes a member that is not in the
+    /// plan.
     pub(super) fn toward_plan(&self) -> Option<Action> {
         let (plan, nodes) = (self.plan?, &self.roster.nodes);
         let voter_on = |host: NodeId| {
@@ -279,7 +282,8 @@ impl Cluster<'_> {
         self.plan.is_none_or(|it| it.replicas.contains(&info.host))
     }
 
-    /// The number of voters to reach. One node with a wrong setting cannot lower it.
+    /// The target number of voters. It is the highest setting of any node, so that one
+    /// misconfigured node cannot lower it.
     fn replication(&self) -> usize {
         let asked = self
             .roster
@@ -289,7 +293,7 @@ impl Cluster<'_> {
         asked.max().unwrap_or(1)
     }
 
-    /// The roster with the newest cluster version, unless it has that already.
+    /// The roster raised to the newest cluster version; `None` if it has that version.
     fn finalized(&self) -> Result<Option<Roster>, String> {
         let versions = self.roster.nodes.values().map(|it| it.info.version);
         let Some(version) = versions.max().filter(|it| *it > self.roster.version) else {
@@ -333,8 +337,8 @@ impl Cluster<'_> {
         Ok(roster)
     }
 
-    /// The roster without a damaged node, if the intact voters are a majority even with it. The
-    /// cluster thus rebuilds one of three nodes at a time.
+    /// The roster without a damaged node, provided that the intact voters are a majority of the
+    /// current ones. A cluster of three therefore rebuilds one node at a time.
     pub(super) fn without_damaged(&self, out: &mut Outbox) -> Option<Roster> {
         let is_damaged = |id: &NodeId| {
             self.peers
@@ -342,8 +346,8 @@ impl Cluster<'_> {
                 .is_some_and(|it| it.is_damaged)
         };
         let id = self.roster.nodes.keys().copied().find(is_damaged)?;
-        // The node's replicas of data groups stop with it, and may be damaged too. A group of fewer
-        // than three can never spare one, so waiting would not help it.
+        // Removing the node also stops its replicas of data groups, so each group must be able to
+        // spare one. With fewer than three replicas it never can, and waiting would not help.
         let can_spare =
             |it: &GroupView| it.leader.is_some() && (self.replication() < 3 || it.can_spare(id));
         if !self.has_intact_majority() || !self.groups.iter().all(can_spare) {
@@ -389,7 +393,7 @@ impl Cluster<'_> {
         Ok(Some(roster))
     }
 
-    /// The roster with what the members announce now, if that has changed.
+    /// The roster with the node details from the latest statuses, if any have changed.
     pub(super) fn with_newest_info(&self, config: &MemberConfig) -> Option<Roster> {
         let mut roster = self.roster.clone();
         for (id, node) in &mut roster.nodes {
@@ -401,8 +405,8 @@ impl Cluster<'_> {
         (roster != *self.roster).then_some(roster)
     }
 
-    /// In a data group, the roster in which one more planned member votes. The other members
-    /// leave once all planned ones do.
+    /// In a data group, the roster with one more planned learner promoted to voter. Unplanned
+    /// voters are removed only after all planned members are voters.
     fn with_planned_voter(&self) -> Option<Roster> {
         let (plan, mut roster) = (self.plan?, self.roster.clone());
         let (_, node) = roster.nodes.iter_mut().find(|(id, it)| {
@@ -413,7 +417,7 @@ impl Cluster<'_> {
         Some(roster)
     }
 
-    /// The roster with one voter more or less, if that is due.
+    /// The roster with one member promoted or demoted, if the voters must change.
     pub(super) fn with_moved_vote(&self, config: &MemberConfig) -> Option<Roster> {
         if !config.group().is_meta() {
             return self.with_planned_voter();

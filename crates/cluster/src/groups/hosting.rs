@@ -15,7 +15,7 @@ use crate::roster::Roster;
 pub(crate) struct Hosting {
     /// The groups that have a directory on this node.
     hosted: BTreeMap<GroupId, Hosted>,
-    /// The newest report of each group's leader, with that node while it still leads.
+    /// For each group, the current leader if it has one, and the last state that a leader reported.
     leaders: BTreeMap<GroupId, (Option<NodeId>, Led)>,
     pub(crate) commands: Vec<ReplicaCommand>,
 }
@@ -36,7 +36,7 @@ impl Hosting {
         }
     }
 
-    /// Returns whether the other nodes should hear of it at once.
+    /// Stores a replica's report. Returns whether the node should send its status at once.
     pub(crate) fn on_report(&mut self, group: GroupId, report: Report) -> bool {
         let Some(it) = self.hosted.get_mut(&group).filter(|it| it.is_started) else {
             return false;
@@ -128,8 +128,8 @@ impl Hosting {
         roster.plans().map(describe).collect()
     }
 
-    /// Starts and discards replicas, and tells them their plans. An error is the reason for which
-    /// the node must stop.
+    /// Starts and discards replicas, and sends them their assignments. On an error, the node must
+    /// stop.
     pub(crate) fn reconcile(
         &mut self,
         (view, roster): (&ClusterView, &Roster),
@@ -177,7 +177,8 @@ impl Hosting {
                     version: roster.version,
                 }));
             }
-            // Every status changes the offset a little, which is not worth a new assignment.
+            // Keep the first offset. It varies slightly with every status, and each change would
+            // send a new assignment.
             let assigned_ms = it.assignment.as_ref().and_then(|it| it.meta_offset_ms);
             let assignment = Assignment {
                 meta_offset_ms: assigned_ms.or(meta_offset_ms),
@@ -196,7 +197,8 @@ impl Hosting {
     }
 }
 
-/// Whether a group has a replica of a removed node. That may be this one, if it was rebuilt.
+/// Whether a group lists a replica on a removed node. After a rebuild, that may be this node under
+/// its former ID.
 fn has_unknown_host(group: &GroupView, view: &ClusterView) -> bool {
     group.replicas.iter().any(|it| view.node(it.node).is_none())
 }

@@ -5,17 +5,18 @@ use tanda_engine::{GroupId, GroupView, NodeId};
 
 use crate::placement::Health;
 
-/// Where one data group should be. The group's own leader changes its members accordingly.
+/// The intended replicas and leader of a data group. The group's leader changes the membership to
+/// match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupPlan {
-    /// One of `replicas`. It founds the group.
+    /// One of `replicas`. This node founds the group if it is new.
     pub(crate) leader: NodeId,
     pub(crate) replicas: Vec<NodeId>,
     /// The group has had a leader, so no node may found it again.
     pub(crate) is_founded: bool,
 }
 
-/// A node that stays in the cluster.
+/// A node that is not being removed, and so may hold replicas.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Host<'a> {
     pub(crate) id: NodeId,
@@ -28,17 +29,18 @@ pub(crate) struct Host<'a> {
 pub(crate) struct Planner<'a> {
     pub(crate) hosts: Vec<Host<'a>>,
     pub(crate) plans: Vec<GroupPlan>,
-    /// The groups as they are, in the order of `plans`.
+    /// The observed state of the groups, in the order of `plans`.
     pub(crate) seen: &'a [GroupView],
     pub(crate) replication: usize,
-    /// Whether replicas of lost nodes move.
+    /// Whether the replicas on lost nodes are replaced.
     pub(crate) is_rebalancing: bool,
-    /// Whether replicas and leaders move only to improve the balance.
+    /// Whether healthy replicas and leaders may move to improve the balance.
     pub(crate) may_balance: bool,
 }
 
 impl Planner<'_> {
-    /// The plans after all necessary changes, or else after one that improves the balance.
+    /// Returns the plans with all necessary repairs. If none is needed, applies at most one change
+    /// that improves the balance.
     pub(crate) fn next(mut self) -> Vec<GroupPlan> {
         let before = self.plans.clone();
         for at in 0..self.plans.len() {
@@ -76,7 +78,7 @@ impl Planner<'_> {
             .count()
     }
 
-    /// The groups that a node leads beyond its shards.
+    /// The number of groups that a node is planned to lead, minus its number of shards.
     fn surplus(&self, id: NodeId) -> isize {
         let led = self.plans.iter().filter(|it| it.leader == id).count();
         led.cast_signed() - self.host(id).map_or(0, |it| isize::from(it.shards))
@@ -87,10 +89,10 @@ impl Planner<'_> {
         zones.filter(|it| it.zone == zone).count()
     }
 
-    /// The best node for a further replica beside these.
+    /// The best node for another replica of a group that has the replicas `beside`.
     fn candidate(&self, beside: &[NodeId]) -> Option<NodeId> {
         let free = self.up().filter(|it| !beside.contains(&it.id));
-        // Groups with different first nodes spread over different others.
+        // Break ties starting from the group's first node, so that groups choose different nodes.
         let after = beside.first().copied().unwrap_or_default();
         let cost = |it: &&Host<'_>| {
             let crowd = self.in_zone(beside, it.zone);
@@ -171,7 +173,7 @@ impl Planner<'_> {
         let is_fit = |id: &NodeId| plan.replicas.contains(id) && self.can_lead(*id);
         let must_change = !plan.replicas.contains(&plan.leader)
             || self.host(plan.leader).is_some_and(|it| it.is_draining);
-        // A node that is only slow or restarting keeps its groups until others have taken them.
+        // A slow or restarting node stays the planned leader until the group elects another.
         if is_fit(&plan.leader) || !must_change && actual.is_none_or(|it| it == plan.leader) {
             return;
         }
@@ -186,8 +188,8 @@ impl Planner<'_> {
             .unwrap_or_default();
     }
 
-    /// Passes one leadership along a chain of groups, from a node with too many to one with too
-    /// few. Returns whether it did.
+    /// Shifts one leadership from a node with too many to a node with too few, through intermediate
+    /// nodes if the two share no group. Returns whether a plan changed.
     fn balance_leaders(&mut self) -> bool {
         let able: Vec<_> = self
             .hosts
@@ -206,7 +208,8 @@ impl Planner<'_> {
         true
     }
 
-    /// The shortest list of groups with new leaders that relieves a node.
+    /// The shortest chain of leader changes that takes one leadership from the node `from`, as plan
+    /// indexes with their new leaders.
     fn chain_from(&self, from: NodeId) -> Option<Vec<(usize, NodeId)>> {
         let (mut reached, mut next) = (vec![(from, Vec::new())], 0);
         while let Some((node, chain)) = reached.get(next).cloned() {
@@ -229,7 +232,7 @@ impl Planner<'_> {
         None
     }
 
-    /// Moves one replica to a zone that its group lacks, or to a node that has fewer.
+    /// Moves one replica to a zone with fewer of its group's replicas, or to a less loaded node.
     fn balance_replicas(&mut self) {
         let is_calm = self.hosts.iter().all(|it| it.health == Health::Up)
             && self.seen.iter().all(GroupView::is_settled);

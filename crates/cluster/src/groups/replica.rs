@@ -1,4 +1,4 @@
-//! What the member of a data group has in place of connections: its ties to the meta group.
+//! The link from a data group's member to the meta group's member on the same node.
 
 use std::sync::Arc;
 
@@ -61,7 +61,8 @@ impl Replica {
         }
     }
 
-    /// Reports to the node if anything has changed. `stopped` is the reason, if the member has.
+    /// The report for the meta group's member, if anything has changed. `stopped` is the reason why
+    /// this member has stopped.
     pub(crate) fn report(
         &mut self,
         view: &Arc<ClusterView>,

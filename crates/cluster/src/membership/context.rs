@@ -12,14 +12,14 @@ use crate::published::Published;
 use crate::replication::Io;
 use crate::role::Role;
 
-/// The parts of the member that outlast its membership.
+/// The member's state that exists in every stage, borrowed for one step.
 pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) now: Millis,
     pub(crate) role: &'a mut Role<D>,
     pub(crate) config: &'a MemberConfig,
     pub(crate) out: &'a mut Outbox,
     pub(crate) published: &'a Published,
-    /// In a data group, where the meta group wants it.
+    /// In a data group, its plan from the meta group.
     pub(crate) plan: Option<&'a GroupPlan>,
 }
 
@@ -34,7 +34,8 @@ impl<D: Disk> Cx<'_, D> {
         })
     }
 
-    /// Runs at each tick. All members of a node share a disk, so a replica tells the others.
+    /// Updates the disk's health at each tick. A data group's member reports changes to the meta
+    /// group's, because all members of a node share the disk.
     pub(super) fn check_disk(&mut self, disk: &mut DiskHealth) {
         let error = self.role.store().and_then(|it| it.storage_error());
         disk.on_tick(error.is_some_and(|it| !it.is_out_of_descriptors()));
@@ -56,7 +57,8 @@ impl<D: Disk> Cx<'_, D> {
         for id in peers.ids() {
             peers.send(self.out, id, Body::Status(Box::new(status.clone())), &[]);
         }
-        // A missing node may have a new address, or the listed ones may belong to another cluster.
+        // Also try the join addresses: an unreachable node may have moved to one, or they may
+        // belong to another cluster.
         for address in peers.unexplained(self.now, &self.config.join) {
             if *address != self.config.info.address {
                 self.out

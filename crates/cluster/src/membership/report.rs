@@ -11,7 +11,7 @@ const STATUS_TICKS: u64 = 2;
 const REPEAT_MS: u64 = 600;
 /// The interval while a response waits for the other nodes.
 const URGENT_MS: u64 = 5;
-/// Generous estimates of what starting the engine costs.
+/// Upper estimates of the time that starting the engine takes.
 const START_MS_PER_PAGE: u64 = 1;
 const START_BYTES_PER_MS: u64 = 50 << 10;
 
@@ -22,12 +22,12 @@ pub(crate) struct Reporter {
     due_at: Millis,
     /// The last status without its clocks, and the time from which it is repeated.
     last: Option<(Status, Millis)>,
-    /// The term in which the start of the engine was announced, and the estimate of its time.
+    /// The term for which the engine's start was announced, and its estimated milliseconds.
     start: (u32, u32),
     /// The newest term whose leader this node has seen.
     led_term: u32,
     pub(crate) leader_changes: u64,
-    /// The elections of groups before the present one.
+    /// The elections counted before the Raft group was last rebuilt.
     pub(crate) earlier_elections: u64,
     pub(crate) snapshots_received: u64,
 }
@@ -37,7 +37,7 @@ impl Reporter {
         (self.due_at, self.last) = (Millis(0), None);
     }
 
-    /// A regular status is due at the same ticks in all members of a node.
+    /// Schedules the regular status. All members of a node send theirs at the same ticks.
     pub(super) const fn on_tick(&mut self, next_tick: Millis) {
         let is_late = self.sent_at.until(next_tick) > (STATUS_TICKS + 1) * TICK_MS;
         if is_late || (next_tick.0 / TICK_MS).is_multiple_of(STATUS_TICKS) {
@@ -69,8 +69,8 @@ impl Reporter {
         true
     }
 
-    /// Whether the peers can do without this status. The first repetition is sent, in case they
-    /// have missed the change.
+    /// Whether the status is unchanged and can be skipped. The first repetition is still sent, in
+    /// case a peer missed the change.
     pub(super) fn is_repetition(&mut self, now: Millis, status: &Status) -> bool {
         let content = Status {
             sequence: 0,
@@ -100,7 +100,8 @@ impl Reporter {
         is_new
     }
 
-    /// Returns false if the start was announced already.
+    /// Schedules a status that announces the engine's start. Returns false if that was already done
+    /// in this term.
     pub(super) fn announce_start(&mut self, term: u32, stats: &NodeStats) -> bool {
         let state_bytes = stats.memory_bytes - stats.log.cached_bytes as u64;
         let ms = stats.pages as u64 * START_MS_PER_PAGE + state_bytes / START_BYTES_PER_MS;
@@ -112,7 +113,7 @@ impl Reporter {
         .0 != term
     }
 
-    /// The estimate of the last announcement.
+    /// The announced duration of the engine's start.
     pub(super) fn start_ms(&self) -> u64 {
         self.start.1.into()
     }
@@ -127,8 +128,8 @@ impl Reporter {
     }
 }
 
-/// The members of a node tick together, so that their packets share writes and wake-ups. Different
-/// nodes tick apart, because simultaneous elections split the votes.
+/// The members of one node tick together, so that their packets share writes and wake-ups. Nodes
+/// tick at different times, because simultaneous elections split the votes.
 pub(super) const fn next_tick(now: Millis, node: NodeId) -> Millis {
     let phase_ms = node.0 % TICK_MS * 37 % TICK_MS;
     Millis((now.0 + TICK_MS / 2 + phase_ms).next_multiple_of(TICK_MS) - phase_ms)

@@ -1,4 +1,5 @@
-//! How much of the log a member keeps for the others. Any member may become their leader.
+//! How much of the log a member keeps for the others. Followers keep it too, since any of them may
+//! become the leader.
 
 use tanda_engine::{Millis, NodeId, NodeRole};
 use tanda_node::{Entries, Store};
@@ -7,16 +8,18 @@ use tanda_wal::Disk;
 use crate::packet::Outbox;
 use crate::peers::Peers;
 
-/// Entries count at least this much on average, because each takes 36 bytes of memory.
+/// Converts the byte limit to a limit on the number of entries, each of which takes 36 bytes of
+/// memory.
 const ENTRY_BYTES_MIN: u64 = 2 << 10;
 const ENTRIES_MIN: u64 = 1 << 19;
-/// A node that is up gets this many times as much, so that it can finish catching up.
+/// Multiplies the limits for a reachable node, so that it can finish catching up.
 const REACHABLE_FACTOR: u64 = 4;
 /// The limit while the disk is short of space.
 const DISK_SHORT_BYTES: u64 = 16 << 20;
 
-/// Forgets the entries that no node needs or may have, and returns the newest one forgotten.
-/// `pinned` is a node that receives a snapshot, with the entry after which it will need the log.
+/// Drops the entries that no node needs or that exceed the limits, and returns the index of the
+/// last one dropped. `pinned` is a node that is receiving a snapshot, with the index after which it
+/// will need the log.
 pub(super) fn compact<D: Disk>(
     now: Millis,
     store: &mut Store<D>,
@@ -43,7 +46,8 @@ pub(super) fn compact<D: Disk>(
         } else {
             1
         };
-        // A node that has applied less than `base` may still have the entries up to there.
+        // A node that has applied less than `base` may still have those entries in its log, so keep
+        // the later ones unless it reports that it needs a snapshot.
         let is_behind = peers
             .status(id)
             .is_some_and(|it| it.role == NodeRole::CatchingUp);

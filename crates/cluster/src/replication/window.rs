@@ -7,13 +7,14 @@ use tanda_consensus::{Body, Message};
 use tanda_engine::Millis;
 use tanda_node::Entries;
 
-/// More than `raft` sends in messages of the usual size, and less than a link queues.
+/// Above what `raft` keeps in flight with entries of the usual size, and below a link's queue
+/// limit.
 const UNCONFIRMED_BYTES_MAX: u64 = 48 << 20;
-/// A larger append is repeated only once it may have arrived at this rate.
+/// An append of this size or more is resent only after its transfer time at `BYTES_PER_MS`.
 const LARGE_BYTES: u64 = 4 << 20;
 const BYTES_PER_MS: u64 = 32 << 10;
 
-/// For each member, its newest large append: the entry before it, and when it may be repeated.
+/// Each member's newest large append: the index before it, and when it may be resent.
 #[derive(Debug, Default)]
 pub(super) struct Windows(BTreeMap<u64, (u64, Millis)>);
 
@@ -34,7 +35,8 @@ impl Windows {
         };
         let unconfirmed = log.bytes_from(matched.max(log.base().1) + 1);
         if unconfirmed.saturating_sub(log.bytes_from(previous.index + 1)) > UNCONFIRMED_BYTES_MAX {
-            // The member rejects the append after this one, and `raft` then resumes from there.
+            // Send the append empty. The member then rejects the next one, and `raft` resends from
+            // the gap.
             entries.clear();
         }
         let bytes: u64 = entries.iter().map(|head| u64::from(head.len)).sum();

@@ -12,7 +12,7 @@ use crate::packet::Transfer;
 pub(crate) struct CatchUp {
     own_id: NodeId,
     seed: u64,
-    /// The leader cannot continue this member's log.
+    /// The leader no longer has the entries that this member needs.
     pub(crate) needs_snapshot: bool,
     receiver: Option<Receiver>,
 }
@@ -43,7 +43,8 @@ impl CatchUp {
         follower: &Follower<D>,
     ) -> Option<(NodeId, Transfer)> {
         let is_needed = self.needs_snapshot || follower.replica().is_none();
-        // The group forgets its leader when the first part replaces the log.
+        // Raft forgets its leader when the first part replaces the log, so keep the current source
+        // until the term changes.
         let current = self.receiver.as_ref().map(|it| it.source);
         let source = group.leader().map(|id| (NodeId(id), group.term()));
         let source = source.or_else(|| current.filter(|it| it.1 == group.term()));

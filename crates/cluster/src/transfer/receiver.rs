@@ -11,7 +11,7 @@ use crate::roster::Roster;
 
 /// Interval at which an unanswered request is repeated.
 const FETCH_MS: u64 = 200;
-/// No part is fetched while more than this waits for the disk.
+/// No part is fetched while the unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) struct Receiver {
@@ -22,10 +22,10 @@ pub(crate) struct Receiver {
     fetch_at: Millis,
 }
 
-/// What a packet did to the follower.
+/// The effect of a packet on the transfer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Received {
-    /// The old state and log are gone.
+    /// The first part has replaced the follower's state and log.
     pub(crate) began: bool,
     /// The transfer is over.
     pub(crate) ended: bool,
@@ -89,7 +89,8 @@ impl Receiver {
         let is_valid = Roster::decode(&roster).is_some()
             && (1..=self.source.1).contains(&position.term)
             && (1..1 << 62).contains(&position.index);
-        // A newer entry was committed without this member, so none that it discards depends on it.
+        // Discarding the log is safe if the snapshot is newer than its last entry: the snapshot's
+        // entry was committed without this member, so no commit depends on this log.
         let is_current = match self.next {
             0 => position > last || follower.replica().is_none(),
             _ => position == last,

@@ -26,7 +26,8 @@ pub(crate) struct Sender<D: Disk> {
 struct Sending<D: Disk> {
     to: NodeId,
     id: u64,
-    /// The log is kept after this entry, which the snapshot is not older than.
+    /// The log after this index is kept for the receiver. The snapshot includes at least this
+    /// entry.
     retained: u64,
     stable_from: u64,
     source: Source<D>,
@@ -35,7 +36,7 @@ struct Sending<D: Disk> {
     wanted: u64,
     fetched_at: Millis,
     read_at: Millis,
-    /// The newest part, with the time from which a request for it means that it was lost.
+    /// The last part sent, and the time after which another request for it causes a resend.
     sent: Option<(PartHead, Vec<Bytes>, Millis)>,
 }
 
@@ -134,7 +135,7 @@ impl<D: Disk> Sender<D> {
         }
     }
 
-    /// `commit` is the commit index.
+    /// Advances the transfer, and ends it after a failure or a timeout.
     pub(crate) fn run(&mut self, now: Millis, io: &mut Io<'_, D>, commit: u64) {
         let Some(it) = &mut self.current else {
             return;

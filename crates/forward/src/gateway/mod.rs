@@ -14,7 +14,7 @@ use crate::undo::{is_undo, undo_request};
 
 /// A node has one session, and briefly a second after it restarts.
 const SESSIONS_OF_NODE_MAX: usize = 2;
-/// The routers whose newest session number is remembered, to recognize repeated packets.
+/// How many routers' latest session numbers are kept to detect duplicate packets.
 const ROUTERS_MAX: usize = 1024;
 
 /// Passes the requests of all nodes to one engine, and its events back.
@@ -25,13 +25,13 @@ const ROUTERS_MAX: usize = 1024;
 pub struct Gateway {
     term: u64,
     now: Millis,
-    /// In the order of their turns.
+    /// In round-robin order.
     sessions: VecDeque<Session>,
     /// The newest session of each router, oldest first.
     routers: VecDeque<(NodeId, SessionId)>,
-    /// The ended sessions whose routers must be told.
+    /// Ended sessions whose routers have not been sent a reset yet.
     resets: BTreeMap<NodeId, SessionId>,
-    /// Requests that clean up after ended sessions. They go first.
+    /// Requests that clean up after ended sessions. They take priority over all others.
     cleanup: VecDeque<Request>,
     prefixes: Prefixes,
     is_paused: bool,
@@ -53,7 +53,7 @@ impl Gateway {
         }
     }
 
-    /// Takes a packet from the router of node `from`.
+    /// Handles a packet from the router of node `from`.
     pub fn on_upstream(&mut self, now: Millis, from: NodeId, upstream: Upstream) {
         self.now = now;
         let id = upstream.session;
@@ -129,13 +129,14 @@ impl Gateway {
         !ends && !is_undo(request) && request.conn().is_some_and(is_ended)
     }
 
-    /// The node of a connection in the engine and its ID on that node, while its session lasts.
+    /// Maps a connection ID of the engine to the client's node and that node's ID for the
+    /// connection. `None` once the session has ended.
     #[must_use]
     pub fn origin_of(&self, conn: ConnId) -> Option<(NodeId, ConnId)> {
         (self.sessions.iter()).find_map(|it| Some((it.node, it.router_conn(conn)?)))
     }
 
-    /// Takes a committed event.
+    /// Queues a committed event for its session, or undoes it if the session has ended.
     pub fn on_event(&mut self, conn: ConnId, event: Event) {
         for session in &mut self.sessions {
             if let Some(conn) = session.router_conn(conn) {
@@ -151,8 +152,8 @@ impl Gateway {
         self.end_sessions(|it| it.channel.is_silent(now));
     }
 
-    /// Closes the connections of nodes that have left the cluster. They get no grace, because they
-    /// cannot attach again.
+    /// Closes the connections of nodes that have left the cluster. There is no grace period,
+    /// because they cannot attach again.
     pub fn retain_nodes(&mut self, is_member: impl Fn(NodeId) -> bool) {
         while let Some(at) = self.sessions.iter().position(|it| !is_member(it.node))
             && let Some(session) = self.sessions.remove(at)

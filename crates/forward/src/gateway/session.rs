@@ -13,10 +13,10 @@ use crate::undo::undo_request;
 
 /// The bits of a connection ID below its prefix.
 const PREFIX_SHIFT: u32 = 40;
-/// The connections of a process share one prefix, apart from a few reserved IDs.
+/// The limit per session. A process needs one prefix for its clients and a few for reserved IDs.
 const PREFIXES_MAX: usize = 64;
 const CONNECTIONS_MAX: usize = 1 << 20;
-/// Above this backlog of events, the session's requests wait.
+/// The gateway stops taking a session's requests while its unsent events exceed this size.
 const OUTBOX_BYTES_MAX: usize = 8 << 20;
 
 /// Issues the prefixes of the engine's connection IDs. The lowest and the highest are reserved.
@@ -155,7 +155,7 @@ impl Session {
         Ok(with_prefix(conn, engine))
     }
 
-    /// The router's ID for a connection of the engine; `None` if it is not of this session.
+    /// The router's ID for a connection of the engine; `None` if another session owns it.
     pub(super) fn router_conn(&self, conn: ConnId) -> Option<ConnId> {
         let engine = conn.0 >> PREFIX_SHIFT;
         let known = self.prefixes.iter().find(|it| it.engine == engine)?;
@@ -187,7 +187,8 @@ impl Session {
         self.has_paused && !self.channel.has_messages()
     }
 
-    /// Appends `last` for each connection, and the requests that return what they were not sent.
+    /// Appends to `cleanup` the request `last` for each connection, and an undo request for each
+    /// unsent event.
     pub(super) fn end(self, last: &ConnRequest, cleanup: &mut VecDeque<Request>) {
         cleanup.extend(self.conns.iter().map(|it| Request::Conn(*it, last.clone())));
         // Newest first, so that list items regain their order.

@@ -1,8 +1,8 @@
-//! A publish, a settlement or a transaction, divided among the groups of its queues.
+//! A publish, a settlement or a transaction, split into one sub-batch per group.
 //!
-//! The meta group first gets the items whose group is not known, and names the other groups that
-//! need them. A transaction settles nothing before every group has what it publishes.
-//! If it spans groups, it first checks its leases, so that a late commit publishes nothing.
+//! Items whose group is unknown go to the meta group first, which replies with their queues. A
+//! transaction sends its settlements only after every group has stored its publishes. If it spans
+//! groups, it first checks that its leases still exist, so that a late commit publishes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,15 +29,16 @@ pub(super) struct Batch {
     published: Vec<PublishResult>,
     settled: Vec<SettleResult>,
     reasons: Reasons,
-    /// The copies that must be sent, as an item and its queue; `None` is the queue that it names.
+    /// The unsent copies, as an item index and a target queue. `None` stands for the queue that the
+    /// item itself names.
     copies: Vec<(u32, Option<QueueId>)>,
     /// The items of a transaction that the meta group must route again.
     unrouted: Vec<u32>,
-    /// The settlements that must be sent.
+    /// The indexes of the unsent settlements.
     settlements: Vec<u32>,
     /// The parts in flight.
     parts: BTreeMap<GroupId, Part>,
-    /// A part has changed something.
+    /// At least one sub-batch may have taken effect.
     has_effect: bool,
     /// This is a transaction whose leases have not been checked.
     needs_check: bool,
@@ -113,7 +114,7 @@ impl Batch {
         part
     }
 
-    /// Whether a part must still be sent, or may turn out to be needed.
+    /// Whether a sub-batch is unsent, or the meta group's pending reply may require more.
     pub(super) fn is_waiting(&self) -> bool {
         let is_routing = |it: &Part| it.targets.is_empty() && !it.items.is_empty();
         self.has_unsent() || self.parts.get(&GroupId::META).is_some_and(is_routing)
@@ -181,7 +182,7 @@ impl Batch {
         for (at, id) in &self.copies {
             let item = self.publish.items.get(*at as usize);
             let name = item.and_then(|it| queue_name(&self.publish, it));
-            // A queue that the client names may have been deleted and declared again.
+            // Prefer the name to the ID: the queue may have been deleted and declared again.
             let target = (name, id.filter(|_| name.is_none()));
             let found = match last {
                 Some((known, found)) if known == target => found,
@@ -242,7 +243,7 @@ impl Batch {
         }
     }
 
-    /// Takes what precedes the reply of a part.
+    /// Handles a `Routed` or `Reasons` event, which precedes the reply to a sub-batch.
     pub(super) fn on_preamble(&mut self, group: GroupId, event: QueueEvent) {
         let Some(part) = self.parts.get_mut(&group) else {
             return;
@@ -256,8 +257,9 @@ impl Batch {
         }
     }
 
-    /// A group has released a consumer of this queue. If the queue is back before a settlement
-    /// arrives, the group does not know the lease until it has adopted the consumer again.
+    /// Records that `group` has released a consumer because `queue` moved away. If the queue moves
+    /// back, the group rejects the consumer's settlements until it has adopted the consumer again,
+    /// so those must be retried.
     pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
         let part = self.parts.get_mut(&group);
         if let Some(part) = part.filter(|it| !it.left.contains(&queue)) {
@@ -265,7 +267,7 @@ impl Batch {
         }
     }
 
-    /// Takes the reply of a part. Returns whether the group lacked one of its queues.
+    /// Handles the reply to a sub-batch. Returns true if the group did not serve one of its queues.
     pub(super) fn on_reply(&mut self, group: GroupId, mut event: Event) -> bool {
         let Some(part) = self.parts.remove(&group) else {
             return false;
@@ -348,7 +350,8 @@ impl Batch {
         self.settlements.sort_unstable();
     }
 
-    /// `is_routed`: the meta group has published its part, and left the settlements for later.
+    /// `is_routed` means that the meta group has routed the publishes to other groups, and has
+    /// therefore not applied the settlements.
     fn add_committed(
         &mut self,
         part: &Part,
@@ -399,7 +402,7 @@ impl Batch {
         self.fail(Failure::Unavailable(Outcome::NotExecuted));
     }
 
-    /// The events for the session.
+    /// The events for the client, ending with the combined reply.
     pub(super) fn finish(mut self, token: u32) -> impl Iterator<Item = Event> {
         for (result, item) in self.published.iter_mut().zip(&self.publish.items) {
             *result = match (*result, item.target) {

@@ -1,7 +1,7 @@
-//! One connection's requests and events.
+//! Accepts one connection's requests and keeps them in order.
 //!
-//! Requests for the meta group leave at once. All others leave in the order of their arrival, so a
-//! request that waits for a route or a lookup holds up the later ones.
+//! Requests for the meta group are sent at once. All others are sent in order of arrival, so a
+//! request that waits for a route or a lookup blocks the later ones.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,13 +16,13 @@ use super::gather;
 use super::links::Cx;
 use super::operation::{Gather, Kind, Single, Work};
 
-/// The pause after a lookup has failed.
+/// The delay before a failed lookup is retried.
 const RETRY_MS: u64 = 100;
 
 #[derive(Debug)]
 pub(super) struct Connection {
     dispatcher: Dispatcher,
-    /// A declaration or deletion that later requests wait for, and those requests.
+    /// An unanswered declaration or deletion. Later requests wait in `held` until it completes.
     barrier: Option<u64>,
     held: VecDeque<Request>,
 }
@@ -53,7 +53,8 @@ impl Connection {
         self.held.is_empty() && self.dispatcher.pipeline.is_idle()
     }
 
-    /// Disconnects once the groups have every request of a closed connection. Returns true then.
+    /// Disconnects a closed connection from its groups once all its requests have been sent.
+    /// Returns whether it did.
     pub(super) fn finish_closing(&mut self, cx: &mut Cx<'_>) -> bool {
         let is_done = self.dispatcher.outlet.is_closed && self.is_idle();
         if is_done {
@@ -62,7 +63,7 @@ impl Connection {
         is_done
     }
 
-    /// Sends what may be sent.
+    /// Sends waiting operations and accepts held requests until one blocks.
     pub(super) fn advance(&mut self, cx: &mut Cx<'_>) {
         loop {
             while let Some(number) = self.dispatcher.pipeline.next() {
@@ -191,8 +192,8 @@ impl Connection {
         }
     }
 
-    /// Sends a request after the unanswered get or subscribe that it refers to. Returns the request
-    /// if there is none.
+    /// Attaches a request to the unanswered get or subscribe with this token, so that both reach
+    /// the same group. Returns the request if there is no such operation.
     fn follow(&mut self, cx: &mut Cx<'_>, token: u32, request: Request) -> Option<Request> {
         let number = self.dispatcher.opening.get(&token).copied();
         let operation = number.and_then(|it| self.dispatcher.pipeline.get(it));
@@ -200,7 +201,7 @@ impl Connection {
         else {
             return Some(request);
         };
-        // This ends a blocked pop without a reply.
+        // Unsubscribing cancels a blocked get, which then has no reply.
         let ends =
             it.kind == Kind::Get && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
         it.followers.push(request.clone());

@@ -50,8 +50,8 @@ impl Dispatcher {
         self.outlet.send(cx, group, request);
     }
 
-    /// Lets the first waiting operation send. Returns whether it has stopped waiting, or the queues
-    /// that it must look up.
+    /// Tries to send the first waiting operation. Returns whether it made progress, or as the error
+    /// the queues that must be looked up first.
     pub(super) fn send_next(
         &mut self,
         cx: &mut Cx<'_>,
@@ -95,7 +95,8 @@ impl Dispatcher {
             Work::Adopt(it) => {
                 let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
                 let found = resolve(&it.queue.map_or_else(name, QueueKey::Id), false);
-                // The meta group ends the subscription of a queue that it does not have.
+                // If the queue is not found, the meta group gets the consumer and ends its
+                // subscription.
                 let found = found.or_else(|keys| {
                     (is_overdue && self.outlet.is_closed)
                         .then_some(None)
@@ -113,7 +114,7 @@ impl Dispatcher {
         Ok(true)
     }
 
-    /// Ends an operation that waits for no reply. `group` is that of an adopted consumer.
+    /// Completes an operation that expects no reply. `group` is where a migrating consumer goes.
     fn finish(&mut self, cx: &mut Cx<'_>, number: u64, group: GroupId) {
         let Some(operation) = self.pipeline.remove(number) else {
             return;
@@ -154,7 +155,7 @@ impl Dispatcher {
         self.subscriptions.remove(token);
     }
 
-    /// `group` is `None` if the queue does not exist, which the meta group then says.
+    /// `group` is `None` if the queue was not found. The meta group then gets the request.
     pub(super) fn send_single(&mut self, cx: &mut Cx<'_>, number: u64, group: Option<GroupId>) {
         let Some((token, Work::Single(it))) =
             self.pipeline.get(number).map(|it| (it.token, &mut it.work))
@@ -173,7 +174,8 @@ impl Dispatcher {
                     Event::Queue(token, QueueEvent::SubscribeFailed(error)),
                 );
             }
-            // Without a leader, the request waits in the router. The reply checks the next leader.
+            // Without a leader, the request waits in the router. The check is repeated when the
+            // reply arrives.
             Some(_) | None => {}
         }
         let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
@@ -194,7 +196,7 @@ impl Dispatcher {
         self.outlet.emit(cx, GroupId::META, event);
     }
 
-    /// Answers a batch that is complete.
+    /// Replies to the client if the batch is complete, and otherwise updates whether it waits.
     fn follow_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
         let Some(Work::Batch(batch)) = self.pipeline.get(number).map(|it| &it.work) else {
             return;
@@ -223,7 +225,7 @@ impl Dispatcher {
                 .into_iter()
                 .for_each(|it| self.forget_group(cx, it));
         }
-        // The requests behind the first usually need the same lookup.
+        // Include the queues of later requests, which would each need a lookup otherwise.
         let singles = self.pipeline.waiting().take(256).filter_map(|it| {
             let Work::Single(single) = &it.work else {
                 return None;
@@ -246,7 +248,7 @@ impl Dispatcher {
         cx.retries.insert((cx.now, cx.conn));
     }
 
-    /// Ends the subscriptions that only the node of a group's leader may serve, if another leads.
+    /// If another node now leads the group, ends the subscriptions that require a local leader.
     pub(super) fn on_leader_changed(&mut self, cx: &mut Cx<'_>, group: GroupId) {
         let Some(leader) = cx.links.leader(group).filter(|it| !it.is_local) else {
             return;
@@ -287,7 +289,8 @@ impl Dispatcher {
         if let QueueEvent::Delivery(batch) = event {
             let pool = self.subscriptions.pool(token);
             self.outlet.on_delivery(cx, (group, token, batch), pool);
-            // Otherwise the group would deliver the returned messages again until the disconnect.
+            // Unsubscribe, or the group would keep redelivering the messages that a closed
+            // connection returns.
             if self.outlet.is_closed {
                 self.send_change(cx, token, SubRequest::Unsubscribe(Held::Keep));
             }

@@ -1,4 +1,4 @@
-//! Requests that every group answers, and lists that pass through the groups in turn.
+//! Requests that go to all groups, and paged lists that visit one group after another.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use tanda_model::manage::monitor::GROUP_SHIFT;
 use tanda_model::manage::{self, consumers, monitor, throttles};
 use tanda_model::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
 
-/// Whether every group must answer; `Some(true)` if the reply is wrong without one of them.
+/// `None` if only the meta group gets the request. Otherwise all groups get it, and the flag says
+/// whether it fails if any of them does not answer.
 pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
     use manage::Request::{Consumers, Monitor, Throttles};
     if let AdminRequest::Manage(request) = request {
@@ -28,7 +29,7 @@ pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
     .then_some(true)
 }
 
-/// Joins the replies of the groups. That of the meta group comes first.
+/// Merges the replies of the data groups into that of the meta group.
 pub(super) fn join(
     request: &AdminRequest,
     replies: BTreeMap<GroupId, AdminReply>,
@@ -115,7 +116,7 @@ fn add_summary(sum: &mut ThrottleSummary, more: ThrottleSummary) {
     sum.limits.dedup();
 }
 
-/// The meta group counts the deliveries of all groups, and each group its waiting messages.
+/// Delivery counts are not added, because the meta group's already cover all groups.
 fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
     // A group may have found the name in another virtual host.
     if more.summary.name != sum.summary.name {
@@ -157,7 +158,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     None
 }
 
-/// Removes the group from the cursor of a list's request, and returns it.
+/// Extracts the group number from the high bits of a list request's cursor, and clears them.
 pub(super) fn take_group(request: &mut AdminRequest) -> Option<GroupId> {
     let from = cursor(request)?;
     let group = u8::try_from(*from >> GROUP_SHIFT).ok()?;
@@ -165,7 +166,8 @@ pub(super) fn take_group(request: &mut AdminRequest) -> Option<GroupId> {
     Some(GroupId(group))
 }
 
-/// Points the cursor of a slice from `group` at its rest, or else at the group `next`.
+/// Adds the group number to the cursor in a reply from `group`. If that group has no more items,
+/// the cursor points to the start of the group `next`.
 pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option<GroupId>) {
     use manage::Reply::{Consumers, Monitor};
     let start = |group: GroupId| u32::from(group.0) << GROUP_SHIFT;

@@ -12,7 +12,7 @@ use crate::{Leader, Router};
 /// The node's own connection to every group. No client's connection has this ID.
 pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
 
-/// Who waits for the reply to one of the node's own requests.
+/// The recipient of the reply to one of the node's own requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Requester {
     Engine(Caller),
@@ -30,7 +30,7 @@ pub(super) struct Links {
     next_token: u32,
 }
 
-/// What a connection needs of the rest of the multiplexer.
+/// The multiplexer state that a connection borrows for one call.
 pub(super) struct Cx<'a> {
     pub(super) now: Millis,
     pub(super) conn: ConnId,

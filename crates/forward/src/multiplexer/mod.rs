@@ -44,7 +44,7 @@ pub struct Multiplexer {
     receipts: Receipts,
     renewal: Renewal,
     connections: BTreeMap<ConnId, Connection>,
-    /// The connections that wait for the meta group to locate a queue, and will give up.
+    /// Connections that must retry a lookup, by due time.
     retries: BTreeSet<(Millis, ConnId)>,
     events: Vec<(ConnId, Event)>,
     returns: Vec<(Caller, Option<Return>)>,
@@ -52,7 +52,7 @@ pub struct Multiplexer {
     received: Vec<(ConnId, Event)>,
 }
 
-/// The engine on this node that has made a call.
+/// Identifies a call from an engine on this node to another group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The engine's group.
@@ -85,14 +85,14 @@ impl Multiplexer {
         self.cluster_version = version;
     }
 
-    /// Names a group's leader; `None` if there is none, or if this node may not forward.
+    /// Sets a group's leader; `None` if there is none, or if this node may not forward.
     pub fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) {
         if self.links.set_leader(now, group, leader) {
             self.each_connection(now, |it, cx| it.on_leader_changed(cx, group));
         }
     }
 
-    /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
+    /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, mut request: Request) {
         self.receipts.on_request(&mut request);
         if self.cluster_version < 2 {
@@ -112,7 +112,7 @@ impl Multiplexer {
         }
     }
 
-    /// Carries a call of an engine on this node. [`Self::take_returns`] has its result.
+    /// Sends a local engine's call to the group `to`. [`Self::take_returns`] returns the result.
     pub fn call(&mut self, now: Millis, caller: Caller, to: GroupId, call: Call) {
         self.links
             .ask(now, to, GroupRequest::Call(call), Requester::Engine(caller));
@@ -123,14 +123,14 @@ impl Multiplexer {
         core::mem::take(&mut self.returns)
     }
 
-    /// Answers the unsent requests as if they had waited too long.
+    /// Answers all unsent requests with `Unavailable`.
     pub fn refuse_waiting(&mut self, now: Millis) {
         self.links
             .routers()
             .for_each(|(_, it)| it.refuse_waiting(now));
     }
 
-    /// Takes a packet from a group's gateway on node `from`.
+    /// Handles a packet from a group's gateway on node `from`.
     pub fn on_downstream(&mut self, now: Millis, (group, from): (GroupId, NodeId), it: Downstream) {
         if let Some(router) = self.links.existing(group) {
             router.on_downstream(now, from, it);
@@ -268,7 +268,7 @@ impl Multiplexer {
     }
 }
 
-/// Replaces the settlements that cluster version 1 lacks.
+/// Rewrites settlements into forms that a leader of cluster version 1 can decode.
 fn downgrade(request: &mut Request) {
     if let Request::Queue(_, QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch)) =
         request

@@ -1,4 +1,4 @@
-//! A request of a connection, from its arrival until the session has its reply.
+//! A connection's request, from its arrival until the client gets the reply.
 
 use std::collections::BTreeMap;
 
@@ -33,11 +33,11 @@ pub(super) enum Work {
     Batch(Box<Batch>),
     Single(Box<Single>),
     Gather(Box<Gather>),
-    /// A slice of a list.
+    /// One page of a list that visits the groups in turn.
     Slice,
-    /// A grant or a cancellation, which must follow the connection's earlier settlements.
+    /// A credit grant or a cancellation, which must not overtake earlier settlements.
     Change(SubRequest),
-    /// A consumer that follows its queue.
+    /// A consumer that must migrate to its queue's new group.
     Adopt(Box<AttachedConsumer>),
     /// The reply to a deletion, which waits until the meta group has removed the bindings.
     Deleted(QueueKey, Box<AdminReply>),
@@ -49,7 +49,7 @@ pub(super) struct Single {
     pub(super) kind: Kind,
     pub(super) key: QueueKey,
     pub(super) request: Request,
-    /// Later requests that refer to this one, and go wherever it goes.
+    /// Later requests that refer to this one, and must be sent to the same group.
     pub(super) followers: Vec<Request>,
     pub(super) sent_to: Option<GroupId>,
 }
@@ -58,7 +58,7 @@ pub(super) struct Single {
 #[derive(Debug)]
 pub(super) struct Gather {
     pub(super) request: AdminRequest,
-    /// The reply is wrong without one of the groups.
+    /// The request fails if any group does not answer.
     pub(super) needs_all: bool,
     pub(super) replies: BTreeMap<GroupId, AdminReply>,
     pub(super) unanswered: usize,
@@ -66,7 +66,7 @@ pub(super) struct Gather {
 }
 
 impl Kind {
-    /// The token of a reply, and the kinds of request that it may answer.
+    /// The token of a reply, and the first and last kind of request that it may answer.
     pub(super) fn of_reply(event: &Event) -> Option<(u32, Self, Self)> {
         let (token, kind) = match event {
             Event::Queue(token, event) => (
@@ -94,14 +94,14 @@ impl Kind {
         Some((*token, kind, kind))
     }
 
-    /// Whether a group that refuses this request may refuse a later one that must not overtake it.
+    /// Whether requests of this kind must keep their order when they are refused and resent.
     pub(super) const fn is_ordered(self) -> bool {
         matches!(self, Self::Publish | Self::Transaction | Self::Settle)
     }
 }
 
 impl Gather {
-    /// Returns the event for the session once every group has answered.
+    /// Returns the event for the client once every group has answered.
     pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> Option<Event> {
         let token = Kind::of_reply(&event)?.0;
         if let Event::Admin { reply, .. } = event {
@@ -141,7 +141,7 @@ impl Single {
         }
     }
 
-    /// Whether the request may change which queue has the name, so that later ones must wait.
+    /// Whether the request may create or delete a queue, in which case later requests must wait.
     pub(super) const fn changes_name(&self, group: GroupId) -> bool {
         let is_declaration = matches!(
             self.request,

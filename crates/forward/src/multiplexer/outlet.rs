@@ -1,5 +1,5 @@
-//! What a connection shares among the groups: its attachment, its prefetch pools, its outbound
-//! budget, and whether it may publish.
+//! Flow control of one connection across its groups: prefetch pools, the outbound budget and
+//! publisher blocking.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub(super) struct Outlet {
     pools: BTreeMap<u32, Pool>,
     outbound: Charges,
     blocked_by: BTreeSet<GroupId>,
-    /// The session has ended, so what events carry must go back.
+    /// The client has disconnected, so events are undone instead of delivered.
     pub(super) is_closed: bool,
 }
 
@@ -34,7 +34,7 @@ impl Outlet {
         }
     }
 
-    /// Connects to a group, unless that has been done.
+    /// Opens the connection in a group on first use.
     pub(super) fn attach(&mut self, cx: &mut Cx<'_>, group: GroupId) {
         if self.attached.insert(group) {
             tell(cx, group, ConnRequest::Connect(self.limits));
@@ -89,7 +89,7 @@ impl Outlet {
         self.release(cx, number, None);
     }
 
-    /// `pool` is that of the subscription, and whether the subscription has ended.
+    /// `pool` holds the subscription's prefetch pool and whether the subscription has ended.
     pub(super) fn on_delivery(&mut self, cx: &mut Cx<'_>, it: Delivery, pool: Option<(u32, bool)>) {
         let Some((number, has_ended)) = pool else {
             return self.deliver(cx, it);
@@ -102,7 +102,8 @@ impl Outlet {
         self.release(cx, number, ended);
     }
 
-    /// Passes on the deliveries that fit in a pool, and all of the subscription `ended`.
+    /// Delivers what fits in the pool's limit. Deliveries for the subscription `ended` are released
+    /// regardless of the limit.
     pub(super) fn release(&mut self, cx: &mut Cx<'_>, number: u32, ended: Option<u32>) {
         let pool = self.pools.get_mut(&number).filter(|_| ended.is_some());
         for it in pool.map(|it| it.take_all(ended)).unwrap_or_default() {
@@ -117,7 +118,7 @@ impl Outlet {
         self.emit(cx, group, Event::Queue(token, QueueEvent::Delivery(batch)));
     }
 
-    /// Passes an event of a group to the session.
+    /// Passes a group's event to the client.
     pub(super) fn emit(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
         if self.is_closed {
             if let Some(request) = undo_request(cx.conn, &event) {
@@ -125,7 +126,7 @@ impl Outlet {
             }
             return;
         }
-        // A peek has no lease end, and is not charged.
+        // A peek has no lease expiry, and does not count against the outbound budget.
         if let Some(batch) = batch_of(&event).filter(|it| it.lease_expires_at != Millis(0)) {
             self.outbound.add(group, batch.budget_bytes());
         } else if let Event::Watch(_, WatchEvent::Message(message)) = &event {
@@ -142,7 +143,7 @@ impl Outlet {
         cx.events.push((cx.conn, event));
     }
 
-    /// Returns the deliveries that still wait for a pool, and closes the connection in every group.
+    /// Undoes the deliveries that the pools still hold, and closes the connection in every group.
     pub(super) fn disconnect(&mut self, cx: &mut Cx<'_>) {
         for mut pool in core::mem::take(&mut self.pools).into_values() {
             pool.take_all(None)

@@ -1,20 +1,21 @@
-//! The part of a batch that one group gets.
+//! The share of a batch that goes to one group.
 
 use tanda_model::{
     Outcome, PublishBatch, PublishResult, PublishTarget, QueueId, SettleBatch, SettleError,
     SettleItem, SettleResult, Settlement, Span,
 };
 
-/// What one group gets.
+/// The publishes and settlements for one group, as indexes into the whole batch.
 #[derive(Debug, Default)]
 pub(super) struct Part {
-    /// The batch's index of each item.
+    /// The index of each published item in the whole batch.
     pub(super) items: Vec<u32>,
-    /// The queues of each item; empty if the meta group is to route the items.
+    /// For each item, the range of its queues in `routes`. Empty if the meta group routes the
+    /// items.
     pub(super) targets: Vec<Span>,
     pub(super) routes: Vec<QueueId>,
     pub(super) settlements: Vec<u32>,
-    /// For each copy that the group has left to another, the part's index of its item. Sorted.
+    /// For each copy that the group routed to another group, its position in `items`. Sorted.
     pub(super) routed: Vec<u32>,
     /// The queues whose consumers the group has released while the part was in flight.
     pub(super) left: Vec<QueueId>,
@@ -25,14 +26,14 @@ pub(super) struct Part {
 /// Why a part has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// A group has rolled its part of a transaction back.
+    /// A group has rolled back its sub-batch of a transaction.
     Refused,
     Unavailable(Outcome),
     Storage,
 }
 
 impl Part {
-    /// The check of those settlements that need their leases.
+    /// Creates a sub-batch that only checks leases. Requeues are omitted, since they need none.
     pub(super) fn check(mut settlements: Vec<u32>, all: &SettleBatch) -> Self {
         let item = |at: &u32| all.items.get(*at as usize);
         settlements.retain(|at| item(at).is_some_and(|it| !it.settlement.is_requeue()));
@@ -55,7 +56,7 @@ impl Part {
         self.routes.push(id);
     }
 
-    /// This part of the publishes. `as_of` is `None` if the meta group is to route them.
+    /// Builds the publish request. `as_of` is `None` if the meta group must route the items.
     pub(super) fn publishes(&self, whole: &PublishBatch, as_of: Option<u64>) -> PublishBatch {
         let items = self
             .items
@@ -81,7 +82,7 @@ impl Part {
         publish
     }
 
-    /// This part of the settlements.
+    /// Builds the settle request.
     pub(super) fn settlements(&self, all: &SettleBatch) -> SettleBatch {
         let items = self
             .settlements
@@ -89,7 +90,7 @@ impl Part {
             .filter_map(|at| all.items.get(*at as usize));
         let mut items: Vec<_> = items.copied().collect();
         for item in items.iter_mut().filter(|_| self.is_check) {
-            // This changes nothing about a lease that ends with its connection.
+            // Extending a connection-bound lease has no effect, but fails if the lease is gone.
             item.settlement = Settlement::Extend { by_ms: 0 };
         }
         SettleBatch {
@@ -99,7 +100,8 @@ impl Part {
         }
     }
 
-    /// Prepares a settlement for the next group of its queue. Returns false if its result is final.
+    /// Returns whether the settlement must be resent to its queue's new group, and applies any
+    /// restriction in `result` to `item`.
     pub(super) fn redirect(&self, item: &mut SettleItem, result: SettleResult) -> bool {
         let has_left = item.queue.id().is_some_and(|it| self.left.contains(&it));
         match result {
@@ -116,8 +118,8 @@ impl Part {
         }
     }
 
-    /// A lease that the group lacks may only wait for its released consumer, so the transaction
-    /// must be sent again.
+    /// If the group has released a consumer, a missing lease may only mean that the consumer has
+    /// not been adopted again. Turns that error into one that resends the transaction.
     pub(super) fn redirect_commit(&self, results: &mut [SettleResult]) {
         for it in results {
             if *it == Err(SettleError::Superseded) && !self.left.is_empty() {
@@ -126,7 +128,7 @@ impl Part {
         }
     }
 
-    /// The number of an item's queues that the group has.
+    /// How many of an item's target queues this group serves.
     pub(super) fn served(&self, number: usize) -> usize {
         let before = |end: usize| self.routed.partition_point(|it| (*it as usize) < end);
         let routed = before(number + 1) - before(number);
@@ -140,7 +142,8 @@ impl Part {
     }
 }
 
-/// The result of an item that several groups store. `topic` is the number of queues in the last.
+/// Combines two groups' results for one item. For a publish to a topic, `topic` is the number of
+/// receivers that `new` adds.
 pub(super) fn joined(
     known: PublishResult,
     new: PublishResult,
@@ -158,7 +161,7 @@ pub(super) fn joined(
     }
 }
 
-/// Leaves out the bytes of other groups' items, if they are most of the data.
+/// Drops the bytes of other groups' items, if they are most of the data.
 fn compact(batch: &mut PublishBatch) {
     let own: usize = batch.items.iter().map(|it| it.content.len as usize).sum();
     if 2 * own + 4096 >= batch.data.len() {

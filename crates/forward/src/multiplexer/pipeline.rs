@@ -8,27 +8,29 @@ use super::operation::{Kind, Operation, Work};
 
 /// How long an operation waits for its queue to be located.
 const WAIT_MS: u64 = 5_000;
-/// The numbers below this are those of consumers that follow their queue, which go first.
+/// Lower operation numbers are reserved for migrating consumers, so that those are sent first.
 const FIRST_NUMBER: u64 = 1 << 62;
 
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
     all: BTreeMap<u64, Operation>,
     count: u64,
-    /// The operations that must still send something. Only the first may.
+    /// The operations with something left to send. Only the first may send.
     waiting: BTreeSet<u64>,
-    /// The requests in flight. A session uses one token for all replies that it ignores.
+    /// The requests in flight. Tokens are not unique: a connection uses one token for all requests
+    /// whose replies it ignores.
     sent: BTreeSet<(GroupId, u32, Kind, u64)>,
-    /// The number of those that are ordered, by group.
+    /// For each group, the number of requests in flight that must keep their order.
     ordered: BTreeMap<GroupId, usize>,
-    /// Groups that have refused a request, and may refuse later ones that are still in flight.
+    /// Groups that have refused a request. Sending pauses until their requests in flight are
+    /// answered, since those may be refused too and must be resent in order.
     draining: BTreeSet<GroupId>,
 }
 
 impl Pipeline {
     pub(super) fn add(&mut self, now: Millis, token: u32, mut work: Work) -> u64 {
         if let Work::Batch(batch) = &mut work {
-            // The part for the meta group overtakes these consumers.
+            // The meta group's sub-batch is sent at once, before these consumers are adopted.
             let queues = self.following().filter_map(|it| it.queue);
             queues.for_each(|queue| batch.on_left(GroupId::META, queue));
         }
@@ -72,7 +74,7 @@ impl Pipeline {
             .filter(|_| self.draining.is_empty())
     }
 
-    /// The consumers that have left a group, and have not been sent to the next.
+    /// The consumers that one group has released and that have not been sent to the next.
     pub(super) fn following(&self) -> impl Iterator<Item = &AttachedConsumer> {
         self.all.range(..FIRST_NUMBER).filter_map(|(_, it)| {
             let Work::Adopt(consumer) = &it.work else {
@@ -121,7 +123,7 @@ impl Pipeline {
     }
 
     pub(super) fn on_refused(&mut self, group: GroupId) {
-        // The meta group gets its requests at once, and would never run out of them.
+        // Requests for the meta group are never held back, so it might never drain.
         if !group.is_meta() {
             self.draining.insert(group);
         }

@@ -1,16 +1,16 @@
-//! What one connection knows about where queues are.
+//! One connection's cache of the groups that serve its queues.
 //!
-//! An entry changes only when its group refuses a request. Each connection has its own entries, so
-//! that it decides by itself when its requests start to take another path.
+//! An entry is invalidated only when its group refuses a request. The cache is not shared, so that
+//! a connection switches to a queue's new group only when that keeps its requests in order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::{GroupId, Located, QueueId, QueueKey, VhostId};
 
-/// Above this number of entries, the connection starts again.
+/// The cache is cleared when it reaches this size.
 const ENTRIES_MAX: usize = 32 << 10;
-/// The keys of one lookup.
+/// The most keys in one lookup.
 const KEYS_MAX: usize = 4096;
 
 /// A queue and its group; `None` if the queue does not exist.
@@ -21,7 +21,7 @@ pub(super) struct Places {
     by_name: BTreeMap<VhostId, BTreeMap<Arc<str>, QueueId>>,
     /// Only queues of data groups.
     by_id: BTreeMap<QueueId, GroupId>,
-    /// For each group, the stamp of the lookup since which its entries have been unchanged.
+    /// For each group, the [`Located::as_of`] of the oldest lookup that its entries rely on.
     as_of: BTreeMap<GroupId, u64>,
     /// The answers of the last lookup, also for missing queues and those of the meta group.
     fresh: BTreeMap<QueueKey, Found>,
@@ -40,7 +40,7 @@ impl Places {
         Some((id, *self.by_id.get(&id)?))
     }
 
-    /// The place of a queue in a data group.
+    /// The cached ID and group of a queue. Queues of the meta group are not cached.
     pub(super) fn of_key(&self, key: &QueueKey) -> Found {
         match key {
             QueueKey::Name(vhost, name) => self.of_name(*vhost, name),
@@ -62,7 +62,7 @@ impl Places {
         self.as_of.get(&group).copied().unwrap_or(0)
     }
 
-    /// A delivery shows where its queue is.
+    /// Caches the group that a delivery came from.
     pub(super) fn on_delivery(&mut self, id: QueueId, group: GroupId) {
         if !group.is_meta() && self.by_id.len() < ENTRIES_MAX {
             self.by_id.entry(id).or_insert(group);
@@ -121,7 +121,7 @@ impl Places {
         }
     }
 
-    /// Ends the use of the last lookup: a missing queue may be created at any time.
+    /// Discards the last lookup's answers, because a missing queue may be created at any time.
     pub(super) fn expire_fresh(&mut self) {
         self.fresh.clear();
     }

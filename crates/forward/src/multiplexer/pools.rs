@@ -1,13 +1,14 @@
-//! The budgets that a connection's consumers share although their queues are in different groups.
+//! Prefetch pools that are shared by consumers in different groups.
 //!
-//! Each group gets a whole prefetch pool, and deliveries beyond its limit wait here.
+//! Each group is given the pool's full limit, so together they may exceed it. The excess deliveries
+//! wait here.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{DeliveryBatch, GroupId, PoolChange};
 
-/// Amounts that the session will report as done, oldest first, each with the group that is waiting
-/// for the report.
+/// The messages or bytes that each group has delivered, oldest first. Credit that the client
+/// returns goes to the groups in this order.
 #[derive(Debug, Default)]
 pub(super) struct Charges(VecDeque<(GroupId, u64)>);
 
@@ -19,7 +20,7 @@ impl Charges {
         }
     }
 
-    /// Divides a report among the groups.
+    /// Divides returned credit among the groups.
     pub(super) fn take(&mut self, mut amount: u64) -> BTreeMap<GroupId, u64> {
         let mut shares = BTreeMap::new();
         while amount > 0
@@ -58,7 +59,7 @@ impl Pool {
         }
     }
 
-    /// The change that gives a group the pool.
+    /// The change that creates the pool in a newly attached group.
     pub(super) const fn setting(&self) -> PoolChange {
         PoolChange::Set {
             limit: self.limit,
@@ -66,7 +67,7 @@ impl Pool {
         }
     }
 
-    /// Returns the credit for every group, and the further credit of single groups.
+    /// Splits returned credit into the amount that every group gets, and an extra amount per group.
     pub(super) fn on_credit(&mut self, credit: i64) -> (u64, BTreeMap<GroupId, u64>) {
         self.left = self.left.saturating_add(credit);
         let credit = u64::try_from(credit).unwrap_or(0);
@@ -95,7 +96,7 @@ impl Pool {
         Some((group, token, batch))
     }
 
-    /// Takes the deliveries of a subscription that ends, or all, whatever the limit.
+    /// Takes one subscription's deliveries, or all if `token` is `None`, regardless of the limit.
     pub(super) fn take_all(&mut self, token: Option<u32>) -> Vec<Delivery> {
         let is_taken = |it: &Delivery| token.is_none_or(|token| it.1 == token);
         let (taken, kept): (VecDeque<_>, _) = self.held.drain(..).partition(is_taken);

@@ -1,7 +1,8 @@
-//! The timed deliveries that a node's connections have received and not acked.
+//! The deliveries with a timed lease that a node's connections have received and not acked.
 //!
-//! A leader does not know who received the deliveries of earlier leaders, or of a queue's previous
-//! group. The node adds that to each settlement, so that the leader can refuse a late one.
+//! A leader does not know which connection received a delivery from an earlier leader, or from a
+//! queue's previous group. The node therefore identifies the delivery in each settlement, so that
+//! the leader can refuse a late one.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use tanda_model::{
 
 use crate::undo::batch_of;
 
-/// The deliveries that a node remembers, for all connections together.
+/// The most deliveries that a node remembers, for all connections together.
 const RECEIPTS_MAX: usize = 1 << 17;
 
 #[derive(Debug)]
@@ -61,7 +62,7 @@ impl Receipts {
 
     pub(super) fn on_event(&mut self, conn: ConnId, event: &Event) {
         if let Some(batch) = batch_of(event) {
-            // A peek has no lease end.
+            // A peek has an expiry of 0, and a connection-bound lease never expires.
             let is_timed = ![Millis(0), Millis::NEVER].contains(&batch.lease_expires_at);
             if is_timed && self.acks.contains_key(&conn) {
                 for item in &batch.items {

@@ -1,11 +1,12 @@
-//! Keeps the leases of connected consumers that cannot follow their queue yet, because a lookup is
-//! slow or the queue's previous group has no leader. The node names them to all groups.
+//! Renews the grace periods of consumers that cannot migrate to their queue's new group yet,
+//! because a lookup is slow or the previous group has no leader. The new group is unknown, so the
+//! node sends the renewal to all groups.
 
 use tanda_model::{AttachedConsumer, GroupId, GroupRequest, Millis, QueueId};
 
 use super::links::{Links, Requester};
 
-/// Well below the grace, less the time in which a router notices a silent leader.
+/// Well below the grace period minus the time that a router needs to detect a silent leader.
 const EVERY_MS: u64 = 1_000;
 const REQUEST_CONSUMERS_MAX: usize = 256;
 
@@ -15,7 +16,7 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// `following` are the consumers that are between two groups.
+    /// `following` are the consumers that one group has released and the next has not adopted.
     pub(super) fn run<'a>(
         &mut self,
         now: Millis,

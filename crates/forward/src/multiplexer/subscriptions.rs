@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{GroupId, SubscribeSpec};
 
-/// The ended subscriptions whose pool is remembered, for deliveries that were on their way.
+/// How many ended subscriptions keep their pool, for deliveries that are still in flight.
 const ENDED_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(super) struct Subscriptions {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Subscription {
-    /// `None` while the consumer follows its queue to another group.
+    /// `None` while the consumer migrates to another group.
     pub(super) group: Option<GroupId>,
     pub(super) pool: Option<u32>,
     pub(super) needs_leader: bool,
@@ -57,7 +57,7 @@ impl Subscriptions {
         }
     }
 
-    /// The subscriptions in a group that only its leader's node may serve.
+    /// The tokens of the subscriptions in `group` that require a local leader.
     pub(super) fn bound_to(&self, group: GroupId) -> Vec<u32> {
         let bound = self
             .live

@@ -11,7 +11,7 @@ const BYTES_MAX: usize = 8 << 20;
 #[derive(Debug)]
 pub(super) struct Unsent {
     pub(super) request: Request,
-    /// The time from which the request's wait, if it has one, is counted.
+    /// The start of a blocking request's remaining wait time.
     pub(super) since: Millis,
     /// An earlier session may have executed the request.
     pub(super) is_uncertain: bool,
@@ -50,7 +50,7 @@ impl Backlog {
         Some(unsent)
     }
 
-    /// Removes the grants and the cancellation of a subscription.
+    /// Removes and returns a subscription's credit grants and cancellation.
     pub(super) fn take_changes(&mut self, of: Option<SubId>) -> Vec<SubRequest> {
         let mut changes = Vec::new();
         self.requests.retain(|it| {

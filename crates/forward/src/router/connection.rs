@@ -1,7 +1,7 @@
-//! The router's copy of what the engine knows about one connection.
+//! The router's copy of the engine's state for one connection.
 //!
-//! The copy follows the requests as they are sent, and the events as they arrive. A request without
-//! a reply is therefore never resent: the next attachment includes its effect.
+//! The copy is updated when a request is sent and when an event arrives. A request that has no
+//! reply is therefore never resent: the next attachment includes its effect.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ pub(super) struct Connection {
     /// `Disconnect` is in the backlog.
     is_closed: bool,
     is_blocked: bool,
-    /// The budget bytes of the deliveries that are not written to the socket yet.
+    /// The size of the deliveries that have not been written to the socket yet.
     outbound_bytes: u64,
-    /// The part of `outbound_bytes` that the engine was not told about.
+    /// The part of `outbound_bytes` that the last attachment did not report to the engine.
     unattached_bytes: u64,
     consumers: Consumers,
     watches: BTreeMap<u32, AttachedWatch>,
@@ -37,7 +37,8 @@ impl Connection {
     /// The request that restores the connection in an engine; `None` before `Connect`.
     pub(super) fn attach(&mut self) -> Option<ConnRequest> {
         let limits = self.limits?;
-        // More would not stop the connection any better, but would use up the budget of others.
+        // The limit is enough to pause deliveries. Reporting more would only consume the budget
+        // that all connections share.
         let outbound_bytes = self.outbound_bytes.min(limits.outbound_bytes_max);
         self.unattached_bytes = self.outbound_bytes - outbound_bytes;
         Some(ConnRequest::Attach(Box::new(Attachment {
@@ -50,7 +51,7 @@ impl Connection {
         })))
     }
 
-    /// Records a request as sent. Returns what the leader needs of it.
+    /// Records a request as sent. Returns the request to send to the leader in its place, if any.
     pub(super) fn on_send(&mut self, now: Millis, order: u64, mut it: Unsent) -> Option<Request> {
         retry::shorten_wait(now, &mut it);
         if it.is_uncertain
@@ -93,7 +94,7 @@ impl Connection {
                         .pending
                         .follow(sub.token, Kind::Subscribe, order, &request);
                 if !is_known && matches!(change, SubRequest::Unsubscribe(_)) {
-                    // It ends a blocked pop without a reply.
+                    // Unsubscribing cancels a blocked get, which then has no reply.
                     self.pending.remove(sub.token, Kind::Get);
                 }
             }
@@ -120,7 +121,8 @@ impl Connection {
 
     /// Records a request as answered with `Unavailable`.
     pub(super) fn on_refused(&mut self, request: &Request) {
-        // The session does not repeat a settlement, so its messages must return after the grace.
+        // The client does not repeat a settlement. Forget its leases, so that the leader requeues
+        // the messages after the grace period.
         if let Request::Queue(
             _,
             QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch),
@@ -131,9 +133,9 @@ impl Connection {
         }
     }
 
-    /// Follows an event. A reply that would mislead the client is replaced.
+    /// Updates the copy from an event, and rewrites a reply that would mislead the client.
     pub(super) fn on_event(&mut self, event: &mut Event) {
-        // A peek has no lease end, and is not charged.
+        // A peek has no lease expiry, and does not count against the outbound budget.
         if let Some(batch) = batch_of(event).filter(|it| it.lease_expires_at != Millis(0)) {
             self.outbound_bytes = self.outbound_bytes.saturating_add(batch.budget_bytes());
         }
@@ -179,7 +181,8 @@ impl Connection {
         let mut followers = pending.followers.into_iter().map(|(_, it)| it);
         match (copy.request, &*event) {
             (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
-                // These are sent again to the queue's new group, which needs their consumers.
+                // Settlements that fail with `Elsewhere` are resent to the queue's new group, so
+                // their consumers must keep the leases.
                 if let Event::Queue(_, QueueEvent::Settled(results)) = event {
                     for (item, result) in batch.items.iter().zip(results) {
                         let is_missing = *result == Err(SettleError::MessageNotFound);
@@ -237,7 +240,8 @@ impl Connection {
     }
 
     pub(super) fn on_session_ended(&mut self, conn: ConnId, ending: Ending, out: &mut Aftermath) {
-        // The messages of a transaction with an unknown outcome return after the grace.
+        // Forget the leases of transactions with an unknown outcome. The leader requeues any that
+        // remain after the grace period.
         self.consumers.on_settled(&self.pending.settlements());
         self.pending.end(conn, ending, out);
     }

@@ -1,4 +1,4 @@
-//! The node's connections, with the requests and events that are on their way.
+//! The node's connections, with their unsent requests and undelivered events.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,10 +17,11 @@ pub(super) struct Connections {
     all: BTreeMap<ConnId, Connection>,
     /// The connections that the current session has not attached yet.
     unattached: Vec<ConnId>,
-    /// Undo requests that have outwaited the backlog. Dropping one could lose a list item.
+    /// Undo requests that were kept when the backlog was refused. Dropping one could lose a list
+    /// item.
     undone: VecDeque<Request>,
     backlog: Backlog,
-    /// The number of requests sent, which orders them.
+    /// The number of requests sent, which also serves as their sequence number.
     sent: u64,
     events: Vec<(ConnId, Event)>,
 }
@@ -58,7 +59,7 @@ impl Connections {
         }
     }
 
-    /// Records a request as sent. Returns what the leader needs of it.
+    /// Records a request as sent. Returns the request to send to the leader in its place, if any.
     fn send(&mut self, now: Millis, unsent: Unsent) -> Option<Request> {
         let conn = unsent.request.conn()?;
         if let Request::Conn(_, ConnRequest::Disconnect) = unsent.request {
@@ -74,8 +75,8 @@ impl Connections {
         request
     }
 
-    /// Answers the waiting requests with `Unavailable`. Those without a reply change what the next
-    /// session attaches. Call only while no session is open.
+    /// Answers the waiting requests with `Unavailable`. Requests that have no reply are applied to
+    /// the state that the next session attaches. Call only while no session is open.
     pub(super) fn refuse_backlog(&mut self, now: Millis) {
         while let Some(unsent) = self.backlog.pop_front() {
             if let Some(reply) = unsent.request.reply_to() {
@@ -166,7 +167,7 @@ impl Connections {
         known.chain(self.backlog.adopted()).collect()
     }
 
-    /// Releases the consumers of these queues, as the engine would have.
+    /// Emits `Left` for the consumers of these queues, in place of the unreachable engine.
     pub(super) fn release(&mut self, queues: &BTreeSet<QueueId>) {
         for (conn, connection) in &mut self.all {
             for it in connection.consumers().attached() {

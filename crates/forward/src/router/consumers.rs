@@ -9,12 +9,13 @@ use tanda_model::{
     holder_of,
 };
 
-/// The removed consumers whose pool is remembered, for deliveries that were on their way.
+/// How many removed consumers keep their pool, for deliveries that are still in flight.
 const REMOVED_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Consumers {
-    /// By [`DeliveryBatch::holder`]: the subscriptions, and all others that hold a message.
+    /// The live subscriptions, and the other consumers that still hold a message, by
+    /// [`DeliveryBatch::holder`].
     by_holder: BTreeMap<u32, Consumer>,
     /// The holder of each subscription, by token.
     subscriptions: BTreeMap<u32, u32>,
@@ -41,10 +42,11 @@ struct Consumer {
 struct Hold {
     deliveries: u32,
     redrives: u32,
-    /// A settlement was sent. Until its reply, the message is still attached, so that the
+    /// A settlement is in flight. The lease stays in attachments until the reply, so that the
     /// settlement can be resent.
     is_settling: bool,
-    /// The count of the previous delivery, if its settlement was unanswered when this one arrived.
+    /// The previous delivery count, if the message was redelivered while its settlement was in
+    /// flight.
     superseded: Option<u32>,
 }
 
@@ -132,7 +134,7 @@ impl Consumers {
         Some(it.attached())
     }
 
-    /// Follows a grant or a cancellation. Returns false if the token has no subscription.
+    /// Applies a credit grant or a cancellation. Returns false if the token has no subscription.
     pub(super) fn on_change(&mut self, token: u32, change: &SubRequest) -> bool {
         let holder = self.subscriptions.get(&token).copied();
         let Some((holder, it)) = holder.and_then(|it| Some((it, self.by_holder.get_mut(&it)?)))
@@ -196,14 +198,15 @@ impl Consumers {
         self.remove_if_unused(batch.holder());
     }
 
-    /// Follows settlements that are being sent.
+    /// Marks the leases of settlements that are being sent.
     pub(super) fn on_settling(&mut self, items: &[SettleItem]) {
         for (holder, item) in items.iter().filter_map(ending_hold) {
             let Some(it) = self.by_holder.get_mut(&holder) else {
                 continue;
             };
             if let Settlement::Release | Settlement::Oversized { .. } = item.settlement {
-                // The next delivery has the same count, so a claim could take it from its consumer.
+                // The next delivery will have the same count. Forget the lease now, or an
+                // attachment could claim it from the next consumer.
                 it.held.remove(&item.id);
                 self.remove_if_unused(holder);
             } else if let Some(hold) = it.held.get_mut(&item.id)
@@ -214,7 +217,7 @@ impl Consumers {
         }
     }
 
-    /// The count of the delivery that an unanswered settlement refers to, if it is known.
+    /// The delivery count that an unanswered settlement refers to, if it is known.
     pub(super) fn settling_delivery(&self, item: &SettleItem) -> Option<u32> {
         let hold = self
             .by_holder
@@ -226,7 +229,7 @@ impl Consumers {
             .or(hold.superseded)
     }
 
-    /// Follows settlements that were answered.
+    /// Forgets the leases of answered settlements.
     pub(super) fn on_settled(&mut self, items: &[SettleItem]) {
         for (holder, item) in items.iter().filter_map(ending_hold) {
             if let Some(it) = self.by_holder.get_mut(&holder)
@@ -244,7 +247,7 @@ impl Consumers {
         }
     }
 
-    /// Follows the settlements of a transaction that had no effect.
+    /// Keeps the leases of settlements that had no effect.
     pub(super) fn on_rolled_back(&mut self, items: &[SettleItem]) {
         for (holder, item) in items.iter().filter_map(ending_hold) {
             if let Some(it) = self.by_holder.get_mut(&holder)
@@ -298,7 +301,8 @@ impl Consumer {
         }
     }
 
-    /// Remembers the leases that end with the connection. A timed lease needs no claim.
+    /// Remembers the connection-bound leases of a delivery. Timed leases survive a leader change
+    /// without being claimed.
     fn hold(&mut self, batch: &DeliveryBatch) {
         self.queue = Some(batch.queue_id);
         if batch.lease_expires_at != Millis::NEVER {

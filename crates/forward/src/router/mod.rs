@@ -23,10 +23,11 @@ use tanda_model::AttachedConsumer;
 const WAIT_MS: u64 = 5_000;
 /// The interval at which an unanswered request for a session is repeated.
 const OPEN_EVERY_MS: u64 = 100;
-/// How long a paused session waits for its last packets, which the new term may overtake.
+/// How long a paused session waits for its last packets after a leader change, since news of the
+/// new leader may arrive before them.
 const LINGER_MS: u64 = 1_000;
 
-/// The node that decides on requests.
+/// The leader of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
     /// The leader's ID.
@@ -60,7 +61,8 @@ struct Session {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// No request is sent before the gateway accepts, so that its outcome stays known.
+    /// Requests wait until the gateway accepts the session, so that a failure to open it leaves no
+    /// outcome unknown.
     Opening {
         open_at: Millis,
     },
@@ -74,7 +76,7 @@ enum Phase {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Availability {
-    /// The router has not seen the time yet.
+    /// The wait for a session starts at the first call that passes the time.
     Starting,
     Available,
     /// Requests wait for a session until this time.
@@ -97,7 +99,7 @@ impl Router {
         }
     }
 
-    /// Names the leader; `None` if there is none, or if this node may not forward.
+    /// Sets the leader; `None` if there is none, or if this node may not forward.
     pub fn set_leader(&mut self, now: Millis, leader: Option<Leader>) {
         self.advance(now);
         if core::mem::replace(&mut self.leader, leader) == leader {
@@ -114,7 +116,7 @@ impl Router {
         }
     }
 
-    /// Takes a request from a local connection. It is never [`Request::ScriptDone`].
+    /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, request: Request) {
         self.advance(now);
         self.connections.on_request(now, request);
@@ -123,12 +125,12 @@ impl Router {
         }
     }
 
-    /// Answers the unsent requests as if they had waited too long.
+    /// Answers all unsent requests with `Unavailable`.
     pub fn refuse_waiting(&mut self, now: Millis) {
         self.connections.refuse_backlog(now);
     }
 
-    /// Takes a packet from the gateway of node `from`.
+    /// Handles a packet from the gateway of node `from`.
     pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) {
         self.advance(now);
         let is_current = |it: &&mut Session| (it.leader.id, it.id) == (from, downstream.session);
@@ -230,32 +232,34 @@ impl Router {
         self.connections.drain_events(out);
     }
 
-    /// Whether a gateway has accepted the router, and takes its requests.
+    /// Whether a session is open and not paused.
     pub(crate) fn has_session(&self) -> bool {
         self.availability == Availability::Available
     }
 
-    /// The consumers that would not hear if their queue left the group.
+    /// All consumers while there is no session, since they would miss a move of their queue.
     pub(crate) fn detached_consumers(&mut self) -> Vec<AttachedConsumer> {
         if self.has_session() {
             return Vec::new();
         }
         let mut all = self.connections.consumers();
-        // This may last for hours, and `on_moved` then releases a consumer at once.
+        // An outage may last for hours, so stop sending the leases. They need no renewal, because
+        // `on_moved` now releases a consumer at once.
         if self.availability == Availability::Refusing {
             all.iter_mut().for_each(|it| it.held = Vec::new());
         }
         all
     }
 
-    /// Another group serves these queues. Their consumers follow once no request waits for them.
+    /// Releases the consumers of queues that another group now serves, unless requests are still
+    /// waiting for a session with this group.
     pub(crate) fn on_moved(&mut self, queues: &BTreeSet<QueueId>) {
         if self.availability == Availability::Refusing {
             self.connections.release(queues);
         }
     }
 
-    /// Removes a consumer whose queue has left the group, with the changes that were not sent.
+    /// Removes a consumer whose queue has moved away, after applying its unsent changes.
     pub(crate) fn take_consumer(&mut self, conn: ConnId, number: u64) -> Option<AttachedConsumer> {
         self.connections.take_consumer(conn, number)
     }

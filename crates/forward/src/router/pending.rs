@@ -29,12 +29,12 @@ pub(super) struct Pending {
     pub(super) copy: Option<Unsent>,
     /// The settlements of a transaction.
     pub(super) settlements: Vec<SettleItem>,
-    /// Later requests that refer to this one, with their order. They are resent with it.
+    /// Later requests that refer to this one, with their sequence numbers. They are resent with it.
     pub(super) followers: Vec<(u64, Request)>,
     retry: Retry,
 }
 
-/// What the end of a session leaves to do. Each entry has the order in which it was sent.
+/// The requests that were unanswered when a session ended, each with its sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Aftermath {
     pub(super) resent: Vec<(u64, Unsent)>,
@@ -43,9 +43,10 @@ pub(super) struct Aftermath {
 
 #[derive(Debug, Default)]
 pub(super) struct PendingRequests {
-    /// By token, kind and order. A session uses one token for all replies that it ignores.
+    /// By token, kind and sequence number. Tokens are not unique: a connection uses one token for
+    /// all requests whose replies it ignores.
     all: BTreeMap<(u32, Kind, u64), Pending>,
-    /// The order of the newest key-value command that is not a read.
+    /// The sequence number of the newest key-value write.
     last_kv_write: u64,
 }
 

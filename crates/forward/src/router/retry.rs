@@ -31,7 +31,8 @@ impl Retry {
             Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..)) => {
                 (false, false)
             }
-            // A message that the first attempt leased returns when its lease ends.
+            // Repeating a get is safe if it leases: the first attempt's message is requeued when
+            // its lease ends.
             Request::Queue(_, QueueRequest::Get(get)) => (
                 get.take != Take::NoAck,
                 matches!(get.take, Take::Leased { .. }),
@@ -44,7 +45,7 @@ impl Retry {
             },
             Request::Admin { request, .. } => (
                 is_idempotent(request),
-                // The next leader answers a change that moves the leadership.
+                // A change that moves the leadership is answered by the next leader.
                 matches!(request, AdminRequest::ChangeCluster(_))
                     || matches!(request, AdminRequest::Group(it)
                         if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
@@ -64,7 +65,7 @@ impl Retry {
 /// Shortens a request's wait by the time that has passed.
 pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
     let waited_ms = core::mem::replace(&mut unsent.since, now).until(now);
-    // A wait of zero means that the request does not block, which has other errors.
+    // Keep at least 1 ms: a wait of zero means non-blocking, which reports different errors.
     let shorten = |ms: &mut u64| *ms = ms.saturating_sub(waited_ms).max((*ms).min(1));
     if let Request::Queue(_, QueueRequest::Get(get)) = &mut unsent.request
         && let Take::Leased { wait_ms, .. } = &mut get.take
@@ -81,8 +82,9 @@ pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
     }
 }
 
-/// Whether a resent settlement has failed in a way that its first attempt could explain, or would
-/// in the group to which its queue has moved. Only clients that name the queue are told the result.
+/// Whether a resent settlement's failure leaves its outcome unknown: the lease is gone, possibly
+/// because of the first attempt, or the queue has moved. This matters only for settlements by queue
+/// name, since other clients are not told the result.
 pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
     items.iter().zip(results).any(|(item, result)| {
         item.queue.name().is_some()
@@ -93,8 +95,8 @@ pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bo
     })
 }
 
-/// Restricts a settlement whose first attempt may have requeued its message, so that it cannot end
-/// a later lease. `deliveries` is the count of the delivery that it refers to.
+/// Restricts a resent settlement to the delivery count `deliveries`. Its first attempt may have
+/// requeued the message, and it must not end the lease of a later delivery.
 pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
     match (item.settlement, item.queue, deliveries) {
         (
@@ -111,7 +113,8 @@ pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
     }
 }
 
-/// Adds the restriction of a settlement to its error. The multiplexer has only the original.
+/// Reports a settlement's restriction in its error, so that the multiplexer, which has only the
+/// unrestricted original, keeps the restriction when it resends.
 pub(super) fn report_restriction(item: &SettleItem, result: &mut SettleResult) {
     if let SettleQueue::Delivered { deliveries, .. } = item.queue
         && let Err(error @ (SettleError::MessageNotFound | SettleError::Elsewhere)) = result
@@ -126,7 +129,8 @@ pub(super) fn report_restriction(item: &SettleItem, result: &mut SettleResult) {
 
 fn is_idempotent(request: &AdminRequest) -> bool {
     match request {
-        // A second generated name is harmless only if the first queue ends with the connection.
+        // A repeat with a generated name creates a second queue, which is harmless only if the
+        // first is deleted with the connection.
         AdminRequest::DeclareQueue(it) => !it.name.is_empty() || it.exclusive || it.passive,
         AdminRequest::Manage(request) => is_read(request),
         AdminRequest::Group(request) => {
